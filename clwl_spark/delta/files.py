@@ -17,7 +17,7 @@ from pyarrow.dataset import Dataset, FileSystemDataset, dataset
 
 from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.opening import has_log
-from clwl_spark.delta.protocol import opened, rows_of, unread_features
+from clwl_spark.delta.protocol import add_actions, cached_rows, opened, rows_of, unread_features
 from clwl_spark.storage.files import first_missing, names_in, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 from clwl_spark.tables.moments import MILLISECOND, moment_at
@@ -67,6 +67,37 @@ def dataset_of(
     return _without(found, without) if without else found
 
 
+def scan(
+    folder: str,
+    found: Dataset,
+    columns: Sequence[str],
+    one_of: tuple[str, pa.Array | None],
+    most: int | None,
+) -> pa.Table:
+    """Some rows and columns of a table's dataset; the files of a small table are read once.
+
+    Args:
+        folder: of the Delta table.
+        found: `dataset_of` it.
+        columns: names of those wanted.
+        one_of: a column, and the values that wanted rows have in it; None = all rows.
+        most: beyond so many rows, reading may stop; None = it goes on.
+
+    Raises:
+        OSError, ArrowException: a file cannot be read.
+    """
+    column, values = one_of
+    table = opened(folder)
+    rows = cached_rows(table) if table is not None and rows_of(table) is found else None
+    if rows is not None:
+        wanted = rows.select(columns)
+        return wanted if values is None else wanted.filter(pc.is_in(rows[column], values))
+    kept = None if values is None else pc.field(column).isin(values)
+    if most is None:
+        return found.to_table(columns, filter=kept)
+    return found.head(most + 1, columns=columns, filter=kept)
+
+
 def _without(found: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
     """A dataset without some of its files."""
     kept = [x for x in found.get_fragments() if x.path not in names]
@@ -90,7 +121,7 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
         return None
     name = f"max.{column}"
     try:
-        known = pa.table(table.get_add_actions(flatten=True))
+        known = add_actions(table)
         if known.num_rows == 0:
             return rows_of(table).to_table()
         if name not in known.column_names or known[name].null_count:
@@ -134,7 +165,7 @@ def active_files(folder: str, version: int) -> list[tuple[str, int]] | None:
     table = opened(folder, version)
     if table is None or "deletionVectors" in unread_features(table):
         return None
-    known = pa.table(table.get_add_actions(flatten=True))
+    known = add_actions(table)
     files = [joined(folder, x) for x in known["path"].to_pylist()]
     rows = known["num_records"].to_pylist()
     return None if None in rows else sorted(zip(files, rows, strict=True))
@@ -288,4 +319,4 @@ def newest_version(folder: str) -> int | None:
 
 def _files(table: DeltaTable) -> list[str]:
     """Data files of the newest version, below the table's folder."""
-    return [str(path) for path in pa.table(table.get_add_actions())["path"].to_pylist()]
+    return [str(path) for path in add_actions(table)["path"].to_pylist()]

@@ -6,7 +6,7 @@ lake is `catalog.schema` with tables of the same names (CONTRACT, first paragrap
 
 import os
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 
@@ -93,7 +93,7 @@ class LakePlace:
 
     def arrow_schema(self, table: str) -> pa.Schema:
         """The contract's columns of the table, in Arrow's types."""
-        return to_arrow_schema(TABLES[table].schema)
+        return _arrow_schema(table)
 
     def _refuse_if_embedded(self, table: str) -> None:
         if self.is_embedded and is_odd_place(self.path(table)):
@@ -118,6 +118,11 @@ class LakePlace:
             why = str(error.strerror or error)
         if why:
             raise UsageError(f"lake {self.root} cannot be written: {why}; give another folder")
+
+
+@cache
+def _arrow_schema(table: str) -> pa.Schema:
+    return to_arrow_schema(TABLES[table].schema)
 
 
 def name_in_catalog(schema: str, table: str) -> str:

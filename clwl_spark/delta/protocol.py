@@ -6,14 +6,17 @@ Source: "Delta Transaction Log Protocol": table features, reader and writer vers
 import json
 import re
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import wraps
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
+import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import FileSystemDataset
-from pyarrow.fs import SubTreeFileSystem
+from pyarrow.fs import LocalFileSystem, SubTreeFileSystem
 from pyspark.sql.types import StructType
 
 from clwl_spark.delta.creation import LOG
@@ -21,6 +24,8 @@ from clwl_spark.delta.opening import delta_table, has_log
 from clwl_spark.storage import access
 from clwl_spark.storage.files import fingerprint, is_file
 from clwl_spark.storage.places import is_plain_uri, is_store, joined
+
+Fact = TypeVar("Fact")
 
 NO_TRANSACTION: Final = -1
 """Comes before the version of any transaction."""
@@ -83,6 +88,10 @@ _NEWEST: Final[dict[str, _Opened]] = {}
 """Tables by folder: a log takes milliseconds to read, and a run asks 40 times for eight of them."""
 _MOST: Final = 100
 """Tables that are kept."""
+_SMALL_FILES: Final = 16
+_SMALL_ROWS: Final = 5_000
+_SMALL_BYTES: Final = 2**19
+"""Beyond one of these a reader gains by leaving out the files and columns that it does not need."""
 _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
@@ -107,9 +116,7 @@ def _newest(folder: str) -> DeltaTable | None:
         return seen.table
     table = opened_to_write(folder)
     if table is not None:
-        if len(_NEWEST) >= _MOST:
-            _NEWEST.clear()
-        _NEWEST[folder] = _Opened(table, _log_of(folder, table.version()))
+        keep_opened(folder, table)
     return table
 
 
@@ -127,9 +134,10 @@ def opened_to_write(folder: str) -> DeltaTable | None:
 
 
 def keep_opened(folder: str, table: DeltaTable) -> None:
-    """Let `opened` have a table of an object store that was written to by this object."""
-    if is_store(folder):
-        _NEWEST[folder] = _Opened(table, _log_of(folder, table.version()))
+    """Let `opened` have a table that was just read, or written to by this object."""
+    if len(_NEWEST) >= _MOST:
+        _NEWEST.clear()
+    _NEWEST[folder] = _Opened(table, _log_of(folder, table.version()))
 
 
 def _read(folder: str, version: int | None) -> DeltaTable | None:
@@ -141,19 +149,57 @@ def _read(folder: str, version: int | None) -> DeltaTable | None:
         return None
 
 
+def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTable], Fact]:
+    """Keep what a function says of a table with the table's object, until its version changes."""
+
+    @wraps(function)
+    def cached(table: DeltaTable) -> Fact:
+        known: dict[object, tuple[int, Fact]] = vars(table).setdefault("_clwl_facts", {})
+        version, found = table.version(), known.get(function)
+        if found is None or found[0] != version:
+            found = known[function] = (version, function(table))
+        return found[1]
+
+    return cached
+
+
+@once_a_version
+def add_actions(table: DeltaTable) -> pa.Table:
+    """A table's data files. Grain: one row a file: path, num_records, `max.<column>` and so on."""
+    return pa.table(table.get_add_actions(flatten=True))
+
+
 def types_of(found: DeltaTable) -> dict[str, str]:
     """A table's types in Spark's words, by column."""
     fields = StructType.fromJson(json.loads(found.schema().to_json()))
     return {x.name: x.dataType.simpleString() for x in fields}
 
 
+@once_a_version
 def rows_of(table: DeltaTable) -> FileSystemDataset:
-    """A table's rows, of which nothing is read yet; those of an object store are read by Arrow."""
+    """A table's rows, of which nothing is read yet; by Arrow's own file systems."""
     place = table.table_uri
-    if not is_store(place):
+    if not is_plain_uri(place):
         return table.to_pyarrow_dataset()
-    store, path = access.within(place)
+    here = (LocalFileSystem(), place.removeprefix("file://"))
+    store, path = access.within(place) if is_store(place) else here
     return table.to_pyarrow_dataset(filesystem=SubTreeFileSystem(path, store))
+
+
+@once_a_version
+def cached_rows(table: DeltaTable) -> pa.Table | None:
+    """All rows of a small table, read once for all who ask; None = it is not small.
+
+    Raises:
+        DeltaError, OSError, ArrowException: its files cannot be read.
+    """
+    files = add_actions(table)
+    if files.num_rows > _SMALL_FILES:
+        return None
+    rows, size = files["num_records"].to_pylist(), sum(files["size_bytes"].to_pylist())
+    if None in rows or sum(rows) > _SMALL_ROWS or size > _SMALL_BYTES:
+        return None
+    return rows_of(table).to_table().combine_chunks()
 
 
 def _log_of(folder: str, version: int) -> tuple[object, ...]:

@@ -26,7 +26,7 @@ from clwl_spark.delta.protocol import (
 from clwl_spark.delta.reads import frame_of, frame_of_files
 from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
-from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import refuse_wrong, require
@@ -51,7 +51,8 @@ class LakeReader(LakePlace):
 
     def exists(self, table: str) -> bool:
         """Whether the table is there."""
-        return self._load(table) is not None
+        found = opened(self.path(table)) if self.is_here else None
+        return (found is not None and not unread_features(found)) or self._load(table) is not None
 
     def read(
         self,
@@ -197,14 +198,12 @@ class LakeReader(LakePlace):
         if found is None:
             return None
         columns = self._arrow_columns(table, names).names
-        kept = pc.field(column).isin(self._set_of(table, column, values)) if column else None
+        wanted = self._set_of(table, column, values) if column else None
         try:
-            if most is None:
-                return found.to_table(columns, filter=kept)
-            rows = found.head(most + 1, columns=columns, filter=kept)
+            rows = delta_files.scan(self.path(table), found, columns, (column, wanted), most)
         except (OSError, pa.ArrowException):
             return None
-        return rows if rows.num_rows <= most else None
+        return rows if most is None or rows.num_rows <= most else None
 
     def _set_of(self, table: str, column: str, values: Sequence[str] | Sequence[int]) -> pa.Array:
         """Values with their type, which Arrow could not tell where there are none."""
@@ -361,7 +360,12 @@ class LakeReader(LakePlace):
 
 def _with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
     """The rows that have one of the values in a column; all rows where none is named."""
+    if not column:
+        return frame
+    if (held := rows_at_hand(frame)) is not None:
+        is_wanted = pc.is_in(held[column], pa.array(values, held[column].type), skip_nulls=True)
+        return frame_from_arrow(frame.sparkSession, held.filter(is_wanted), frame.schema)
     if len(values) <= _NAMED:
-        return frame.where(F.col(column).isin(list(values))) if column else frame
+        return frame.where(F.col(column).isin(list(values)))
     kept = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
     return frame.join(F.broadcast(kept), column, "left_semi")

@@ -20,7 +20,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.delta.protocol import rows_of
+from clwl_spark.delta.protocol import add_actions, cached_rows, rows_of
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
 from clwl_spark.spark.frames import frame_from_arrow
@@ -44,13 +44,14 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
     """
     fields = json.loads(table.schema().to_json())
     types = StructType([StructField(x.name, x.dataType) for x in StructType.fromJson(fields)])
-    actions = pa.table(table.get_add_actions(flatten=True))
+    actions = add_actions(table)
     counted = actions["num_records"].to_pylist()
     is_plain = not table.metadata().partition_columns and None not in counted
     is_small = None not in counted and sum(counted) <= INLINE_ROWS
     if is_small or (is_embedded(spark) and not is_plain):
         try:
-            rows = rows_of(table).to_table()
+            cached = cached_rows(table)
+            rows = rows_of(table).to_table() if cached is None else cached
         except (DeltaError, OSError, pa.ArrowException):
             if is_embedded(spark):
                 raise

@@ -8,12 +8,11 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
-import pyarrow as pa
 from pyspark.sql import SparkSession
 
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.opening import has_log
-from clwl_spark.delta.protocol import is_odd_place, odd_place, opened, unread_features
+from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, unread_features
 from clwl_spark.errors import EngineError
 from clwl_spark.settings import Settings
 from clwl_spark.spark.embedded import embedded_session, is_embedded, why_not_here
@@ -192,5 +191,5 @@ def _seen_table(folder: str) -> _Seen:
         return _Seen(reason=f"delta-rs cannot read the log of table '{name_of(folder)}'")
     if lacks := unread_features(table):
         return _Seen(reason=f"table '{name_of(folder)}' needs a reader with {', '.join(lacks)}")
-    counted = pa.table(table.get_add_actions())["num_records"].to_pylist()
+    counted = add_actions(table)["num_records"].to_pylist()
     return _Seen(sum(x or 0 for x in counted))

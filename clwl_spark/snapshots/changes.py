@@ -18,6 +18,7 @@ from clwl_spark.snapshots.channels import (
 )
 from clwl_spark.snapshots.differences import PAIR, Differences
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, in_clusters, viewers
+from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import columns as c
 
@@ -40,6 +41,8 @@ def resets(wanted: DataFrame, differences: Differences, keep: Materialize) -> Da
     """
     topology = differences.topology
     touched = keep(_ends(wanted, differences))
+    if is_known_empty(touched):
+        return wanted.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
     two = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
     ends = broadcast_if_small(touched.select(VIEWER, c.QMGR, two).distinct(), keep)
     known = keep(viewers(ends.select(*VIEW_KEY).distinct(), topology))

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import reduce
 from typing import Any, Final
 
+import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
@@ -13,6 +14,7 @@ from clwl_spark.mq import vocabulary as v
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.inspection import STATE
 from clwl_spark.snapshots.views import DEFAULTS
+from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
 
@@ -99,15 +101,27 @@ def diff(lake: Lake, before: str, after: str) -> DataFrame:
         InputError: there is no such snapshot.
     """
     require_snapshots(lake, before, after)
-    frames = [_of_table(lake, TABLES[name], before, after) for name in STATE]
+    rows = {x: lake.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in STATE}
+    changed = [x for x in STATE if _may_differ(rows[x], TABLES[x], before, after)] or STATE[:1]
+    frames = [_of_table(rows[x], TABLES[x], before, after) for x in changed]
     return reduce(DataFrame.unionByName, frames)
 
 
-def _of_table(lake: Lake, table: Table, before: str, after: str) -> DataFrame:
+def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
+    """False where a table's rows are at hand, and the same in both snapshots."""
+    held = rows_at_hand(rows)
+    if held is None:
+        return True
+    compared = [x for x in table.names if x not in (c.SNAPSHOT_ID, *_NO_ATTRIBUTES)]
+    held = held.sort_by([(x, "ascending") for x in table.keys])
+    old, new = (held.filter(pc.equal(held[c.SNAPSHOT_ID], x)) for x in (before, after))
+    return not old.select(compared).equals(new.select(compared))
+
+
+def _of_table(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
     """The changes of one table; grain as `diff`."""
     keys = [key for key in table.keys if key != c.SNAPSHOT_ID]
     attributes = [x.name for x in table.columns if not x.key and x.name not in _NO_ATTRIBUTES]
-    rows = lake.read_or_empty(table.name, c.SNAPSHOT_ID, [before, after])
     whole = F.struct(*attributes)
     sides = [
         rows.where(F.col(c.SNAPSHOT_ID) == name).select(*keys, whole.alias(side))

@@ -39,12 +39,18 @@ def frame_from_rows(
         rows: cells in the order of the schema, or by name; a moment without zone is in UTC.
         schema: the columns, as types or in Spark's words.
     """
-    types = cast(StructType, DataType.fromDDL(schema)) if isinstance(schema, str) else schema
+    types = _parsed(schema) if isinstance(schema, str) else schema
     wanted = to_arrow_schema(types)
     cells = [_in_order(row, wanted.names) for row in rows]
     by_column = zip(*cells, strict=True) if cells else ([] for _ in wanted)
     columns = [pa.array(x, y.type) for x, y in zip(by_column, wanted, strict=True)]
     return frame_from_arrow(spark, pa.table(columns, schema=wanted), types)
+
+
+@cache
+def _parsed(columns: str) -> StructType:
+    """Columns in Spark's words, which PySpark sends to its engine to have them read."""
+    return cast(StructType, DataType.fromDDL(columns))
 
 
 def frame_from_arrow(
@@ -94,6 +100,12 @@ def rows_at_hand(frame: DataFrame) -> pa.Table | None:
     What no row has need not be looked for: plans are smaller then, and planned faster.
     """
     return vars(frame).get(_ROWS)
+
+
+def is_known_empty(frame: DataFrame) -> bool:
+    """Whether a frame's rows are at hand, and there are none."""
+    rows = rows_at_hand(frame)
+    return rows is not None and not rows.num_rows
 
 
 def known_to_have(frame: DataFrame, types: StructType) -> None:

@@ -48,6 +48,8 @@ def require(frame: DataFrame, table: Table) -> DataFrame:
     """
     found = dict(frame.dtypes)
     refuse_wrong(found, table)
+    if [*found.items()] == [(x.name, x.type) for x in table.columns]:
+        return frame
     columns = [_typed(x, found.get(x.name), table).alias(x.name) for x in table.columns]
     judged = [x for x in table.columns if x.name in _JUDGED and _may_fail(x, found.get(x.name))]
     lost = (

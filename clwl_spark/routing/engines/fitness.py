@@ -6,12 +6,11 @@ Every command asks, and most route nothing.
 from dataclasses import dataclass
 from typing import Final
 
-import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.delta.commits import unreadable, unwritable
 from clwl_spark.delta.files import greatest_rows, is_absent
-from clwl_spark.delta.protocol import is_odd_place, odd_place, opened, rows_of
+from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, rows_of
 from clwl_spark.routing.ledger.runs import DONE, RUNNING
 from clwl_spark.settings import Settings
 from clwl_spark.storage.places import is_store, is_uri, joined
@@ -74,7 +73,7 @@ def count_waiting(messages: str, runs: str) -> int:
     table, done = opened(messages), opened(runs)
     if table is None:
         return 0
-    rows = pa.table(table.get_add_actions())["num_records"].to_pylist()
+    rows = add_actions(table)["num_records"].to_pylist()
     routed = 0
     if done is not None:
         counts = rows_of(done).to_table(["messages"])

@@ -23,7 +23,7 @@ from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.differences import Differences, pair_rows
 from clwl_spark.snapshots.views import VIEWER, Topology, in_clusters, viewers
-from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import frame_from_rows, is_known_empty, rows_at_hand
 from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
@@ -221,10 +221,13 @@ class PlanMaker:
 
     def _with_epochs(self, plans: DataFrame) -> DataFrame:
         """Add `reset_epoch`: resets of the queue manager up to the plan's snapshot."""
+        known = self.known_resets()
+        if is_known_empty(known):
+            return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
         placed = plans.join(F.broadcast(self._positions()), c.SNAPSHOT_ID).select(
             c.PLAN_ID, c.QMGR, POSITION
         )
-        at = self.known_resets().select(c.QMGR, F.col(POSITION).alias("reset_at"))
+        at = known.select(c.QMGR, F.col(POSITION).alias("reset_at"))
         epochs = (
             placed.join(at, c.QMGR)
             .where(F.col("reset_at") <= F.col(POSITION))
