@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.compiled import compiled, inlined
+from clwl_spark.algorithm.compiled import compiled, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 Longs = NDArray[np.int64]
@@ -167,7 +167,7 @@ def route_as_wanted(
         begin = end
 
 
-@compiled
+@internal
 def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlined are dear
     puts: Puts,
     choices: Choices,
@@ -225,7 +225,7 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
     _settle(standing, start, number, shift, history)
 
 
-@compiled
+@internal
 def _wanted(route: int, at: int, wanted: Longs, default: Longs) -> int:
     """The route that is taken in place of the algorithm's, which is noted; its own as a rule."""
     default[at] = route
@@ -244,7 +244,7 @@ def _follows(key: int, put_time: int, ttl: int, key_route: Longs, key_time: Long
     return True
 
 
-@compiled
+@internal
 def _layout(channels: int) -> tuple[int, int]:
     """Bits of a number in a standing, and the choices that fit before it is made anew.
 
@@ -258,7 +258,7 @@ def _layout(channels: int) -> tuple[int, int]:
     return max(room_bits, bits) + 1, 1 << room_bits
 
 
-@compiled
+@internal
 def _stand(balance: Longs, shift: int, room: int, standing: Longs, start: Longs) -> int:
     """One integer per channel that orders as (factor, number) do: the factor above `shift` bits.
 
@@ -277,11 +277,11 @@ def _stand(balance: Longs, shift: int, room: int, standing: Longs, start: Longs)
             level += min(balance[at, 1] - before, 1000 * room + 1)
         before = balance[at, 1]
         standing[at] |= level << shift
-    start[:] = standing
+        start[at] = standing[at]
     return len(balance)
 
 
-@compiled
+@internal
 def _settle(standing: Longs, start: Longs, number: int, shift: int, history: History) -> None:
     """Bring into the history what was chosen since `start`; numbers above the ranks are new."""
     counter, balance = history.counter, history.balance
@@ -294,7 +294,7 @@ def _settle(standing: Longs, start: Longs, number: int, shift: int, history: His
     counter[0] += number - ranks
 
 
-@compiled
+@internal
 def _looked_at(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
     """Bits of a standing that decide each choice: as a rule the factor counts with weights only."""
     bits = np.full(route_start.shape[0] - 1, -1 if by_factor else low, dtype=np.int64)
@@ -344,7 +344,7 @@ def recent_routes(
     return kept
 
 
-@compiled
+@internal
 def _best_recent(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> int:

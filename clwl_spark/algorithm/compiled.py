@@ -1,9 +1,14 @@
-"""Loops that numba compiles, and keeps compiled where it can write."""
+"""Loops that numba compiles, and keeps compiled where it can write.
+
+Whoever comes first waits for the compiler. Within a loop, arrays are copied cell by cell: for
+`a[:] = b` numba compiles the wording of an error, and much of its library of strings with it.
+"""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from numba import njit
+from numba.extending import register_jitable
 
 Loop = TypeVar("Loop", bound=Callable[..., Any])
 
@@ -11,6 +16,12 @@ Loop = TypeVar("Loop", bound=Callable[..., Any])
 def compiled(loop: Loop) -> Loop:
     """As `njit`, and what was compiled is kept for other processes."""
     return _compiled(loop)
+
+
+def internal(loop: Loop) -> Loop:
+    """A part of compiled loops, and kept with them. Called by Python, it is plain Python."""
+    made: Loop = register_jitable(no_cfunc_wrapper=True)(loop)
+    return made
 
 
 def inlined(loop: Loop) -> Loop:
@@ -21,7 +32,7 @@ def inlined(loop: Loop) -> Loop:
 def _compiled(loop: Loop, **options: Any) -> Loop:  # noqa: ANN401  (as `njit`)
     """The loop; each process compiles it where neither the package nor a cache can be written."""
     try:
-        made: Loop = njit(cache=True, **options)(loop)
+        made: Loop = njit(cache=True, no_cfunc_wrapper=True, **options)(loop)
     except RuntimeError:
         made = njit(**options)(loop)
     return made

@@ -19,7 +19,7 @@ from clwl_spark.algorithm.choose import (
     Puts,
     bring_resets,
 )
-from clwl_spark.algorithm.compiled import compiled
+from clwl_spark.algorithm.compiled import compiled, internal
 from clwl_spark.algorithm.replay import best_route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
@@ -99,7 +99,7 @@ def follow(
             history.key_time[key] = puts.put_time[message]
 
 
-@compiled
+@internal
 def _stretch(
     begin: int, end: int, puts: Puts, seen: Seen, held: Verdicts
 ) -> tuple[Puts, Seen, Verdicts]:
@@ -158,7 +158,7 @@ def wrong_of(
     return wrong
 
 
-@compiled
+@internal
 def _differing(verdict: Ints) -> int:
     count = 0
     for one in verdict:
@@ -184,7 +184,7 @@ def weighted(choices: Choices, channel: int, weight: int) -> Choices:
     )
 
 
-@compiled
+@internal
 def _copied(history: History) -> History:
     return History(
         history.counter.copy(),
@@ -196,7 +196,7 @@ def _copied(history: History) -> History:
     )
 
 
-@compiled
+@internal
 def _bring(snapshot: int, history: History) -> None:
     """Bring the resets of a snapshot, where it is newer than all before."""
     if snapshot > history.brought[0]:
@@ -204,7 +204,7 @@ def _bring(snapshot: int, history: History) -> None:
         history.brought[0] = snapshot
 
 
-@compiled
+@internal
 def _foretold(plan: int, choices: Choices, history: History) -> int:
     """Take what the algorithm does for a message's choices; the last route, or NOT_CHOSEN."""
     route = NOT_CHOSEN
@@ -214,7 +214,7 @@ def _foretold(plan: int, choices: Choices, history: History) -> int:
     return route
 
 
-@compiled
+@internal
 def _held(
     plan: int, pattern: int, choices: Choices, history: History, seen: Seen, most: int
 ) -> tuple[int, int, int]:
@@ -230,12 +230,13 @@ def _held(
         route = best_route(choice, mruc, choices, history.balance, False)
         if seen.fits[pattern, route]:
             return route, AGREES, supposed
-    history.balance[:, :] = before
+    for at in range(before.shape[0]):
+        history.balance[at, 0], history.balance[at, 1] = before[at, 0], before[at, 1]
     history.counter[0] = counter
     return _meant(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
 
 
-@compiled
+@internal
 def _fits(pattern: int, plan: int, route: int, seen: Seen) -> bool:
     """Whether a record may mean a route, or the plan's end where there is none."""
     if route == NOT_CHOSEN:
@@ -243,7 +244,7 @@ def _fits(pattern: int, plan: int, route: int, seen: Seen) -> bool:
     return bool(seen.fits[pattern, route])
 
 
-@compiled
+@internal
 def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
     """Whether the key is bound still; if so its time goes on, else it is forgotten."""
     if history.key_route[key] == NOT_CHOSEN:
@@ -255,7 +256,7 @@ def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
     return True
 
 
-@compiled
+@internal
 def _meant(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     """The route that a record means: of its choice, else of any; NOT_CHOSEN = none."""
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
@@ -271,7 +272,7 @@ def _meant(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     return best
 
 
-@compiled
+@internal
 def _take(route: int, choices: Choices, history: History) -> None:
     """Count a choice."""
     if route == NOT_CHOSEN:
