@@ -85,6 +85,7 @@ clean: ## remove .venv and everything that was built
 
 $(PACKAGE): $(LIBRARIES)
 	@$(RUN) -m pip install --quiet --no-deps --no-build-isolation --no-index --editable .
+	@$(RUN) -m compileall -q -j 0 clwl_spark # as pip does for a wheel; Python may be told not to
 	@rm -f $(VENV)/clwl-[0-9]*
 	@touch $@
 
@@ -116,6 +117,7 @@ $(LIBRARIES):
 	  echo "clwl needs Python 3.11 or newer; found none, or an older one: make PYTHON=/path/to/python3.11 ..." >&2; exit 1; }
 	@$(RUN) -c '' 2>/dev/null || $(PYTHON) -m venv --clear $(VENV)
 	@echo "installing the libraries of requirements.txt into $(VENV); a few minutes, once"
-	@$(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.txt
+	@$(RUN) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements.txt
+	@$(RUN) -W ignore -m compileall -qq -j 0 -x 'site-packages/.*/tests/' $(VENV)/lib || true # on all cores; as for pip, a file that is no Python is no fault
 	@rm -f $(VENV)/ready-[0-9]*
 	@touch $@

@@ -24,10 +24,7 @@ JAVA_OPTIONS = (
     "-XX:+UseSerialGC",
     "-Xms2g",
     "-Xmn1g",
-    "-XX:Tier4InvocationThreshold=20000",
-    "-XX:Tier4MinInvocationThreshold=2500",
-    "-XX:Tier4CompileThreshold=60000",
-    "-XX:Tier4BackEdgeThreshold=160000",
+    "-XX:TieredStopAtLevel=1",
 )
 
 
@@ -42,9 +39,8 @@ def spark(request: pytest.FixtureRequest) -> Iterator[SparkSession]:
 def _apache_spark() -> Iterator[SparkSession]:
     """One session for all tests that Spark has to run: two cores, two shuffle partitions.
 
-    It lives long enough for Java's second compiler to pay, which took a third of Java's time for
-    methods that few tests call; it now waits for more calls. Its Java can serve Spark Connect as
-    well (tests/connect/conftest.py).
+    Java's second compiler is left out: the tests meet ever new code with few rows, and it took a
+    third of Java's time. Its Java can serve Spark Connect as well (tests/connect/conftest.py).
     """
     session = local_session(
         {
