@@ -27,6 +27,7 @@ from clwl_spark.cli.commands import (
     ask,
     assert_,
     conform,
+    ddl,
     demo,
     diff,
     doctor,
@@ -101,6 +102,7 @@ PANELS: Final = {
     ),
     "The lake's tables": (
         init.init,
+        ddl.ddl,
         maintain.maintain,
         upgrade.upgrade,
         state.state,

@@ -18,7 +18,7 @@ from pyarrow.dataset import Dataset, FileSystemDataset, dataset
 from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.opening import has_log
 from clwl_spark.delta.protocol import add_actions, cached_rows, opened, rows_of, unread_features
-from clwl_spark.storage.files import first_missing, names_in, read_text
+from clwl_spark.storage.files import files_in, first_missing, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 from clwl_spark.tables.moments import MILLISECOND, moment_at
 
@@ -282,9 +282,8 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
         application: of the transactions.
     """
     found: dict[str, int] = {}
-    log = joined(folder, LOG)
-    for entry in (x for x in names_in(log) if x.endswith(_COMMIT)):
-        actions = [json.loads(x) for x in read_text(joined(log, entry)).splitlines()]
+    for commit in (x for x in files_in(joined(folder, LOG)) if x.name.endswith(_COMMIT)):
+        actions = [json.loads(x) for x in read_text(commit.place).splitlines()]
         own = [x["txn"]["version"] for x in actions if _is_of(x, application)]
         if own:
             found |= {unquote(x["add"]["path"]): int(own[0]) for x in actions if "add" in x}

@@ -7,19 +7,21 @@ last line of a batch's file in `offsets` says where it ends in the table's log, 
 
 import json
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
+
+from clwl_spark.storage.files import files_in, is_file, read_text
+from clwl_spark.storage.places import joined
 
 
 @dataclass(frozen=True, slots=True)
 class Offsets:
-    """A checkpoint on this machine.
+    """A checkpoint on this machine, or in an object store.
 
     Attributes:
         folder: the checkpoint's.
     """
 
-    folder: Path
+    folder: str
 
     def batches(self) -> list[int]:
         """Numbers of the batches that have begun, ascending."""
@@ -31,11 +33,11 @@ class Offsets:
 
     def has_begun(self, batch: int) -> bool:
         """Whether a batch has begun."""
-        return (self.folder / "offsets" / str(batch)).exists()
+        return is_file(joined(self.folder, "offsets", str(batch)))
 
     def is_done(self, batch: int) -> bool:
         """Whether a batch is done, in the checkpoint's own words."""
-        return (self.folder / "commits" / str(batch)).exists()
+        return is_file(joined(self.folder, "commits", str(batch)))
 
     def is_last(self, batch: int) -> bool:
         """Whether a batch is done and no other one has begun."""
@@ -43,7 +45,7 @@ class Offsets:
 
     def end(self, batch: int) -> dict[str, Any]:
         """Where a batch ends in the table's log; nothing where the checkpoint does not say it."""
-        return _object((self.folder / "offsets" / str(batch)), -1)
+        return _object(joined(self.folder, "offsets", str(batch)), -1)
 
     def whole_end(self, batch: int) -> tuple[str, int] | None:
         """Delta's id of the table, and its last version that was taken whole with a batch.
@@ -60,18 +62,17 @@ class Offsets:
 
     def query_id(self) -> str:
         """The id that Spark gave the checkpoint before its first batch; '' = there is none."""
-        return str(_object(self.folder / "metadata", 0).get("id", ""))
+        return str(_object(joined(self.folder, "metadata"), 0).get("id", ""))
 
     def _numbers(self, part: str) -> list[int]:
-        folder = self.folder / part
-        names = [x.name for x in folder.iterdir()] if folder.is_dir() else []
+        names = [x.name for x in files_in(joined(self.folder, part))]
         return sorted(int(x) for x in names if x.isdecimal())
 
 
-def _object(file: Path, line: int) -> dict[str, Any]:
+def _object(file: str, line: int) -> dict[str, Any]:
     """What a line of a file says in JSON; nothing where it says nothing."""
     try:
-        found = json.loads(file.read_text().splitlines()[line])
+        found = json.loads(read_text(file).splitlines()[line])
     except (OSError, ValueError, IndexError):
         return {}
     return found if isinstance(found, dict) else {}

@@ -1,4 +1,4 @@
-"""A Delta table in a folder of this machine, kept small: compaction, vacuum, checkpoint, log.
+"""A Delta table in a folder or an object store, kept small: compaction, vacuum, checkpoint, log.
 
 delta-rs compacts, writes checkpoints and says which files no version needs. They are deleted here:
 so a dry run knows them all, the table gets no commit for it, and files stay that a version within
@@ -13,15 +13,17 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
 
-import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.exceptions import CommitFailedError
 
 from clwl_spark.delta.creation import LOG
+from clwl_spark.delta.opening import delta_table
+from clwl_spark.delta.protocol import add_actions
+from clwl_spark.storage.files import Listed, delete_file, files_in, is_file, read_text, size_of
+from clwl_spark.storage.places import joined, name_of
 
 _TARGET_SIZE: Final = ("delta.targetFileSize", 100 * 2**20)
 """Bytes of a file that compaction makes, and up to which it takes one: delta-rs' own default."""
@@ -33,6 +35,7 @@ _COMMITS_A_CHECKPOINT: Final = 10
 _ATTEMPTS: Final = 3
 _OF_VERSION: Final = re.compile(r"(\d{20})\.")
 _CHECKPOINT: Final = re.compile(r"(\d{20})\.checkpoint\.parquet")
+_COMMIT: Final = re.compile(r"\d{20}\.json")
 _FEED: Final = "_change_data/"
 
 
@@ -89,7 +92,7 @@ def maintain_folder(
     """Compact a table, delete what no version of the last `keep` needs, and shorten its log.
 
     Args:
-        folder: of the Delta table, on this machine; delta-rs knows all of its features.
+        folder: of the Delta table; delta-rs knows all of its features.
         permission: what may be done.
         keep: how long deleted files and log files stay; longer where the table's properties say so.
         dry_run: change nothing, and say what would be done.
@@ -97,22 +100,25 @@ def maintain_folder(
     Raises:
         DeltaError: the table is damaged.
         OSError: a file cannot be deleted.
+        StorageError: the store does not answer, or refuses.
     """
-    gone, orphans = _unneeded(folder, keep) if permission.vacuum else ([], 0)
-    logs = expired_log_files(folder, keep, permission.log_from) if permission.vacuum else []
-    freed = sum(x.stat().st_size for x in (*gone, *logs))
-    allowed = _while_the_log_is_kept(folder, permission, logs)
-    before = len(_sizes(DeltaTable(folder)))
-    after, note = _compacted(folder, dry_run=dry_run) if allowed.compact else (before, "")
-    checkpoint = None
-    if allowed.checkpoint:
-        checkpoint = _checkpoint_due(folder, 1 if dry_run and after != before else 0)
+    table = delta_table(folder)
+    log = files_in(joined(folder, LOG))
+    gone, orphans = _unneeded(folder, table, log, keep) if permission.vacuum else ([], 0)
+    logs = _expired(table, log, keep, permission.log_from) if permission.vacuum else []
+    freed = sum(map(size_of, gone)) + sum(x.size for x in logs)
+    allowed = _while_the_log_is_kept(table, log, permission, logs)
+    before = len(_sizes(table))
+    after, note = _compacted(table, dry_run=dry_run) if allowed.compact else (before, "")
+    version = table.version() + (1 if dry_run and after != before else 0)
+    checkpoint = _checkpoint_due(log, version) if allowed.checkpoint else None
     if not dry_run:
         if checkpoint is not None:
-            DeltaTable(folder).create_checkpoint()
-        _delete((*gone, *logs))
+            table.create_checkpoint()
+        for file in (*gone, *(x.place for x in logs)):
+            delete_file(file)
     return TableUpkeep(
-        Path(folder).name,
+        name_of(folder),
         before,
         after,
         len(gone),
@@ -124,42 +130,42 @@ def maintain_folder(
     )
 
 
-def expired_log_files(folder: str, keep: timedelta, log_from: int | None) -> list[Path]:
+def _expired(
+    table: DeltaTable, log: Sequence[Listed], keep: timedelta, log_from: int | None
+) -> list[Listed]:
     """Files of the log that no version within `keep`, and nobody who reads on, needs.
 
     All versions from a checkpoint on can be built again, so commits before one that is itself
-    older than `keep` may go.
+    older than `keep` may go; and so may commits of killed writers that never got their name.
 
     Args:
-        folder: of the table.
+        table: the table.
+        log: the files of its log.
         keep: or the table's own log retention, if that is longer.
         log_from: as in `Permission`.
     """
-    oldest = _now() - max(keep, _retention(DeltaTable(folder), *_LOG_RETENTION))
-    return [*_before_checkpoint(folder, oldest, log_from), *_left_by_writers(folder, oldest)]
+    oldest = _now() - max(keep, _retention(table, *_LOG_RETENTION))
+    unnamed = [x for x in log if x.name.endswith(".tmp") and x.changed_at <= oldest]
+    return [*_before_checkpoint(log, oldest, log_from), *unnamed]
 
 
-def _before_checkpoint(folder: str, oldest: datetime, log_from: int | None) -> list[Path]:
+def _before_checkpoint(
+    log: Sequence[Listed], oldest: datetime, log_from: int | None
+) -> list[Listed]:
     """Log files older than a moment, and than the last checkpoint before that moment."""
-    files = [x for x in Path(folder, LOG).iterdir() if _OF_VERSION.match(x.name)]
-    expired = {x: int(x.name[:20]) for x in files if _changed_at(x) <= oldest}
+    files = [x for x in log if _OF_VERSION.match(x.name)]
+    expired = {x: int(x.name[:20]) for x in files if x.changed_at <= oldest}
     checkpoints = [
         version
         for x, version in expired.items()
         if _CHECKPOINT.fullmatch(x.name) and (log_from is None or version < log_from)
     ]
     first = max(checkpoints, default=0)
-    return sorted(x for x, version in expired.items() if version < first)
+    return [x for x, version in expired.items() if version < first]
 
 
-def _left_by_writers(folder: str, oldest: datetime) -> list[Path]:
-    """Commits of killed writers that never got their name."""
-    return [x for x in Path(folder, LOG).glob("*.tmp") if _changed_at(x) <= oldest]
-
-
-def _compacted(folder: str, *, dry_run: bool) -> tuple[int, str]:
+def _compacted(table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
     """Compact a table; its data files then, and why it was not done if it was not."""
-    table = DeltaTable(folder)
     sizes = _sizes(table)
     planned = files_after_compaction(sizes, _target_size(table))
     if dry_run or planned == len(sizes):
@@ -168,10 +174,10 @@ def _compacted(folder: str, *, dry_run: bool) -> tuple[int, str]:
         try:
             table.optimize.compact()
         except CommitFailedError:
-            table = DeltaTable(folder)
+            table.update_incremental()
             continue
-        return len(_sizes(DeltaTable(folder))), ""
-    return len(_sizes(DeltaTable(folder))), (
+        return len(_sizes(table)), ""
+    return len(_sizes(table)), (
         "not compacted: others change the table just now; run the command again"
     )
 
@@ -192,18 +198,19 @@ def files_after_compaction(sizes: Sequence[int], target: int) -> int:
     return files
 
 
-def _unneeded(folder: str, keep: timedelta) -> tuple[list[Path], int]:
+def _unneeded(
+    folder: str, table: DeltaTable, log: Sequence[Listed], keep: timedelta
+) -> tuple[list[str], int]:
     """Data files that no version within `keep` needs, and how many of them no version ever had."""
-    table = DeltaTable(folder)
     kept = max(keep, _retention(table, *_FILE_RETENTION))
     found = [x for x in _vacuumed(table, kept, full=True) if x.endswith(".parquet")]
     if not found:
         return [], 0
-    named, removed_since = _in_log(folder, _now() - kept)
-    gone = [x for x in found if x not in removed_since and Path(folder, x).is_file()]
+    named, removed_since = _in_log(log, _now() - kept)
+    gone = [x for x in found if x not in removed_since and is_file(joined(folder, x))]
     named |= set(_vacuumed(table, kept, full=False))
     orphans = [x for x in gone if x not in named and not x.startswith(_FEED)]
-    return [Path(folder, x) for x in gone], len(orphans)
+    return [joined(folder, x) for x in gone], len(orphans)
 
 
 def _vacuumed(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
@@ -212,13 +219,13 @@ def _vacuumed(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
     return table.vacuum(hours, dry_run=True, enforce_retention_duration=False, full=full)
 
 
-def _in_log(folder: str, since: datetime) -> tuple[set[str], set[str]]:
+def _in_log(log: Sequence[Listed], since: datetime) -> tuple[set[str], set[str]]:
     """Files that the log's commits name; those that commits since a moment have removed."""
     named: set[str] = set()
     removed: set[str] = set()
-    for commit in Path(folder, LOG).glob(f"{'[0-9]' * 20}.json"):
-        is_young = _changed_at(commit) > since
-        for kind, path in _paths(commit.read_text().splitlines()):
+    for commit in (x for x in log if _COMMIT.fullmatch(x.name)):
+        is_young = commit.changed_at > since
+        for kind, path in _paths(read_text(commit.place).splitlines()):
             named.add(path)
             if kind == "remove" and is_young:
                 removed.add(path)
@@ -234,18 +241,21 @@ def _paths(commit: Iterable[str]) -> Iterator[tuple[str, str]]:
                 yield kind, unquote(found["path"])
 
 
-def _while_the_log_is_kept(folder: str, permission: Permission, logs: Sequence[Path]) -> Permission:
+def _while_the_log_is_kept(
+    table: DeltaTable, log: Sequence[Listed], permission: Permission, logs: Sequence[Listed]
+) -> Permission:
     """What may be done by delta-rs, which shortens the log whenever it commits or checkpoints.
 
     It goes by the table's own retention, and knows neither `keep` nor who reads on.
 
     Args:
-        folder: of the table.
+        table: the table.
+        log: the files of its log.
         permission: what may be done as far as rows and files go.
         logs: files of the log that may go.
     """
-    oldest = _now() - _retention(DeltaTable(folder), *_LOG_RETENTION)
-    if set(_before_checkpoint(folder, oldest, None)) <= set(logs):
+    oldest = _now() - _retention(table, *_LOG_RETENTION)
+    if set(_before_checkpoint(log, oldest, None)) <= set(logs):
         return permission
     why = permission.why or (
         "not compacted: delta-rs would delete commits with it that --keep or a stream needs; set "
@@ -254,24 +264,18 @@ def _while_the_log_is_kept(folder: str, permission: Permission, logs: Sequence[P
     return replace(permission, compact=False, checkpoint=False, why=why)
 
 
-def _checkpoint_due(folder: str, to_come: int) -> int | None:
-    """The version that the log should get a checkpoint of, after so many commits; None = none."""
-    names = [x.name for x in Path(folder, LOG).iterdir()]
-    last = max((int(x[:20]) for x in names if ".checkpoint." in x), default=0)
-    version = DeltaTable(folder).version() + to_come
+def _checkpoint_due(log: Sequence[Listed], version: int) -> int | None:
+    """The version, if the log should get a checkpoint of it; else None."""
+    last = max(
+        (int(x.name[:20]) for x in log if _OF_VERSION.match(x.name) and ".checkpoint." in x.name),
+        default=0,
+    )
     return version if version - last >= _COMMITS_A_CHECKPOINT else None
-
-
-def _delete(files: Iterable[Path]) -> None:
-    """Delete files, and the checksums that Hadoop's file system has put beside them."""
-    for file in files:
-        file.unlink(missing_ok=True)
-        file.with_name(f".{file.name}.crc").unlink(missing_ok=True)
 
 
 def _sizes(table: DeltaTable) -> list[int]:
     """Bytes of the version's data files."""
-    return [int(x) for x in pa.table(table.get_add_actions())["size_bytes"].to_pylist()]
+    return [int(x) for x in add_actions(table)["size_bytes"].to_pylist()]
 
 
 def _target_size(table: DeltaTable) -> int:
@@ -288,14 +292,6 @@ def _retention(table: DeltaTable, name: str, default: timedelta) -> timedelta:
     parts = _INTERVAL.findall(text)
     found = sum((int(n) * timedelta(**{f"{unit}s": 1}) for n, unit in parts), timedelta())
     return found or _FOREVER
-
-
-def _changed_at(file: Path) -> datetime:
-    """When a file was changed; now, where its writer has just given it another name."""
-    try:
-        return datetime.fromtimestamp(file.stat().st_mtime, UTC)
-    except FileNotFoundError:
-        return _now()
 
 
 def _now() -> datetime:

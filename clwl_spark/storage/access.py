@@ -17,9 +17,15 @@ from pydantic import BaseModel, ConfigDict, Field
 from clwl_spark.storage.places import parts_of, store_kind
 
 _REGIONS: Final = ("AWS_REGION", "AWS_DEFAULT_REGION")
-_ENDPOINTS: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
+_ENDPOINTS: Final = {
+    "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
+    "azure": ("AZURE_ENDPOINT", "AZURE_STORAGE_ENDPOINT"),
+    "gs": ("GOOGLE_BASE_URL",),
+}
+"""Variables that may have a store's address, by its kind; the libraries are told the last one."""
 _S3A: Final = "spark.hadoop.fs.s3a"
-_ALLOW_HTTP: Final = "AWS_ALLOW_HTTP"
+_ALLOW_HTTP: Final = {"s3": "AWS_ALLOW_HTTP", "azure": "AZURE_ALLOW_HTTP"}
+"""The client of Google's store allows it by itself."""
 _FIRST_WAIT: Final = timedelta(milliseconds=100)
 _LONGEST_WAIT: Final = timedelta(seconds=5)
 
@@ -29,7 +35,7 @@ class Storage(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
-    endpoint: Annotated[str, Field(pattern=r"^(https?://[\w.:\[\]-]+/?)?$")] = ""
+    endpoint: Annotated[str, Field(pattern=r"^(https?://[\w.:\[\]-]+(/\w+)?/?)?$")] = ""
     region: Annotated[str, Field(pattern=r"^[\w-]*$")] = ""
     timeout_seconds: Annotated[int, Field(ge=1, le=3600)] = 30
     retries: Annotated[int, Field(ge=0, le=100)] = 10
@@ -88,34 +94,35 @@ def options(place: str) -> dict[str, str]:
         "max_retries": str(found.retries),
         "retry_timeout": f"{int(_all_tries(found).total_seconds())}s",
     }
-    return given | (_of_s3(found) if kind == "s3" else {})
+    return given | _address(found, kind)
 
 
 def sail_variables() -> dict[str, str]:
     """What Sail takes from the environment, as long as its session lives."""
-    return _of_s3(in_use())
+    return {x: y for kind in _ENDPOINTS for x, y in _address(in_use(), kind).items()}
 
 
 def spark_settings() -> dict[str, str]:
     """Settings of a session of Spark by which Hadoop's S3A reaches the same store."""
     found = in_use()
-    given = {f"{_S3A}.endpoint": _endpoint(found), f"{_S3A}.endpoint.region": _region(found)}
-    if _endpoint(found):
+    given = {f"{_S3A}.endpoint": _endpoint(found, "s3"), f"{_S3A}.endpoint.region": _region(found)}
+    if _endpoint(found, "s3"):
         given[f"{_S3A}.path.style.access"] = "true"
     given["spark.hadoop.fs.s3.impl"] = "org.apache.hadoop.fs.s3a.S3AFileSystem"
     return {name: value for name, value in given.items() if value}
 
 
-def _of_s3(storage: Storage) -> dict[str, str]:
-    endpoint, region = _endpoint(storage), _region(storage)
-    given = {"AWS_ENDPOINT_URL": endpoint, "AWS_REGION": region}
-    if endpoint.startswith("http:"):
-        given[_ALLOW_HTTP] = "true"
+def _address(storage: Storage, kind: str) -> dict[str, str]:
+    """Where a kind of store is, as options that are variables of the environment as well."""
+    endpoint = _endpoint(storage, kind)
+    given = {_ENDPOINTS[kind][-1]: endpoint, "AWS_REGION": _region(storage) if kind == "s3" else ""}
+    if endpoint.startswith("http:") and kind in _ALLOW_HTTP:
+        given[_ALLOW_HTTP[kind]] = "true"
     return {name: value for name, value in given.items() if value}
 
 
-def _endpoint(storage: Storage) -> str:
-    return storage.endpoint.rstrip("/") or _first(_ENDPOINTS)
+def _endpoint(storage: Storage, kind: str) -> str:
+    return storage.endpoint.rstrip("/") or _first(_ENDPOINTS[kind])
 
 
 def _region(storage: Storage) -> str:
@@ -134,11 +141,12 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
     """
     from obstore.store import from_url  # noqa: PLC0415  (20 ms that lakes in folders do without)
 
-    found = in_use()
+    kind, found = store_kind(root), in_use()
     given: dict[str, Any] = {
+        "config": {x: y for x, y in _address(found, kind).items() if x != _ALLOW_HTTP.get(kind)},
         "client_options": {
             "timeout": timedelta(seconds=found.timeout_seconds),
-            "allow_http": _endpoint(found).startswith("http:"),
+            "allow_http": _endpoint(found, kind).startswith("http:"),
         },
         "retry_config": {
             "max_retries": found.retries,
@@ -146,9 +154,6 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
             "backoff": {"init_backoff": _FIRST_WAIT, "max_backoff": _LONGEST_WAIT, "base": 2},
         },
     }
-    if store_kind(root) == "s3":
-        named = _of_s3(found)
-        given["config"] = {x: y for x, y in named.items() if x != _ALLOW_HTTP}
     return from_url(root, **given)
 
 
@@ -158,26 +163,28 @@ def _all_tries(storage: Storage) -> timedelta:
 
 @lru_cache(maxsize=16)
 def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are not typed)
-    """Arrow's file system of the store at a root, for Parquet files."""
-    from pyarrow import fs  # noqa: PLC0415  (lakes in folders do without)
+    """Arrow's file system below the root of a store, for Parquet files.
 
-    kind, found = store_kind(root), in_use()
-    if kind == "s3":
-        given = {"region": _region(found), "endpoint_override": _endpoint(found)}
-        return fs.S3FileSystem(
-            **{name: value for name, value in given.items() if value},
-            request_timeout=found.timeout_seconds,
-            connect_timeout=found.timeout_seconds,
-            retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=found.retries + 1),
-        )
-    if kind == "gs":
-        return fs.GcsFileSystem(retry_time_limit=_all_tries(found))
-    account = root.partition("@")[2].partition(".")[0]
-    return fs.AzureFileSystem(account or os.environ.get("AZURE_STORAGE_ACCOUNT_NAME", ""))
+    Arrow's own clients of Azure and Google look for other credentials than delta-rs, `obstore`
+    and Sail do (no account key, no SAS token, no key of a service account): there it is delta-rs'.
+    """
+    from deltalake.fs import DeltaStorageHandler  # noqa: PLC0415  (`clwl --help` does without)
+    from pyarrow import fs  # noqa: PLC0415
+
+    if store_kind(root) != "s3":
+        return fs.PyFileSystem(DeltaStorageHandler(f"{root}/", options(root)))
+    found = in_use()
+    given = {"region": _region(found), "endpoint_override": _endpoint(found, "s3")}
+    buckets = fs.S3FileSystem(
+        **{name: value for name, value in given.items() if value},
+        request_timeout=found.timeout_seconds,
+        connect_timeout=found.timeout_seconds,
+        retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=found.retries + 1),
+    )
+    return fs.SubTreeFileSystem(root.partition("://")[2], buckets)
 
 
 def within(place: str) -> tuple[Any, str]:
     """Arrow's file system for a place in an object store, and the place's path there."""
     root, below = parts_of(place)
-    container = root.partition("://")[2].partition("@")[0]
-    return arrow_store(root), f"{container}/{below}".rstrip("/")
+    return arrow_store(root), below

@@ -6,8 +6,11 @@ import shutil
 import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
+from stat import S_ISREG
 from typing import Any, Final
 
 import pyarrow as pa
@@ -90,14 +93,70 @@ def read_text(file: str) -> str:
         return bytes(_obstore().get(store, path).bytes()).decode("utf-8")
 
 
-def names_in(folder: str) -> list[str]:
-    """Names of the files in a folder, in order; none where there is no folder."""
+@dataclass(frozen=True, slots=True)
+class Listed:
+    """A file of a folder: its place, its bytes, and when it was last changed."""
+
+    place: str
+    size: int
+    changed_at: datetime
+
+    @property
+    def name(self) -> str:
+        """Its name within the folder."""
+        return name_of(self.place)
+
+
+def files_in(folder: str) -> list[Listed]:
+    """The files in a folder, by name; none where there is no folder.
+
+    Raises:
+        StorageError: the store does not answer, or refuses.
+    """
     if not is_store(folder):
-        return sorted(x.name for x in Path(folder).iterdir()) if Path(folder).is_dir() else []
+        return [*_files_here(Path(folder))]
     store, path = _at(folder)
     with answers(folder):
         found = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
-    return sorted(name_of(x["path"]) for x in found)
+    return [
+        Listed(joined(folder, name_of(x["path"])), x["size"], x["last_modified"])
+        for x in sorted(found, key=lambda x: x["path"])
+    ]
+
+
+def folders_in(folder: str) -> list[str]:
+    """The places of the folders in a folder, as by `files_in`."""
+    if not is_store(folder):
+        return sorted(str(x) for x in Path(folder).glob("*") if x.is_dir())
+    store, path = _at(folder)
+    with answers(folder):
+        found = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
+    return sorted(joined(folder, name_of(x)) for x in found)
+
+
+def _files_here(folder: Path) -> Iterator[Listed]:
+    for file in sorted(folder.iterdir()) if folder.is_dir() else ():
+        try:
+            found = file.stat()
+        except FileNotFoundError:  # its writer has just given it another name
+            continue
+        if S_ISREG(found.st_mode):
+            yield Listed(str(file), found.st_size, datetime.fromtimestamp(found.st_mtime, UTC))
+
+
+def delete_file(file: str) -> None:
+    """Take a file away, here with the checksum that Hadoop has put beside it; it may be gone.
+
+    Raises:
+        OSError: it cannot be deleted.
+        StorageError: the store does not answer, or refuses.
+    """
+    if is_store(file):
+        with suppress(FileNotFoundError), answers(file):
+            _obstore().delete(*_at(file))
+        return
+    Path(file).unlink(missing_ok=True)
+    Path(file).with_name(f".{name_of(file)}.crc").unlink(missing_ok=True)
 
 
 def write_new(file: str, text: str) -> bool:

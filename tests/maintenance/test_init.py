@@ -159,3 +159,9 @@ def test_spark_makes_the_same_tables_by_the_sql(capsys, spark, tmp_path):
         as_made = described(lake.path(name))
         assert (json.loads(schema), comment) == (json.loads(as_made[0]), as_made[2])
         assert as_made[3].items() <= properties.items()
+
+
+def test_ddl_is_a_command_of_its_own(capsys):
+    told = document(capsys, ["ddl", "--catalog", "main.mq"])
+    assert told["ddl"].keys() == TABLES.keys()
+    assert told == document(capsys, ["init", "--ddl", "--catalog", "main.mq"])

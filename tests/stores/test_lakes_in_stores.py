@@ -1,18 +1,24 @@
 """A lake in an object store has the rows of one on the disk, by the same commands."""
 
+import json
 import subprocess
 import sys
+from datetime import timedelta
 
+import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from deltalake import DeltaTable, write_deltalake
 from lake_rows import rows_of, same, tables_of
 from object_stores import BUCKET
+from store_faults import Fault
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.delta.opening import delta_table
+from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.storage import access
-from clwl_spark.storage.files import delete_folder, names_in
+from clwl_spark.storage.files import delete_folder, files_in, write_new
 
 MESSAGES = 110_000
 """So many that worker processes route them."""
@@ -97,16 +103,57 @@ def test_python_asks_it(two):
         assert "Q1" in str(lake.explain("QM1", "Q1"))
 
 
-def test_texts_are_ingested_and_upkeep_leaves_it_to_spark(two, tmp_path, capsys):
+def test_texts_are_ingested(two, tmp_path):
     _, lake = two
     (tmp_path / "QM1.mqsc").write_text(
         "DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CONNAME('qm1(1414)') CLUSTER(C)\n"
         "DEFINE QLOCAL(ORDERS) CLUSTER(C)\n"
     )
     do("ingest", tmp_path / "QM1.mqsc", "--lake", lake, "--snapshot", "S1", "--observer", "QM1")
-    assert len(names_in(f"{lake}/queues/_delta_log")) >= 2
-    do("generate", "--lake", f"{lake}2", "--messages", 100, *CLUSTER)
-    assert main(["maintain", "--lake", f"{lake}2", "--dry-run"]) == 0
-    assert "it is in an object store" in " ".join(capsys.readouterr().out.split())
-    delete_folder(f"{lake}2")
-    assert tables_of(f"{lake}2") == set()
+    assert len(files_in(f"{lake}/queues/_delta_log")) >= 2
+    delete_folder(lake)
+    assert tables_of(lake) == set()
+
+
+def maintained(lake, capsys):
+    capsys.readouterr()
+    do("maintain", "--lake", lake, "--keep", "1h", "--json")
+    return {x["table"]: x for x in json.loads(capsys.readouterr().out)["tables"]}
+
+
+def test_it_is_maintained_without_java_but_not_under_who_still_reads(two, proxy, capsys):
+    _, lake = two
+    do("generate", "--lake", lake, "--messages", 100, *CLUSTER)
+    do("route", "--lake", lake)
+    append_more(lake)
+    do("route", "--lake", lake)
+    before = {x: rows_of(lake, x) for x in ("messages", "outcomes")}
+    stream = f"{lake}/_checkpoints/of-an-analyst"
+    end = {"reservoirId": delta_table(f"{lake}/outcomes").metadata().id, "reservoirVersion": 2}
+    write_new(f"{stream}/offsets/0", json.dumps(end | {"index": -1}))
+    write_new(f"{stream}/commits/0", "{}")
+    found = maintained(lake, capsys)
+    assert found["messages"]["files_before"] > found["messages"]["files_after"] == 1
+    assert found["outcomes"]["files_before"] == found["outcomes"]["files_after"] > 1
+    assert "rows that are not taken" in found["outcomes"]["note"]
+    delete_folder(stream)
+    lost = Fault(lambda x: x.method == "PUT" and "outcomes/_delta_log" in x.path, "lost")
+    proxy.faults.append(lost)
+    assert maintained(lake, capsys)["outcomes"]["files_after"] == 1
+    assert lost.met
+    do("route", "--lake", lake)
+    assert {x: rows_of(lake, x) for x in before} == before
+
+
+def test_files_that_no_version_needs_are_deleted_there(two):
+    folder = f"{two[1]}/table"
+    for number in (1, 2):
+        rows = pa.table({"number": [number]})
+        write_deltalake(folder, rows, mode="overwrite", storage_options=access.options(folder))
+    write_new(f"{folder}/part-of-a-killed-writer.parquet", "PAR1")
+    assert not maintain_folder(folder, Permission(), timedelta(hours=1), dry_run=False).bytes_freed
+    planned = maintain_folder(folder, Permission(), timedelta(0), dry_run=True)
+    assert len(files_in(folder)) == 3
+    assert maintain_folder(folder, Permission(), timedelta(0), dry_run=False) == planned
+    assert (planned.files_deleted, planned.orphans, len(files_in(folder))) == (2, 1, 1)
+    assert rows_of(two[1], "table") == {"{'number': 2}": 1}

@@ -71,7 +71,7 @@ class Server:
 
 
 @contextmanager
-def s3_server(folder: Path) -> Iterator[Server]:
+def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
     """A server with an empty bucket, for the block; it has its files in a folder."""
     ports = _free_ports()
     identity = {
@@ -80,7 +80,8 @@ def s3_server(folder: Path) -> Iterator[Server]:
         "actions": ["Admin", "Read", "Write", "List", "Tagging"],
     }
     rights = folder / "rights.json"
-    rights.write_text(json.dumps({"identities": [identity]}))
+    others = [{"name": "anonymous", "actions": identity["actions"]}] if anonymous else []
+    rights.write_text(json.dumps({"identities": [identity, *others]}))
     (folder / "data").mkdir()
     with (folder / "log").open("wb") as log:
         process = subprocess.Popen(

@@ -103,27 +103,27 @@ class Proxy:
 
 
 @contextmanager
-def proxy_before(server: Server) -> Iterator[Proxy]:
+def proxy_before(server: Server, handler: "type[Handler] | None" = None) -> Iterator[Proxy]:
     """A proxy before a server, for the block."""
 
-    class Handler(_Handler):
+    class Own(handler or Handler):
         upstream = server.port
         proxy: Proxy
 
-    listening = ThreadingHTTPServer((HOST, 0), Handler)
+    listening = ThreadingHTTPServer((HOST, 0), Own)
     listening.daemon_threads = True
-    Handler.proxy = Proxy(listening.server_address[1])
+    Own.proxy = Proxy(listening.server_address[1])
     thread = threading.Thread(target=listening.serve_forever, args=(0.05,), daemon=True)
     thread.start()
     try:
-        yield Handler.proxy
+        yield Own.proxy
     finally:
         listening.shutdown()
         listening.server_close()
         thread.join()
 
 
-class _Handler(BaseHTTPRequestHandler):
+class Handler(BaseHTTPRequestHandler):
     """Passes requests on."""
 
     protocol_version = "HTTP/1.1"
@@ -193,7 +193,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 for _method in ("GET", "PUT", "HEAD", "POST", "DELETE"):
-    setattr(_Handler, f"do_{_method}", _Handler._pass_on)
+    setattr(Handler, f"do_{_method}", Handler._pass_on)
 
 
 def _hidden(listing: str, key: str) -> str:

@@ -27,7 +27,7 @@ from clwl_spark.routing.ledger.run_record import NOTHING, Taken
 from clwl_spark.routing.ledger.runs import routed_elsewhere
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.storage.files import first_missing
-from clwl_spark.storage.places import is_uri
+from clwl_spark.storage.places import is_uri, joined
 from clwl_spark.tables import HOP_BATCHES, HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import (
@@ -176,10 +176,12 @@ def from_checkpoint(lake: Lake, batch: HopBatch) -> tuple[HopBatch, bool]:
         LakeStateError: the checkpoint is not there, or at another batch.
     """
     name, at = f"hops-{batch.hop}", batch.batch_id
-    offsets = Offsets(Path(lake.checkpoint_root, name))
+    if is_uri(lake.checkpoint_root):
+        raise other_checkpoint(lake, batch.hop, at)
+    offsets = Offsets(joined(lake.checkpoint_root, name))
     upto = offsets.whole_end(at)
     before = offsets.whole_end(at - 1) if at else ("", NOTHING)
-    is_its = not is_uri(lake.checkpoint_root) and offsets.query_id() == batch.query_id
+    is_its = offsets.query_id() == batch.query_id
     if not is_its or upto is None or before is None or offsets.is_done(at + 1):
         raise other_checkpoint(lake, batch.hop, at)
     whole = replace(batch, before=Taken(upto[0], before[1]), upto=Taken(*upto))

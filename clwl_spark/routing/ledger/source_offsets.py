@@ -1,13 +1,11 @@
 """How far the messages are taken: what a run's row says, or Spark's checkpoint."""
 
-from pathlib import Path
-
 from clwl_spark.delta.files import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.routing.ledger.run_record import UNKNOWN, Run, Taken
-from clwl_spark.storage.places import is_uri
+from clwl_spark.storage.places import is_uri, joined
 from clwl_spark.tables import MESSAGES
 
 
@@ -92,4 +90,4 @@ def _taken(offsets: Offsets, batch: int) -> Taken | None:
 
 
 def _offsets(lake: Lake, run: Run) -> Offsets:
-    return Offsets(Path(lake.checkpoint_root, run.checkpoint))
+    return Offsets(joined(lake.checkpoint_root, run.checkpoint))

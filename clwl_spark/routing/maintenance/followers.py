@@ -1,12 +1,12 @@
 """How far the streams that follow a lake's tables have come, told from their checkpoints."""
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
-from clwl_spark.storage.places import is_uri
+from clwl_spark.storage.files import folders_in
+from clwl_spark.storage.places import is_store, is_uri, name_of
 
 BEFORE_ALL: Final = -1
 
@@ -30,15 +30,15 @@ class Follower:
 
 
 def followers(lake: Lake) -> list[Follower]:
-    """The streams whose checkpoints are where the lake's own are, on this machine."""
-    if not lake.is_here or is_uri(lake.checkpoint_root):
+    """The streams whose checkpoints are where the lake's own are, if this process reads there."""
+    root = lake.checkpoint_root if lake.is_here else ""
+    if not root or (is_uri(root) and not (is_store(root) and lake.is_embedded)):
         return []
-    folders = sorted(Path(lake.checkpoint_root).glob("*/offsets"))
-    found = (_follower(x.parent) for x in folders)
+    found = map(_follower, folders_in(root))
     return [x for x in found if x is not None]
 
 
-def _follower(checkpoint: Path) -> Follower | None:
+def _follower(checkpoint: str) -> Follower | None:
     """The stream of a checkpoint; None where it is none over a Delta table, or has not begun."""
     offsets = Offsets(checkpoint)
     batches = offsets.batches()
@@ -47,8 +47,8 @@ def _follower(checkpoint: Path) -> Follower | None:
         return None
     done = [x for x in batches if offsets.is_done(x)]
     if not done:
-        return Follower(checkpoint.name, table_id, BEFORE_ALL)
+        return Follower(name_of(checkpoint), table_id, BEFORE_ALL)
     end = offsets.whole_end(done[-1])
     before = offsets.end(max(done[-1] - 1, 0))
     version = None if end is None else end[1]
-    return Follower(checkpoint.name, table_id, version, before.get("reservoirVersion", 0))
+    return Follower(name_of(checkpoint), table_id, version, before.get("reservoirVersion", 0))

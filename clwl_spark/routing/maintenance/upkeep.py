@@ -20,6 +20,7 @@ from clwl_spark.routing.maintenance.checkpoints import idle_plan_streams, old_ch
 from clwl_spark.routing.maintenance.followers import followers
 from clwl_spark.routing.maintenance.permissions import is_running, permission
 from clwl_spark.settings import duration
+from clwl_spark.storage.files import refusal
 from clwl_spark.storage.places import is_store
 from clwl_spark.tables import MESSAGES, TABLES
 
@@ -144,18 +145,21 @@ def _maintained(
 ) -> TableUpkeep:
     """Maintain one table."""
     folder, lacks = here.path(table), _unknown_features(here, table)
-    if here.is_here and not lacks and not is_store(folder):
+    if here.is_here and not lacks:
         try:
             return maintain_folder(folder, allowed, keep, dry_run=dry_run)
-        except DeltaError as error:
+        except (DeltaError, OSError) as error:
+            if is_store(folder) and (refused := refusal(folder, error)):
+                raise refused from None
+            if isinstance(error, OSError):
+                raise
             said = " ".join(str(error).split())
             raise InputError(
                 f"table '{Path(folder).name}' in lake {here.root} is damaged ({said}): restore "
                 "its files, or delete it and have it written again"
             ) from error
     if here.is_embedded:
-        what = f"it has {', '.join(lacks)}" if lacks else "it is in an object store"
-        why = f"left alone: {what}, which Spark maintains: give --engine spark"
+        why = f"left alone: it has {', '.join(lacks)}, which Spark maintains: give --engine spark"
         return TableUpkeep(Path(folder).name, None, None, note=why)
     done = maintain_by_spark(here, table, allowed, keep, dry_run=dry_run)
     return replace(done, table=Path(folder).name)
