@@ -68,11 +68,13 @@ rules:
     remedy: Correct RQMNAME, name an XMITQ, or define a queue manager alias of that name.
     runs_on: any
     sql: |
+      WITH reached AS (
+        SELECT DISTINCT q.qmgr, q.rqmname FROM queues q JOIN members x ON x.qmgr = q.qmgr
+        JOIN members y ON y.qmgr = q.rqmname AND y.cluster = x.cluster WHERE q.qtype = 'QREMOTE')
       SELECT DISTINCT r.qmgr, r.queue, r.rqmname, 'no way to ' || r.rqmname AS detail
-      FROM queues r
+      FROM queues r LEFT JOIN reached w ON w.qmgr = r.qmgr AND w.rqmname = r.rqmname
       WHERE r.qtype = 'QREMOTE' AND r.rqmname <> '' AND r.xmitq = '' AND r.rqmname <> r.qmgr
-        AND NOT EXISTS (SELECT 1 FROM members x JOIN members y ON y.cluster = x.cluster
-                        WHERE x.qmgr = r.qmgr AND y.qmgr = r.rqmname)
+        AND w.qmgr IS NULL
         AND NOT EXISTS (SELECT 1 FROM queues o WHERE o.qmgr = r.qmgr AND o.queue = r.rqmname
                         AND (o.usage = 'XMITQ' OR (o.qtype = 'QREMOTE' AND o.rname = ''
                              AND o.queue <> r.queue)))
