@@ -12,6 +12,7 @@ from pyspark.sql import SparkSession
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
+from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import local_session
 from clwl_spark.spark.local_settings import SMALL_WORK
@@ -37,7 +38,7 @@ def spark(request: pytest.FixtureRequest) -> Iterator[SparkSession]:
 
 @contextmanager
 def _apache_spark() -> Iterator[SparkSession]:
-    """One session for all tests that Spark has to run: two cores, two shuffle partitions.
+    """One session for all tests that Spark has to run: two cores, one shuffle partition.
 
     Java's second compiler is left out: the tests meet ever new code with few rows, and it took a
     third of Java's time. Its Java can serve Spark Connect as well (tests/connect/conftest.py).
@@ -50,7 +51,7 @@ def _apache_spark() -> Iterator[SparkSession]:
             "spark.driver.memory": "5g",
             "spark.driver.extraJavaOptions": " ".join(JAVA_OPTIONS),
             "spark.master": "local[2]",
-            "spark.sql.shuffle.partitions": "2",
+            "spark.sql.shuffle.partitions": "1",
         }
     )
     yield session
@@ -61,6 +62,13 @@ def _apache_spark() -> Iterator[SparkSession]:
 def killed(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Killed:
     """A lake with a batch routed and another waiting, to be copied: the copies are disturbed."""
     return Killed(spark, tmp_path_factory.mktemp("killed"))
+
+
+@pytest.fixture
+def two_partitions(spark: SparkSession) -> Iterator[None]:
+    """Spark spreads rows as it does many; the embedded engine, and routing's batches, always do."""
+    with with_settings(spark, {"spark.sql.shuffle.partitions": "2"}):
+        yield
 
 
 ON_SPARK = re.compile(r"[\[-]spark[\]-]")

@@ -31,6 +31,7 @@ from clwl_spark.snapshots.views import (
     own_rows,
     viewers,
 )
+from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
 
@@ -180,26 +181,27 @@ def destinations(
     return choosing.where(here).select(*HOSTS_COLUMNS).unionByName(copies)
 
 
-def routed_by_topic(
-    asked: DataFrame, topology: Topology, edition: Edition
-) -> tuple[DataFrame, DataFrame]:
-    """Publications by how their topic is routed: to a topic host, or directly.
+def routed_directly(
+    asked: DataFrame, topology: Topology, edition: Edition, keep: Materialize
+) -> DataFrame:
+    """The publications to topics with CLROUTE(DIRECT).
 
     Args:
         asked: (plan_id, *REQUEST), `qmgr` called viewer.
         topology: the snapshots that they name.
         edition: of SEMANTICS.
+        keep: what to do with frames that several steps read.
 
-    Returns:
-        Two frames (plan_id): of topics with CLROUTE(TOPICHOST), and of those with DIRECT; those
-        that their scope keeps local, or that meet no topic object, are in neither.
+    Grain: one row per (plan_id); not of those that their scope keeps local, or that meet no topic
+    object.
     """
-    asked = published(asked)
-    known = viewers(asked.select(*VIEW_KEY).distinct(), topology)
-    matched = matching_topics(asked, known, topology)
+    asked = keep(published(asked))
+    if is_known_empty(asked):
+        return asked.select(c.PLAN_ID)
+    known = keep(viewers(asked.select(*VIEW_KEY).distinct(), topology))
+    matched = keep(matching_topics(asked, known, topology))
     going = not_kept_local(asked, matched, known, topology, edition)
-    to_host, direct = (going.where(x) for x in (F.col("is_host_routed"), ~F.col("is_host_routed")))
-    return to_host.select(c.PLAN_ID).distinct(), direct.select(c.PLAN_ID).distinct()
+    return going.where(~F.col("is_host_routed")).select(c.PLAN_ID).distinct()
 
 
 def topic_resolutions(asked: DataFrame, matched: DataFrame, chosen: DataFrame) -> DataFrame:

@@ -108,6 +108,14 @@ def is_known_empty(frame: DataFrame) -> bool:
     return rows is not None and not rows.num_rows
 
 
+def distinct_rows(frame: DataFrame, *columns: str) -> list[tuple[str, ...]]:
+    """The distinct rows of these columns of texts, in no order."""
+    rows = rows_at_hand(frame)
+    if rows is None:
+        return [tuple(row) for row in frame.select(*columns).distinct().collect()]
+    return [*dict.fromkeys(zip(*(rows[x].to_pylist() for x in columns), strict=True))]
+
+
 def known_to_have(frame: DataFrame, types: StructType) -> None:
     """Say what columns a frame has, where the client would ask the server for them."""
     if hasattr(frame, _KNOWN_TYPES):

@@ -15,8 +15,12 @@ INTERPRETED: Final = {
     "spark.sql.adaptive.enabled": "false",
     "spark.sql.codegen.factoryMode": "NO_CODEGEN",
     "spark.sql.codegen.wholeStage": "false",
+    "spark.sql.optimizer.runtime.bloomFilter.enabled": "false",
 }
-"""For few rows, compiling Spark's plans takes longer than interpreting them."""
+"""For few rows, compiling Spark's plans takes longer than interpreting them.
+
+Frames whose size Spark does not know count as huge: their joins would each get a Bloom filter.
+"""
 
 LAPTOP_SETTINGS: Final[Mapping[str, str]] = {
     "spark.master": "local[*]",

@@ -31,6 +31,7 @@ def answered(tmp_path_factory):
     return folder, json.loads((folder / "answers.json").read_text())
 
 
+@pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize("name", questions())
 def test_no_row_differs(spark, answered, name):
     folder, embedded = answered

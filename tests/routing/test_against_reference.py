@@ -53,6 +53,7 @@ def test_shared_opens_are_those_of_the_reference(
 
 
 @pytest.mark.spark
+@pytest.mark.usefixtures("two_partitions")
 def test_engines_take_turns_with_shared_opens(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -61,6 +62,7 @@ def test_engines_take_turns_with_shared_opens(
 
 
 @pytest.mark.spark
+@pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize(("algorithm", "edition"), [("v7", 2), ("v9", 1)])
 def test_engines_take_turns(
     spark: SparkSession,

@@ -165,6 +165,7 @@ def test_where_all_are_alike_no_rule_needs_a_window(
 
 
 @pytest.mark.spark
+@pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize("algorithm", list(Algorithm))
 def test_the_whole_ladder_costs_one_exchange(spark: SparkSession, algorithm: Algorithm) -> None:
     judged = eliminate(candidates(spark, dest("A"), dest("B")), algorithm)

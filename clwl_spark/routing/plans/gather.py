@@ -29,11 +29,11 @@ from clwl_spark.planning.facts import (
 from clwl_spark.planning.facts_in_memory import facts_in_memory, routes_in_memory, senders_in_memory
 from clwl_spark.routing.intake.pending_requests import FEW_REQUESTS
 from clwl_spark.routing.plans.lines import Lines, Step, ends_of
-from clwl_spark.routing.plans.plan_maker import PlanMaker, distinct_rows
+from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.changes import neighbours
 from clwl_spark.snapshots.views import VIEWER
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import ROWS_HERE, broadcast_if_small, checkpoint, fitting, inline
 from clwl_spark.tables import (
     BALANCE_HISTORY,

@@ -23,7 +23,7 @@ from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.differences import Differences, pair_rows
 from clwl_spark.snapshots.views import VIEWER, Topology, in_clusters, viewers
-from clwl_spark.spark.frames import frame_from_rows, is_known_empty, rows_at_hand
+from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_empty, rows_at_hand
 from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
@@ -288,8 +288,3 @@ def by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
         if found.setdefault(plan_id, request) != request:
             raise shared_id(plan_id)
     return found
-
-
-def distinct_rows(frame: DataFrame, *columns: str) -> list[tuple[str, ...]]:
-    """The distinct rows of these columns."""
-    return [tuple(row) for row in frame.select(*columns).distinct().collect()]

@@ -20,7 +20,7 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.intake.blocks import from_ipc
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.spark.parallel import cores
 from clwl_spark.studies.reallocate.events import Event
 from clwl_spark.studies.reallocate.memories import Past, pasts
@@ -61,17 +61,18 @@ def redriven(lake: Lake, events: Sequence[Event], ladder: Ladder) -> DataFrame:
     channels = _channels(spark, events)
     plans = _plans_of_waiting(lake, channels)
     met = situations(lake, events)
+    keep = fitting(plans.join(F.broadcast(met), c.QMGR).count())
     published = plans.where(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
     ids = {event.snapshot_id for event in events}
     ids |= {row[0] for row in published.select(c.SNAPSHOT_ID).distinct().collect()}
     topology = consistent_topology(lake, sorted(ids), checkpoint)
-    direct = direct_plans(published, topology, ladder)
-    named = checkpoint(direct.union(plans_for_one(lake, plans, ladder.semantics)).distinct())
+    direct = direct_plans(published, topology, ladder, keep)
+    named = keep(direct.union(plans_for_one(lake, plans, ladder.semantics)).distinct())
     is_systems = F.startswith(c.OBJECT_NAME, F.lit(SYSTEM_PREFIX))
     choosing = plans.where(~is_systems).join(F.broadcast(named), c.PLAN_ID, "left_anti")
     asked = choosing.select(*ASKED).distinct()
-    judged = judge(lake, asked, met, topology, ladder, checkpoint)
-    facts = situation_facts(judged, topology, ladder, checkpoint)
+    judged = judge(lake, asked, met, topology, ladder, keep)
+    facts = situation_facts(judged, topology, ladder, keep)
     own = _documents(spark, events, pasts(lake, events, checkpoint))
     documents = own.join(facts, c.QMGR, "left").select(c.QMGR, *_DOCUMENTS)
     messages = waiting_messages(lake, channels, named)

@@ -19,12 +19,12 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm
 from clwl_spark.planning.facts import FACTS, facts, senders
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
-from clwl_spark.planning.topics import routed_by_topic
+from clwl_spark.planning.topics import routed_directly
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.marking import CHOICE_KEY
 from clwl_spark.rules.routes import choice_reason
 from clwl_spark.snapshots.views import VIEWER, Topology
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.studies.reallocate.events import Event
 from clwl_spark.studies.reallocate.waiting import REQUEST_KEY, request_key
@@ -96,7 +96,7 @@ def judge(
         .select(plan_id().alias(c.PLAN_ID), *REQUEST)
     )
     plans, candidates = _plans(lake, requests, topology, ladder, keep)
-    direct = direct_plans(requests, topology, ladder).withColumn(IS_DIRECT, F.lit(True))
+    direct = direct_plans(requests, topology, ladder, keep).withColumn(IS_DIRECT, F.lit(True))
     situated = (
         plans.join(direct, c.PLAN_ID, "left")
         .fillna({IS_DIRECT: False})
@@ -116,7 +116,9 @@ def judge(
     return Judged(keep(judged), again.select(*ROUTE_CANDIDATES.names))
 
 
-def direct_plans(requests: DataFrame, topology: Topology, ladder: Ladder) -> DataFrame:
+def direct_plans(
+    requests: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize
+) -> DataFrame:
     """The requests that are publications to a topic with CLROUTE(DIRECT): (plan_id).
 
     Those that their scope keeps local are none of them: P31 has them MOVED to the local queue.
@@ -125,9 +127,10 @@ def direct_plans(requests: DataFrame, topology: Topology, ladder: Ladder) -> Dat
         requests: (plan_id, *REQUEST); may carry more.
         topology: the snapshots that they name.
         ladder: the lake's rules.
+        keep: what to do with frames that several steps read.
     """
     asked = requests.select(c.PLAN_ID, *REQUEST).withColumnRenamed(c.QMGR, VIEWER)
-    return routed_by_topic(asked, topology, ladder.semantics.edition)[1]
+    return routed_directly(asked, topology, ladder.semantics.edition, keep)
 
 
 def situation_facts(
@@ -165,9 +168,10 @@ def _plans(
     there = keep(lake.read(ROUTE_PLANS.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi"))
     known = lake.read(ROUTE_CANDIDATES.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi")
     new = keep(requests.join(there.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
-    if new.isEmpty():
+    types = {x for (x,) in distinct_rows(new, c.OBJECT_TYPE)}
+    if not types:
         return there.select(*kept), known
-    made = make_plans(new, topology, ladder, keep)
+    made = make_plans(new, topology, ladder, keep, types)
     return there.select(*kept).unionByName(made.plans), known.unionByName(made.candidates)
 
 

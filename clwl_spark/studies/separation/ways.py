@@ -21,7 +21,7 @@ from clwl_spark.mq.vocabulary import ObjectType, PlanKind
 from clwl_spark.planning.facts import transmission_queues
 from clwl_spark.planning.plans import Ladder, Plans, make_plans
 from clwl_spark.snapshots.views import VIEWER
-from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.studies.separation.alike import ASKER, Asked
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.arrow import from_arrow_schema
@@ -57,7 +57,7 @@ def find_ways(asked: Asked, ladder: Ladder) -> Found:
         asked.requests,
         asked.topology,
         replace(ladder, exit_function=None),
-        checkpoint,
+        fitting(asked.requests.count()),
         (ObjectType.QUEUE.value,),
     )
     return Found(asked, checkpoint(_ways(made, asked)))
