@@ -21,12 +21,14 @@ RELEASE   := $(VENV)/release-$(word 1,$(shell cat requirements-release.txt | cks
 PACKAGE   := $(VENV)/clwl-$(word 1,$(shell (pwd; cat requirements.txt pyproject.toml) | cksum))
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo quick test platforms soak fuzz bench lint docs release doctor lock clean
+.PHONY: help setup spark demo quick test platforms soak fuzz bench lint docs release doctor lock clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.*## /\1 /p' Makefile | while read -r name text; do printf '  make %-9s %s\n' "$$name" "$$text"; done
 
 setup: $(PACKAGE) ## make .venv from the lock and install clwl; nothing of Java
+
+spark: $(SPARK) ## fetch and prepare what Apache Spark needs, ahead of its first use
 
 demo: $(PACKAGE) ## a small cluster and its traffic, from texts to report
 	@$(VENV)/bin/clwl demo --lake $(LAKE)

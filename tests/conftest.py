@@ -3,6 +3,7 @@
 import gc
 import os
 import re
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -26,6 +27,7 @@ JAVA_OPTIONS = (
     "-Xms2g",
     "-Xmn1g",
     "-XX:TieredStopAtLevel=1",
+    *(["-XX:+UseTransparentHugePages"] if sys.platform == "linux" else []),
 )
 
 
@@ -48,6 +50,7 @@ def _apache_spark() -> Iterator[SparkSession]:
             **SMALL_WORK,
             "spark.connect.grpc.binding.address": "127.0.0.1",
             "spark.connect.grpc.binding.port": "0",
+            "spark.databricks.delta.snapshotPartitions": "1",
             "spark.driver.memory": "5g",
             "spark.driver.extraJavaOptions": " ".join(JAVA_OPTIONS),
             "spark.master": "local[2]",

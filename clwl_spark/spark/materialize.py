@@ -89,8 +89,6 @@ def checkpoint(frame: DataFrame) -> DataFrame:
     Sail's own `localCheckpoint` takes the rows to be spread as the plan had them before it was
     optimized, and then finds a group in two places: its rows are kept in Parquet files instead.
     """
-    if _IS_KEPT in vars(frame):
-        return frame
     kept = _worked_out(frame)
     setattr(kept, _IS_KEPT, True)
     return kept

@@ -55,13 +55,12 @@ def settings(folder, *assignments):
 
 
 def needing(folder, *features):
-    """Make the table one that asks its readers for features."""
-    log = folder / TABLE / "_delta_log" / f"{0:020}.json"
-    actions = [json.loads(line) for line in log.read_text().splitlines()]
+    """Make the table one that asks its readers for features, as Delta does: by a commit."""
+    log = folder / TABLE / "_delta_log"
+    commit = log / f"{len([*log.glob('*.json')]):020}.json"
     protocol = {"minReaderVersion": 3, "minWriterVersion": 7}
     named = {"readerFeatures": list(features), "writerFeatures": list(features)}
-    kept = [{"protocol": protocol | named} if "protocol" in x else x for x in actions]
-    log.write_text("".join(f"{json.dumps(x)}\n" for x in kept))
+    commit.write_text(json.dumps({"protocol": protocol | named}))
 
 
 @pytest.mark.usefixtures("alone")

@@ -1,6 +1,5 @@
 """`clwl ddl`: its help."""
 
-from clwl_spark.cli.commands.init import InitWords
 from clwl_spark.cli.options import Common, run_command
 
 
@@ -16,4 +15,4 @@ def ddl(common: Common) -> int:
 
     clwl ddl --lake s3://lakes/mq
     """
-    return run_command("init", common, InitWords(ddl=True))
+    return run_command("ddl", common)

@@ -24,8 +24,8 @@ from clwl_spark.rules import eliminate
 from clwl_spark.rules.exit import seeing_all
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.views import VIEWER, Topology, viewers
-from clwl_spark.spark.frames import distinct_rows, frame_from_rows
-from clwl_spark.spark.materialize import Materialize, checkpoint, fitting, select_at_hand
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import Materialize, checkpoint
 from clwl_spark.studies.shares.expected import SHARE, route_shares
 from clwl_spark.studies.sweep.outages import Case, Channels, channels_of, down_qmgrs
 from clwl_spark.tables import ROUTE_CANDIDATES
@@ -65,7 +65,7 @@ class Base:
 
 
 def base_of(
-    traffic: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize | None = None
+    traffic: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize = checkpoint
 ) -> Base:
     """Plan the traffic.
 
@@ -73,7 +73,7 @@ def base_of(
         traffic: (plan_id, *REQUEST, messages), distinct requests of one snapshot.
         topology: the snapshot.
         ladder: the rules.
-        keep: what to do with frames that several steps read; None = what fits so many requests.
+        keep: what to do with frames that several steps read.
     """
     return bases_of(traffic, topology, [ladder], keep)[0]
 
@@ -82,18 +82,16 @@ def bases_of(
     traffic: DataFrame,
     topology: Topology,
     ladders: Sequence[Ladder],
-    keep: Materialize | None = None,
+    keep: Materialize = checkpoint,
 ) -> list[Base]:
     """Plan the traffic once, by the rules of each ladder, which are of one edition.
 
     Arguments as of `base_of`.
     """
-    if keep is None:
-        traffic = checkpoint(traffic)
-        keep = fitting(traffic.count())
     traffic = keep(traffic)
-    requests = select_at_hand(traffic, (c.PLAN_ID, *REQUEST))
-    types = [x for (x,) in distinct_rows(traffic, c.OBJECT_TYPE)] or tuple(ObjectType)
+    requests = traffic.select(c.PLAN_ID, *REQUEST)
+    found_types = [row[0] for row in traffic.select(c.OBJECT_TYPE).distinct().collect()]
+    types = found_types or tuple(ObjectType)
     found = unjudged(requests, topology, ladders[0], keep, types)
     channels = channels_of(topology)
 
