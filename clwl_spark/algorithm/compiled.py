@@ -31,8 +31,9 @@ def inlined(loop: Loop) -> Loop:
 
 def _compiled(loop: Loop, **options: Any) -> Loop:  # noqa: ANN401  (as `njit`)
     """The loop; each process compiles it where neither the package nor a cache can be written."""
+    options["no_cfunc_wrapper"] = True
     try:
-        made: Loop = njit(cache=True, no_cfunc_wrapper=True, **options)(loop)
+        made: Loop = njit(cache=True, **options)(loop)
     except RuntimeError:
         made = njit(**options)(loop)
     return made
