@@ -8,9 +8,9 @@ log is read, commit by commit, by their names.
 
 import uuid
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypedDict
 
-from deltalake import CommitProperties, Transaction
+from deltalake import CommitProperties, PostCommitHookProperties, Transaction
 from deltalake.exceptions import CommitFailedError
 
 from clwl_spark.delta.creation import LOG
@@ -19,6 +19,15 @@ from clwl_spark.storage.places import is_store, joined
 
 _WHOSE: Final = "clwlCommit"
 """In a commit's commitInfo."""
+_CHECKPOINT_INTERVAL: Final = 100
+"""delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
+
+
+class CommitOptions(TypedDict):
+    """Keywords that all of delta-rs' writers take."""
+
+    commit_properties: CommitProperties
+    post_commithook_properties: PostCommitHookProperties
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,20 +49,26 @@ class Attempt:
         """An attempt on a table that is at a version."""
         return cls(folder, version, uuid.uuid4().hex if is_store(folder) else "")
 
-    def properties(self, once: tuple[str, int] | None = None) -> CommitProperties | None:
+    def options(self, once: tuple[str, int] | None = None) -> CommitOptions:
         """What delta-rs is told of the commit.
+
+        It would list the whole log after each one, for files that have expired. That is left to
+        the commits that get a checkpoint, as Spark does it.
 
         Args:
             once: application and version of its transaction.
         """
-        transactions = [Transaction(*once)] if once else None
-        if not self.whose:
-            return CommitProperties(app_transactions=transactions) if once else None
-        return CommitProperties(
-            custom_metadata={_WHOSE: self.whose},
-            app_transactions=transactions,
-            max_commit_retries=0,
-        )
+        gets_checkpoint = (self.after + 2) % _CHECKPOINT_INTERVAL == 0
+        return {
+            "commit_properties": CommitProperties(
+                custom_metadata={_WHOSE: self.whose} if self.whose else None,
+                app_transactions=[Transaction(*once)] if once else None,
+                max_commit_retries=0 if self.whose else None,
+            ),
+            "post_commithook_properties": PostCommitHookProperties(
+                cleanup_expired_logs=None if gets_checkpoint else False
+            ),
+        }
 
     def is_done(self) -> bool:
         """Whether the commit is there, though delta-rs says that it failed.

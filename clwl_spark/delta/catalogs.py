@@ -91,7 +91,7 @@ def ddl_named(schema: str, table: str) -> Iterator[None]:
     except (PySparkException, Py4JJavaError) as error:
         raise LakeStateError(
             f"table {schema}.{table} cannot be made or changed ({_first_line(error)}): let "
-            f"somebody who may run what `clwl init --ddl --catalog {schema}` prints"
+            f"somebody who may run what `clwl ddl --catalog {schema}` prints"
         ) from error
 
 

@@ -91,7 +91,7 @@ def commit_files(folder: str, files: Sequence[DataFile], application: str, versi
             [AddAction(x.name, x.size, {}, now, True, json.dumps(x.statistics)) for x in files],
             mode="append",
             schema=table.schema(),
-            commit_properties=this.properties((application, version)),
+            **this.options((application, version)),
         )
     except (DeltaError, OSError) as error:
         if this.is_done():

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
@@ -17,7 +18,14 @@ from pyarrow.dataset import Dataset, FileSystemDataset, dataset
 
 from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.opening import has_log
-from clwl_spark.delta.protocol import add_actions, cached_rows, opened, rows_of, unread_features
+from clwl_spark.delta.protocol import (
+    add_actions,
+    as_of,
+    cached_rows,
+    opened,
+    rows_of,
+    unread_features,
+)
 from clwl_spark.storage.files import files_in, first_missing, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 from clwl_spark.tables.moments import MILLISECOND, moment_at
@@ -50,12 +58,8 @@ def dataset_of(
     """
     if is_absent(folder):
         return dataset(wanted.empty_table())
-    table = opened(folder, version)
-    if table is None or first_missing([joined(folder, name) for name in _files(table)]):
-        return None
-    try:
-        found = rows_of(table)
-    except (DeltaError, OSError, pa.ArrowException):
+    found = as_of(folder, version, partial(_readable_rows, folder))
+    if found is None:
         return None
     there = set(found.schema.names)
     lacking = [x for x in wanted if x.name in optional and x.name not in there]
@@ -65,6 +69,15 @@ def dataset_of(
     if any(types.get(x.name) != x.type for x in wanted):
         return None
     return _without(found, without) if without else found
+
+
+def _readable_rows(folder: str, table: DeltaTable) -> FileSystemDataset | None:
+    if first_missing([joined(folder, name) for name in _files(table)]):
+        return None
+    try:
+        return rows_of(table)
+    except (DeltaError, OSError, pa.ArrowException):
+        return None
 
 
 def scan(
@@ -162,8 +175,11 @@ def active_files(folder: str, version: int) -> list[tuple[str, int]] | None:
     Returns:
         They; None where the log does not say it, or rows are only marked as deleted.
     """
-    table = opened(folder, version)
-    if table is None or "deletionVectors" in unread_features(table):
+    return as_of(folder, version, partial(_active_files, folder))
+
+
+def _active_files(folder: str, table: DeltaTable) -> list[tuple[str, int]] | None:
+    if "deletionVectors" in unread_features(table):
         return None
     known = add_actions(table)
     files = [joined(folder, x) for x in known["path"].to_pylist()]

@@ -96,18 +96,33 @@ _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
 
-def opened(folder: str, version: int | None = None) -> DeltaTable | None:
-    """A version of the table, the newest by default, to read; None where delta-rs can read none.
+def opened(folder: str) -> DeltaTable | None:
+    """The newest version of the table, to read; None where delta-rs can read none.
 
-    The newest one is the object of the call before, as long as the log is the same.
+    It is the object of the call before, as long as the log is the same.
     """
-    if version is not None:
-        return _read(folder, version)
     if not is_store(folder):
         return _newest(folder)
     # Threads that ask at once would each list the log.
     with _OPENING.setdefault(folder, threading.Lock()):
         return _newest(folder)
+
+
+def as_of(folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]) -> Fact | None:
+    """What a function says of a version of the table; None where delta-rs cannot read that one.
+
+    Args:
+        folder: of the table.
+        version: None = the newest, whose log is not read again if it is named by its number either.
+        ask: its answer must not hold the table's object, with which a writer may go on.
+    """
+    table = opened(folder)
+    if table is not None and version in (None, table.version()):
+        found = ask(table)
+        if version in (None, table.version()):  # no thread has written through it meanwhile
+            return found
+    table = None if version is None else _read(folder, version)
+    return None if table is None else ask(table)
 
 
 def _newest(folder: str) -> DeltaTable | None:

@@ -6,6 +6,7 @@ from typing import Any, Final, cast
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
 from pyspark.errors import AnalysisException
 from pyspark.sql import DataFrame
@@ -17,6 +18,7 @@ from clwl_spark.delta.place import LakePlace
 from clwl_spark.delta.protocol import (
     NO_TRANSACTION,
     Transaction,
+    as_of,
     newest_transaction,
     opened,
     rows_of,
@@ -292,9 +294,9 @@ class LakeReader(LakePlace):
 
     def rows_as_of(self, table: str, version: int) -> DataFrame | pa.Table:
         """The rows that a version of the table has; in memory where delta-rs reads the table."""
-        here = opened(self.path(table), version) if self.is_here else None
-        if here is not None and not unread_features(here):
-            return rows_of(here).to_table().cast(self.arrow_schema(table))
+        here = as_of(self.path(table), version, _plain_rows) if self.is_here else None
+        if here is not None:
+            return here.to_table().cast(self.arrow_schema(table))
         self._refuse_if_embedded(table)
         name = self.sql_name(table)
         return self.spark.sql(f"SELECT * FROM {name} VERSION AS OF {version:d}")  # noqa: S608
@@ -356,6 +358,10 @@ class LakeReader(LakePlace):
                 return None
             raise
         return frame if names else None
+
+
+def _plain_rows(table: DeltaTable) -> Dataset | None:
+    return None if unread_features(table) else rows_of(table)
 
 
 def _with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:

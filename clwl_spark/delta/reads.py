@@ -50,8 +50,7 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
     is_small = None not in counted and sum(counted) <= INLINE_ROWS
     if is_small or (is_embedded(spark) and not is_plain):
         try:
-            cached = cached_rows(table)
-            rows = rows_of(table).to_table() if cached is None else cached
+            rows = _all_rows(table)
         except (DeltaError, OSError, pa.ArrowException):
             if is_embedded(spark):
                 raise
@@ -62,6 +61,11 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
     if not is_embedded(spark):
         return None
     return _by_sail(spark, folder, actions["path"].to_pylist(), types)
+
+
+def _all_rows(table: DeltaTable) -> pa.Table:
+    cached = cached_rows(table)
+    return rows_of(table).to_table() if cached is None else cached
 
 
 def frame_of_files(

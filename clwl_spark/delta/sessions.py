@@ -16,8 +16,8 @@ from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, open
 from clwl_spark.errors import EngineError
 from clwl_spark.settings import Settings
 from clwl_spark.spark.embedded import embedded_session, is_embedded, why_not_here
-from clwl_spark.storage.access import spark_settings
-from clwl_spark.storage.places import is_store, is_uri, joined, name_of, store_kind
+from clwl_spark.storage.hadoop import spark_settings
+from clwl_spark.storage.places import is_store, is_uri, joined, name_of
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
 """Set where spark-submit, or a Connect server, has prepared a session."""
@@ -58,6 +58,19 @@ def running_session() -> SparkSession | None:
 def is_given() -> bool:
     """Whether a session is there already, or prepared."""
     return not os.environ.keys().isdisjoint(_LAUNCHED) or running_session() is not None
+
+
+def is_left_to_spark(settings: Settings) -> bool:
+    """Whether this process does not look at the lake's files.
+
+    Nor does it at those in an object store if Apache Spark answers, which may have credentials
+    that this process has not.
+    """
+    if not is_store(settings.lake):
+        return bool(_place_reason(settings))
+    if (running := running_session()) is not None:
+        return not is_embedded(running)
+    return is_given() if settings.engine == "auto" else settings.engine != _EMBEDDED
 
 
 def choose_engine(
@@ -126,7 +139,7 @@ def session_for(
     # Java's side of PySpark takes 0.2 s to import, which nobody waits for who does without it.
     from clwl_spark.spark.local import spark_session  # noqa: PLC0415
 
-    reached = spark_settings() if store_kind(settings.lake) == "s3" else {}
+    reached = spark_settings(settings.lake, is_prepared=is_given())
     with spark_session({**suited, **reached, **settings.spark}, app_name) as session:
         yield session
 
@@ -167,7 +180,7 @@ def _place_reason(settings: Settings) -> str:
 
 def _rows(settings: Settings, tables: Iterable[str] | None) -> int | None:
     """Rows by Delta's log; None where that cannot be told here."""
-    if tables is None or is_given() or _place_reason(settings):
+    if tables is None or is_given() or is_left_to_spark(settings):
         return None
     seen = _seen(settings, tables)
     return None if seen.reason else seen.rows

@@ -110,7 +110,7 @@ def maintain_folder(
     allowed = _while_the_log_is_kept(table, log, permission, logs)
     before = len(_sizes(table))
     after, note = _compacted(table, dry_run=dry_run) if allowed.compact else (before, "")
-    version = table.version() + (1 if dry_run and after != before else 0)
+    version = table.version() + int(dry_run and after != before)
     checkpoint = _checkpoint_due(log, version) if allowed.checkpoint else None
     if not dry_run:
         if checkpoint is not None:

@@ -67,9 +67,7 @@ def append_rows(
         this = Attempt.at(folder, found.version())
         try:
             with _offences_named(table):
-                write_deltalake(
-                    found, given, mode="append", commit_properties=this.properties(once)
-                )
+                write_deltalake(found, given, mode="append", **this.options(once))
         except (DeltaError, OSError) as error:
             if this.is_done():
                 return True
@@ -116,10 +114,7 @@ def merge_rows(
     def merge(found: DeltaTable, this: Attempt) -> None:
         if once and has_transaction(found, *once):
             return
-        given = this.properties(once)
-        merging = found.merge(
-            rows, same, source_alias="s", target_alias="t", commit_properties=given
-        )
+        merging = found.merge(rows, same, source_alias="s", target_alias="t", **this.options(once))
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
     return rows.num_rows == 0 or _changed(folder, table, merge)
@@ -133,8 +128,7 @@ def replace_rows(folder: str, table: Table, rows: pa.Table, condition: str) -> b
     """
 
     def replace(found: DeltaTable, this: Attempt) -> None:
-        given = this.properties()
-        write_deltalake(found, rows, mode="overwrite", predicate=condition, commit_properties=given)
+        write_deltalake(found, rows, mode="overwrite", predicate=condition, **this.options())
 
     return _changed(folder, table, replace)
 
@@ -156,8 +150,8 @@ def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition:
     values = {name: f"s.{name}" for name in table.names}
 
     def change(found: DeltaTable, this: Attempt) -> None:
-        on, given = f"{same} AND {condition}", this.properties()
-        merging = found.merge(rows, on, source_alias="s", target_alias="t", commit_properties=given)
+        on = f"{same} AND {condition}"
+        merging = found.merge(rows, on, source_alias="s", target_alias="t", **this.options())
         merging = merging.when_matched_delete(f"s.{gone}")
         merging = merging.when_matched_update(values)
         merging.when_not_matched_insert(values, f"NOT s.{gone}").execute()
@@ -215,7 +209,7 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
     """
 
     def delete(found: DeltaTable, this: Attempt) -> None:
-        found.delete(condition, commit_properties=this.properties())
+        found.delete(condition, **this.options())
 
     return _changed(folder, table, delete)
 
@@ -228,8 +222,7 @@ def clear_rows(folder: str, table: Table, column: str, condition: str) -> bool:
     """
 
     def clear(found: DeltaTable, this: Attempt) -> None:
-        given = this.properties()
-        found.update({column: "NULL"}, predicate=condition, commit_properties=given)
+        found.update({column: "NULL"}, predicate=condition, **this.options())
 
     return _changed(folder, table, clear)
 

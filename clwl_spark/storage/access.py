@@ -23,7 +23,6 @@ _ENDPOINTS: Final = {
     "gs": ("GOOGLE_BASE_URL",),
 }
 """Variables that may have a store's address, by its kind; the libraries are told the last one."""
-_S3A: Final = "spark.hadoop.fs.s3a"
 _ALLOW_HTTP: Final = {"s3": "AWS_ALLOW_HTTP", "azure": "AZURE_ALLOW_HTTP"}
 """The client of Google's store allows it by itself."""
 _FIRST_WAIT: Final = timedelta(milliseconds=100)
@@ -39,6 +38,15 @@ class Storage(BaseModel):
     region: Annotated[str, Field(pattern=r"^[\w-]*$")] = ""
     timeout_seconds: Annotated[int, Field(ge=1, le=3600)] = 30
     retries: Annotated[int, Field(ge=0, le=100)] = 10
+
+    def endpoint_of(self, kind: str) -> str:
+        """The address of a kind of store (`store_kind`); '' = the provider's own."""
+        return (self.endpoint or _first(_ENDPOINTS[kind])).rstrip("/")
+
+    @property
+    def s3_region(self) -> str:
+        """The bucket's region; '' = neither settings nor environment name one."""
+        return self.region or _first(_REGIONS)
 
 
 @dataclass(slots=True)
@@ -102,31 +110,16 @@ def sail_variables() -> dict[str, str]:
     return {x: y for kind in _ENDPOINTS for x, y in _address(in_use(), kind).items()}
 
 
-def spark_settings() -> dict[str, str]:
-    """Settings of a session of Spark by which Hadoop's S3A reaches the same store."""
-    found = in_use()
-    given = {f"{_S3A}.endpoint": _endpoint(found, "s3"), f"{_S3A}.endpoint.region": _region(found)}
-    if _endpoint(found, "s3"):
-        given[f"{_S3A}.path.style.access"] = "true"
-    given["spark.hadoop.fs.s3.impl"] = "org.apache.hadoop.fs.s3a.S3AFileSystem"
-    return {name: value for name, value in given.items() if value}
-
-
 def _address(storage: Storage, kind: str) -> dict[str, str]:
     """Where a kind of store is, as options that are variables of the environment as well."""
-    endpoint = _endpoint(storage, kind)
-    given = {_ENDPOINTS[kind][-1]: endpoint, "AWS_REGION": _region(storage) if kind == "s3" else ""}
+    endpoint = storage.endpoint_of(kind)
+    given = {
+        _ENDPOINTS[kind][-1]: endpoint,
+        "AWS_REGION": storage.s3_region if kind == "s3" else "",
+    }
     if endpoint.startswith("http:") and kind in _ALLOW_HTTP:
         given[_ALLOW_HTTP[kind]] = "true"
     return {name: value for name, value in given.items() if value}
-
-
-def _endpoint(storage: Storage, kind: str) -> str:
-    return storage.endpoint.rstrip("/") or _first(_ENDPOINTS[kind])
-
-
-def _region(storage: Storage) -> str:
-    return storage.region or _first(_REGIONS)
 
 
 def _first(names: tuple[str, ...]) -> str:
@@ -146,7 +139,7 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
         "config": {x: y for x, y in _address(found, kind).items() if x != _ALLOW_HTTP.get(kind)},
         "client_options": {
             "timeout": timedelta(seconds=found.timeout_seconds),
-            "allow_http": _endpoint(found, kind).startswith("http:"),
+            "allow_http": found.endpoint_of(kind).startswith("http:"),
         },
         "retry_config": {
             "max_retries": found.retries,
@@ -174,7 +167,7 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
     if store_kind(root) != "s3":
         return fs.PyFileSystem(DeltaStorageHandler(f"{root}/", options(root)))
     found = in_use()
-    given = {"region": _region(found), "endpoint_override": _endpoint(found, "s3")}
+    given = {"region": found.s3_region, "endpoint_override": found.endpoint_of("s3")}
     buckets = fs.S3FileSystem(
         **{name: value for name, value in given.items() if value},
         request_timeout=found.timeout_seconds,

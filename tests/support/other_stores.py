@@ -5,6 +5,7 @@ import hmac
 import json
 import os
 import re
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,6 +24,8 @@ from clwl_spark.spark.runtime import cache_folder
 AZURITE = "azurite@3.35.0"
 ACCOUNT = "parcels"
 ACCOUNT_KEY = base64.b64encode(b"planted key of the account").decode()
+CONTAINER = f"abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net"
+FAKE_GCS = "github.com/fsouza/fake-gcs-server@v1.56.1"
 SERVICE_ACCOUNT = "router@parcels.example"
 
 
@@ -41,12 +44,28 @@ class Store:
 
 @contextmanager
 def azure_store(folder: Path) -> Iterator[Store]:
-    """Microsoft's emulator of Azure's blobs, with an empty container; npm installs it, once."""
+    """Microsoft's emulator of Azure's blobs, with an empty container."""
+    with azurite(folder) as address:
+        _create_container(address)
+        yield Store(
+            CONTAINER,
+            f"http://{address}/{ACCOUNT}",
+            "AZURE_STORAGE_ACCOUNT_KEY",
+            ACCOUNT_KEY,
+            base64.b64encode(b"planted key of nobody").decode(),
+            # It cannot list from a name on (`startFrom`), as Azure does: delta-rs must know.
+            {"AZURE_STORAGE_USE_EMULATOR": "true", "AZURITE_BLOB_STORAGE_URL": f"http://{address}"},
+        )
+
+
+@contextmanager
+def azurite(folder: Path, *options: str) -> Iterator[str]:
+    """Host and port of that emulator, which has one account; npm installs it, once."""
     home = cache_folder(os.environ) / "platforms" / AZURITE
     program = home / "node_modules" / ".bin" / "azurite-blob"
     if not program.exists():
         subprocess.run(["npm", "install", "--silent", "--prefix", home, AZURITE], check=True)
-    words = ["--blobHost", HOST, "--blobPort", "0", "--silent", "--disableTelemetry"]
+    words = ["--blobHost", HOST, "--blobPort", "0", "--silent", "--disableTelemetry", *options]
     with subprocess.Popen(
         [program, *words, "--inMemoryPersistence", "--skipApiVersionCheck"],
         env=os.environ | {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{ACCOUNT_KEY}"},
@@ -55,21 +74,8 @@ def azure_store(folder: Path) -> Iterator[Store]:
         text=True,
     ) as server:
         try:
-            said = (re.search(r"listens on http://(\S+)", x) for x in server.stdout)
-            address = next(filter(None, said))[1]
-            _create_container(address)
-            yield Store(
-                f"abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net",
-                f"http://{address}/{ACCOUNT}",
-                "AZURE_STORAGE_ACCOUNT_KEY",
-                ACCOUNT_KEY,
-                base64.b64encode(b"planted key of nobody").decode(),
-                # It cannot list from a name on (`startFrom`), as Azure does: delta-rs must know.
-                {
-                    "AZURE_STORAGE_USE_EMULATOR": "true",
-                    "AZURITE_BLOB_STORAGE_URL": f"http://{address}",
-                },
-            )
+            said = (re.search(r"listens on https?://(\S+)", x) for x in server.stdout)
+            yield next(filter(None, said))[1]
         finally:
             server.kill()
 
@@ -92,15 +98,36 @@ def _create_container(address: str) -> None:
 def google_store(folder: Path) -> Iterator[Store]:
     """A stand-in for Cloud Storage: its XML API is that of S3, but for who asks and conditions."""
     with s3_server(folder, anonymous=True) as server, proxy_before(server, _AsGoogle) as proxy:
-        keys = map(_key_of, (SERVICE_ACCOUNT, "nobody@parcels.example"))
+        keys = map(key_of, (SERVICE_ACCOUNT, "nobody@parcels.example"))
         yield Store(f"gs://{BUCKET}", proxy.endpoint, "GOOGLE_SERVICE_ACCOUNT_KEY", *keys)
 
 
-def _key_of(account: str) -> str:
+@contextmanager
+def fake_gcs(folder: Path) -> Iterator[str]:
+    """The address of an emulator of Cloud Storage's JSON API, with a bucket; Go installs it."""
+    home = cache_folder(os.environ) / "platforms" / FAKE_GCS.rpartition("/")[2]
+    if not (home / "fake-gcs-server").exists():
+        subprocess.run(["go", "install", FAKE_GCS], env=os.environ | {"GOBIN": home}, check=True)
+    (folder / "buckets" / BUCKET).mkdir(parents=True)
+    with socket.create_server((HOST, 0)) as free:
+        port = free.getsockname()[1]
+    address = f"http://{HOST}:{port}"
+    words = f"-scheme http -host {HOST} -port {port} -external-url {address} -backend memory"
+    program = [home / "fake-gcs-server", *words.split(), "-data", "buckets", "-log-level", "error"]
+    with subprocess.Popen(program, cwd=folder) as server:
+        try:
+            yield address
+        finally:
+            server.kill()
+
+
+def key_of(account: str, **more: str) -> str:
+    """A new key of a service account, as Google's JSON."""
     key = rsa.generate_private_key(65537, 2048).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    return json.dumps({"private_key": key.decode(), "private_key_id": "1", "client_email": account})
+    found = {"private_key": key.decode(), "private_key_id": "1", "client_email": account}
+    return json.dumps(found | more)
 
 
 class _AsGoogle(Handler):

@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
@@ -26,6 +27,9 @@ S3A_EXCLUDED = (
     "software.amazon.awssdk:bundle,org.apache.hadoop:hadoop-c*,org.slf4j:*,org.wildfly*:*,"
     "com.google*:*,commons-*:*,org.jspecify:*"
 )
+ABFS = ("org.apache.hadoop:hadoop-azure:3.5.0",)
+ABFS_EXCLUDED = "org.apache.hadoop:hadoop-c*,org.slf4j:*,com.*:*,commons-*:*,org.apache.http*:*"
+GCS = "com.google.cloud.bigdataoss:gcs-connector:4.0.4"
 
 
 def platform_jars(packages: Sequence[str], excluded: str) -> list[Path]:
@@ -40,6 +44,17 @@ def platform_jars(packages: Sequence[str], excluded: str) -> list[Path]:
     if not folder.exists():
         _fetch(packages, excluded, folder)
     return sorted(folder.glob("*.jar"))
+
+
+def shaded_jar(package: str) -> Path:
+    """A package's JAR that has all it needs within; by Maven, as Spark's resolver knows no such."""
+    folder = cache_folder(os.environ) / "platforms" / "shaded"
+    _, artifact, version = package.split(":")
+    jar = folder / f"{artifact}-{version}-shaded.jar"
+    if not jar.exists():
+        wanted = [f"-Dartifact={package}:jar:shaded", f"-DoutputDirectory={folder}"]
+        subprocess.run(["mvn", "--quiet", "--batch-mode", "dependency:copy", *wanted], check=True)
+    return jar
 
 
 def _fetch(packages: Sequence[str], excluded: str, folder: Path) -> None:

@@ -11,9 +11,10 @@ import pyarrow.compute as pc
 from clwl_spark.delta.commits import unreadable, unwritable
 from clwl_spark.delta.files import greatest_rows, is_absent
 from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, rows_of
+from clwl_spark.delta.sessions import is_left_to_spark
 from clwl_spark.routing.ledger.runs import DONE, RUNNING
 from clwl_spark.settings import Settings
-from clwl_spark.storage.places import is_store, is_uri, joined
+from clwl_spark.storage.places import joined
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 
 IN_CHECKPOINT: Final = (
@@ -47,12 +48,12 @@ class Waiting:
 
 
 def waiting_messages(settings: Settings) -> Waiting:
-    """What waits in a lake; nothing is known of one that is in no folder of this machine.
+    """What waits in a lake; nothing is known of one that is left to Spark.
 
     Args:
         settings: say where the lake is, and `embedded_messages`.
     """
-    if settings.catalog or (is_uri(settings.lake) and not is_store(settings.lake)):
+    if is_left_to_spark(settings):
         return Waiting()
     messages, outcomes, runs = (joined(settings.lake, x.name) for x in _ASKED)
     if is_absent(messages):

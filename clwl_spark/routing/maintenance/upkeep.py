@@ -1,6 +1,7 @@
 """All tables of a lake maintained, beside whoever reads, appends or routes."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
 from pathlib import Path
@@ -146,23 +147,30 @@ def _maintained(
     """Maintain one table."""
     folder, lacks = here.path(table), _unknown_features(here, table)
     if here.is_here and not lacks:
-        try:
+        with _faults_named(here, folder):
             return maintain_folder(folder, allowed, keep, dry_run=dry_run)
-        except (DeltaError, OSError) as error:
-            if is_store(folder) and (refused := refusal(folder, error)):
-                raise refused from None
-            if isinstance(error, OSError):
-                raise
-            said = " ".join(str(error).split())
-            raise InputError(
-                f"table '{Path(folder).name}' in lake {here.root} is damaged ({said}): restore "
-                "its files, or delete it and have it written again"
-            ) from error
     if here.is_embedded:
         why = f"left alone: it has {', '.join(lacks)}, which Spark maintains: give --engine spark"
         return TableUpkeep(Path(folder).name, None, None, note=why)
     done = maintain_by_spark(here, table, allowed, keep, dry_run=dry_run)
     return replace(done, table=Path(folder).name)
+
+
+@contextmanager
+def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
+    """A store that refuses, and a table that is damaged, become errors with their remedies."""
+    try:
+        yield
+    except (DeltaError, OSError) as error:
+        if is_store(folder) and (refused := refusal(folder, error)):
+            raise refused from None
+        if isinstance(error, OSError):
+            raise
+        said = " ".join(str(error).split())
+        raise InputError(
+            f"table '{Path(folder).name}' in lake {lake.root} is damaged ({said}): restore "
+            "its files, or delete it and have it written again"
+        ) from error
 
 
 def _unknown_features(lake: Lake, table: str) -> list[str]:
