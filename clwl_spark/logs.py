@@ -62,7 +62,8 @@ def configure_logs(form: LogFormat, loudness: Loudness) -> None:
         wrapper_class=structlog.make_filtering_bound_logger(
             _level(loudness, quiet_terminal=on_terminal and as_text)
         ),
-        logger_factory=structlog.PrintLoggerFactory(sys.stderr),
+        # Standard error as it is then: one that was redirected for a command may be closed.
+        logger_factory=lambda *_: structlog.PrintLogger(sys.stderr),
         cache_logger_on_first_use=False,
     )
 

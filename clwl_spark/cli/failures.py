@@ -38,6 +38,14 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
         "the executors lack it: install this package there, and set PYSPARK_PYTHON to their Python",
         ANYTHING_ELSE,
     ),
+    (
+        r"Class [\w.]+FileSystem not found|No FileSystem for scheme",
+        (
+            "Spark lacks the store's connector: name its JARs in spark.jars (hadoop-aws, "
+            "hadoop-azure, gcs-connector), or give --engine embedded"
+        ),
+        BAD_INPUT,
+    ),
     (r"DELTA_VIOLATE_CONSTRAINT", "a row breaks a rule of the table; correct it", BAD_INPUT),
     (r"DELTA_NOT_NULL_CONSTRAINT", "a key column is null; fill it", BAD_INPUT),
     (r"NOT_NULL_ASSERT_VIOLATION", "a key column is null; fill it", BAD_INPUT),

@@ -86,7 +86,7 @@ def scan(
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
     most: int | None,
-) -> pa.Table:
+) -> pa.Table | None:
     """Some rows and columns of a table's dataset; the files of a small table are read once.
 
     Args:
@@ -96,19 +96,27 @@ def scan(
         one_of: a column, and the values that wanted rows have in it; None = all rows.
         most: beyond so many rows, reading may stop; None = it goes on.
 
-    Raises:
-        OSError, ArrowException: a file cannot be read.
+    Returns:
+        They; None where a file cannot be read.
     """
     column, values = one_of
     table = opened(folder)
-    rows = cached_rows(table) if table is not None and rows_of(table) is found else None
-    if rows is not None:
-        wanted = rows.select(columns)
-        return wanted if values is None else wanted.filter(pc.is_in(rows[column], values))
     kept = None if values is None else pc.field(column).isin(values)
-    if most is None:
-        return found.to_table(columns, filter=kept)
-    return found.head(most + 1, columns=columns, filter=kept)
+    try:
+        rows = cached_rows(table) if table is not None and rows_of(table) is found else None
+        if rows is not None:
+            return among(rows, columns, one_of)
+        if most is None:
+            return found.to_table(columns, filter=kept)
+        return found.head(most + 1, columns=columns, filter=kept)
+    except (OSError, pa.ArrowException):
+        return None
+
+
+def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]) -> pa.Table:
+    """Some of the rows and columns of a table in memory, as by `scan`."""
+    (column, values), wanted = one_of, rows.select(columns)
+    return wanted if values is None else wanted.filter(pc.is_in(rows[column], values))
 
 
 def _without(found: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
@@ -202,39 +210,12 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
     """
     found = NewFiles([], [])
     try:
-        for actions in _commits(folder, after + 1, upto):
+        for actions in commit_actions(folder, after + 1, upto):
             takes_away = any(x["remove"]["dataChange"] for x in actions if "remove" in x)
             (found.changed if takes_away else found.appended).extend(_added(folder, actions))
     except (OSError, ValueError, KeyError):
         return None
     return found
-
-
-def changes_after(folder: str, version: int) -> bool | None:
-    """Whether commits after a version brought, changed or deleted rows.
-
-    One that only moves rows, as compaction does, has not.
-
-    Args:
-        folder: of the Delta table, where this process reads.
-        version: -1 = before the first one.
-
-    Returns:
-        None where the log does not say it any more.
-    """
-    newest = newest_version(folder)
-    if newest is None:
-        return None
-    try:
-        return any(
-            action.get("dataChange", True)
-            for actions in _commits(folder, version + 1, newest)
-            for x in actions
-            for action in (x.get("add"), x.get("remove"))
-            if action
-        )
-    except (OSError, ValueError):
-        return None
 
 
 def commit_time(folder: str, version: int) -> datetime | None:
@@ -248,7 +229,7 @@ def commit_time(folder: str, version: int) -> datetime | None:
         None where the log does not say it (any more).
     """
     try:
-        (actions,) = _commits(folder, version, version)
+        (actions,) = commit_actions(folder, version, version)
         said = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
         return moment_at(int(said) * MILLISECOND)
     except (OSError, ValueError, KeyError, TypeError, StopIteration):
@@ -269,7 +250,7 @@ def is_only_appended(folder: str) -> bool:
         return False
     described = 0
     try:
-        for actions in _commits(folder, 0, newest):
+        for actions in commit_actions(folder, 0, newest):
             described += sum("metaData" in x for x in actions)
             if any("remove" in x or not x.get("add", _AN_ADD)["dataChange"] for x in actions):
                 return False
@@ -278,7 +259,7 @@ def is_only_appended(folder: str) -> bool:
     return described == 1
 
 
-def _commits(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
+def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
     """The actions of each of these commits.
 
     Raises:

@@ -9,19 +9,24 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
+from pyspark.sql import SparkSession
+
+from clwl_spark.spark.files import files_at
 from clwl_spark.storage.files import files_in, is_file, read_text
-from clwl_spark.storage.places import joined
+from clwl_spark.storage.places import joined, name_of
 
 
 @dataclass(frozen=True, slots=True)
 class Offsets:
-    """A checkpoint on this machine, or in an object store.
+    """A checkpoint of a stream.
 
     Attributes:
         folder: the checkpoint's.
+        spark: a session that reads it; None = this process does, here or in an object store.
     """
 
     folder: str
+    spark: SparkSession | None = None
 
     def batches(self) -> list[int]:
         """Numbers of the batches that have begun, ascending."""
@@ -33,11 +38,11 @@ class Offsets:
 
     def has_begun(self, batch: int) -> bool:
         """Whether a batch has begun."""
-        return is_file(joined(self.folder, "offsets", str(batch)))
+        return self._has(f"offsets/{batch}")
 
     def is_done(self, batch: int) -> bool:
         """Whether a batch is done, in the checkpoint's own words."""
-        return is_file(joined(self.folder, "commits", str(batch)))
+        return self._has(f"commits/{batch}")
 
     def is_last(self, batch: int) -> bool:
         """Whether a batch is done and no other one has begun."""
@@ -45,7 +50,7 @@ class Offsets:
 
     def end(self, batch: int) -> dict[str, Any]:
         """Where a batch ends in the table's log; nothing where the checkpoint does not say it."""
-        return _object(joined(self.folder, "offsets", str(batch)), -1)
+        return self._object(f"offsets/{batch}", -1)
 
     def whole_end(self, batch: int) -> tuple[str, int] | None:
         """Delta's id of the table, and its last version that was taken whole with a batch.
@@ -62,17 +67,26 @@ class Offsets:
 
     def query_id(self) -> str:
         """The id that Spark gave the checkpoint before its first batch; '' = there is none."""
-        return str(_object(joined(self.folder, "metadata"), 0).get("id", ""))
+        return str(self._object("metadata", 0).get("id", ""))
+
+    def _has(self, name: str) -> bool:
+        file = joined(self.folder, name)
+        return is_file(file) if self.spark is None else bool(files_at(self.spark, file, "path"))
 
     def _numbers(self, part: str) -> list[int]:
-        names = [x.name for x in files_in(joined(self.folder, part))]
+        folder = joined(self.folder, part)
+        if self.spark is None:
+            names = [x.name for x in files_in(folder)]
+        else:
+            names = [*map(name_of, files_at(self.spark, folder, "path"))]
         return sorted(int(x) for x in names if x.isdecimal())
 
-
-def _object(file: str, line: int) -> dict[str, Any]:
-    """What a line of a file says in JSON; nothing where it says nothing."""
-    try:
-        found = json.loads(read_text(file).splitlines()[line])
-    except (OSError, ValueError, IndexError):
-        return {}
-    return found if isinstance(found, dict) else {}
+    def _object(self, name: str, line: int) -> dict[str, Any]:
+        """What a line of a file says in JSON; nothing where it says nothing."""
+        file, spark = joined(self.folder, name), self.spark
+        try:
+            text = read_text(file) if spark is None else files_at(spark, file, "content")[0]
+            found = json.loads(text.splitlines()[line])
+        except (OSError, ValueError, IndexError):
+            return {}
+        return found if isinstance(found, dict) else {}

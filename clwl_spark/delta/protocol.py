@@ -86,11 +86,11 @@ class _Opened:
 
 _NEWEST: Final[dict[str, _Opened]] = {}
 """Tables by folder: a log takes milliseconds to read, and a run asks 40 times for eight of them."""
-_MOST: Final = 100
+MOST_KEPT: Final = 100
 """Tables that are kept."""
-_SMALL_FILES: Final = 16
-_SMALL_ROWS: Final = 5_000
-_SMALL_BYTES: Final = 2**19
+SMALL_FILES: Final = 16
+SMALL_ROWS: Final = 5_000
+SMALL_BYTES: Final = 2**19
 """Beyond one of these a reader gains by leaving out the files and columns that it does not need."""
 _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
@@ -150,7 +150,7 @@ def opened_to_write(folder: str) -> DeltaTable | None:
 
 def keep_opened(folder: str, table: DeltaTable) -> None:
     """Let `opened` have a table that was just read, or written to by this object."""
-    if len(_NEWEST) >= _MOST:
+    if len(_NEWEST) >= MOST_KEPT:
         _NEWEST.clear()
     _NEWEST[folder] = _Opened(table, _log_of(folder, table.version()))
 
@@ -209,10 +209,10 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
         DeltaError, OSError, ArrowException: its files cannot be read.
     """
     files = add_actions(table)
-    if files.num_rows > _SMALL_FILES:
+    if files.num_rows > SMALL_FILES:
         return None
     rows, size = files["num_records"].to_pylist(), sum(files["size_bytes"].to_pylist())
-    if None in rows or sum(rows) > _SMALL_ROWS or size > _SMALL_BYTES:
+    if None in rows or sum(rows) > SMALL_ROWS or size > SMALL_BYTES:
         return None
     return rows_of(table).to_table().combine_chunks()
 

@@ -26,6 +26,7 @@ from clwl_spark.delta.protocol import (
     unread_features,
 )
 from clwl_spark.delta.reads import frame_of, frame_of_files
+from clwl_spark.delta.spark_reads import small_table
 from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
@@ -76,7 +77,7 @@ class LakeReader(LakePlace):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        frame = self._load(table)
+        frame = self._load(table) if like else self._frame(table)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         return self._whole(table, require(frame, like or TABLES[table]), column, values)
@@ -98,14 +99,14 @@ class LakeReader(LakePlace):
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> DataFrame:
         """As `read`, but a table that is not there has no rows."""
-        frame = self._load(table)
+        frame = self._frame(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return self._whole(table, require(frame, TABLES[table]), column, values)
 
     def stored(self, table: str) -> DataFrame:
         """As `read_or_empty`, without the rows of snapshots that are stored as changes."""
-        frame = self._load(table)
+        frame = self._frame(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return require(frame, TABLES[table])
@@ -167,13 +168,16 @@ class LakeReader(LakePlace):
             names: of the columns wanted; () = all.
             or_empty: a table that is not there has no rows.
         """
-        is_missed = not or_empty and self.is_here and delta_files.is_absent(self.path(table))
+        is_missed = not or_empty and self._is_absent(table)
         found = None if is_missed else self.few_in_memory(table, column, values, names=names)
         if found is not None:
             return found
         wanted = self._arrow_columns(table, names)
         read = self.read_or_empty if or_empty else self.read
         return to_arrow(read(table, column, values).select(*wanted.names)).cast(wanted)
+
+    def _is_absent(self, table: str) -> bool:
+        return delta_files.is_absent(self.path(table)) if self.is_here else not self.exists(table)
 
     def few_in_memory(
         self,
@@ -196,16 +200,22 @@ class LakeReader(LakePlace):
         Returns:
             The rows; None where they are not few, or only Spark can tell.
         """
-        found = self.dataset(table, column, values)
-        if found is None:
-            return None
         columns = self._arrow_columns(table, names).names
         wanted = self._set_of(table, column, values) if column else None
-        try:
+        if not self.is_here:
+            rows = None if self._steps_among(table, column, values) else self._small_or_empty(table)
+            rows = None if rows is None else delta_files.among(rows, columns, (column, wanted))
+        elif (found := self.dataset(table, column, values)) is not None:
             rows = delta_files.scan(self.path(table), found, columns, (column, wanted), most)
-        except (OSError, pa.ArrowException):
+        else:
             return None
-        return rows if most is None or rows.num_rows <= most else None
+        return rows if rows is not None and (most is None or rows.num_rows <= most) else None
+
+    def _small_or_empty(self, table: str) -> pa.Table | None:
+        """As `_small`, but a table that is not there has no rows."""
+        if self._load(table) is None:
+            return self.arrow_schema(table).empty_table()
+        return self._small(table)
 
     def _set_of(self, table: str, column: str, values: Sequence[str] | Sequence[int]) -> pa.Array:
         """Values with their type, which Arrow could not tell where there are none."""
@@ -259,9 +269,7 @@ class LakeReader(LakePlace):
         found = delta_files.greatest_rows(self.path(table), column) if self.is_here else None
         wanted = self.arrow_schema(table)
         if found is None or found.schema.types != wanted.types:
-            frame = self.read(table)
-            greatest = frame.agg(F.max(column)).collect()[0][0]
-            found = frame.where(F.col(column) == greatest).toArrow().cast(wanted)
+            found = _greatest(self.read(table), column).cast(wanted)
         return cast("list[dict[str, Any]]", found.to_pylist())
 
     def stream(self, table: str, after: int | None = None) -> DataFrame:
@@ -297,6 +305,10 @@ class LakeReader(LakePlace):
         here = as_of(self.path(table), version, _plain_rows) if self.is_here else None
         if here is not None:
             return here.to_table().cast(self.arrow_schema(table))
+        return self.frame_as_of(table, version)
+
+    def frame_as_of(self, table: str, version: int) -> DataFrame:
+        """The rows that a version of the table has, as Apache Spark reads them."""
         self._refuse_if_embedded(table)
         name = self.sql_name(table)
         return self.spark.sql(f"SELECT * FROM {name} VERSION AS OF {version:d}")  # noqa: S608
@@ -322,6 +334,25 @@ class LakeReader(LakePlace):
         found = opened(self.path(table))
         return NO_TRANSACTION if found is None else newest_transaction(found, application)
 
+    def _frame(self, table: str) -> DataFrame | None:
+        """As `_load`; the rows of a small table that Spark alone reads are at hand, too."""
+        frame = self._load(table)
+        rows = None if frame is None else self._small(table)
+        return frame if rows is None else frame_from_arrow(self.spark, rows)
+
+    def _small(self, table: str) -> pa.Table | None:
+        """The rows of a table that is there, small, and read by Spark alone; each column nullable.
+
+        Not messages, which anyone writes: not every cell of theirs is one that Arrow takes.
+        """
+        if self.is_here or TABLES[table].by_anyone:
+            return None
+        rows = small_table(
+            self.spark, self.sql_name(table), lambda: require(self._by_spark(table), TABLES[table])
+        )
+        wanted = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
+        return None if rows is None else rows.cast(wanted)
+
     def _load(self, table: str) -> DataFrame | None:
         """All rows; None where there is no such table.
 
@@ -345,12 +376,14 @@ class LakeReader(LakePlace):
                 )
         return self._load_by_spark(table)
 
+    def _by_spark(self, table: str) -> DataFrame:
+        if self.in_catalog:
+            return self.spark.read.table(self.sql_name(table))
+        return self.spark.read.format("delta").load(self.path(table))
+
     def _load_by_spark(self, table: str) -> DataFrame | None:
         try:
-            if self.in_catalog:
-                frame = self.spark.read.table(self.sql_name(table))
-            else:
-                frame = self.spark.read.format("delta").load(self.path(table))
+            frame = self._by_spark(table)
             # With Spark Connect, this is what looks whether it is there.
             names = frame.columns
         except AnalysisException as error:
@@ -358,6 +391,12 @@ class LakeReader(LakePlace):
                 return None
             raise
         return frame if names else None
+
+
+def _greatest(frame: DataFrame, column: str) -> pa.Table:
+    if (held := rows_at_hand(frame)) is not None:
+        return held.filter(pc.equal(held[column], pc.max(held[column])))
+    return frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
 
 
 def _plain_rows(table: DeltaTable) -> Dataset | None:

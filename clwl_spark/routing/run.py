@@ -22,13 +22,15 @@ from clwl_spark.routing.engines.batch import (
     CheckpointLostError,
     EarlierBatchError,
     RouteOptions,
+    RowsHiddenError,
     route_batch,
 )
-from clwl_spark.routing.engines.choose import AUTO, EMBEDDED, engine_for, routes_here
+from clwl_spark.routing.engines.choose import AUTO, EMBEDDED, Engine, engine_for, routes_here
 from clwl_spark.routing.engines.embedded import EmbeddedEngine
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.engines.workers import Workers, workers
 from clwl_spark.routing.faults import faults_named
+from clwl_spark.routing.intake.new_messages import needs_keys
 from clwl_spark.routing.ledger.losses import refuse_foreign_checkpoint, refuse_losses
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.routing.ledger.run_record import Run, RunSummary
@@ -157,6 +159,27 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     if run.is_first_here and run.batch_id:
         take_over(call.lake, run)
         run = replace(run, memory_version=call.lake.version(ROUTER_MEMORY.name))
+    run = _with_checkpoint(call, run)
+    claim(call.lake, run)
+    summary, operator = None, call.options.operator
+    while summary is None:
+        try:
+            summary = _plan_and_route(call, run, ladder)
+        except RowsHiddenError:
+            run = _by_key(run, operator)
+            write_again(call.lake, run)
+        except CheckpointLostError:
+            if run.first_batch == run.batch_id:
+                raise
+            run = _with_new_checkpoint(run, operator)
+            write_again(call.lake, run)
+    if summary.batch_id is None:
+        abandon(call.lake, run)
+    return summary
+
+
+def _with_checkpoint(call: _Call, run: Run) -> Run:
+    """The run with the checkpoint of the batches before it, or a new one where that will not do."""
     operator = call.options.operator
     is_other = _is_by_another(call, run)
     if not run.checkpoint or is_other or is_checkpoint_lost(call.lake, run):
@@ -164,16 +187,19 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
         if run.resumed:
             write_again(call.lake, run)
     refuse_foreign_checkpoint(call.lake, run)
-    claim(call.lake, run)
-    try:
-        summary = _plan_and_route(call, run, ladder)
-    except CheckpointLostError:
-        run = _with_new_checkpoint(run, operator)
-        write_again(call.lake, run)
-        summary = _plan_and_route(call, run, ladder)
-    if summary.batch_id is None:
-        abandon(call.lake, run)
-    return summary
+    if not run.resumed and needs_keys(call.lake, run):
+        run = _by_key(run, operator)
+        refuse_foreign_checkpoint(call.lake, run)
+    return run
+
+
+def _by_key(run: Run, operator: str) -> Run:
+    """The run with a checkpoint that begins with all rows of `messages` whose keys are new."""
+    why = (
+        "a MERGE or an overwrite has changed the table; all of it is read, as it is not for appends"
+    )
+    structlog.get_logger().warning("messages by key", why=why)
+    return run.with_new_checkpoint(operator, by_key=True)
 
 
 def _is_by_another(call: _Call, run: Run) -> bool:
@@ -197,15 +223,14 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
     if run.checkpoint and is_lost:
         logger = structlog.get_logger()
         logger.warning("checkpoint", lost=run.checkpoint, instead="table router_memory")
-    return run.with_new_checkpoint(operator)
+    return run.with_new_checkpoint(operator, by_key=run.is_by_key)
 
 
 def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     """Route the run's micro-batch; before it, again, one that the checkpoint does not know."""
     lake, options = call.lake, call.options
     call.tell("planning", 0, 1)
-    engine = engine_for(lake, options.engine, options.state_partitions)
-    provider = PlanProvider(lake, run, ladder, engine, call.facts_cache)
+    provider = PlanProvider(lake, run, ladder, _engine_of(call, run), call.facts_cache)
     provider.plan_new_messages()
     call.tell("routing", 0, 1)
     try:
@@ -214,8 +239,16 @@ def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
         before = previous(lake, run)
         if call.exit_function is not None:
             before = replace(before, pins=apart(before.pins))
-        route_batch(lake, before, options, PlanProvider(lake, before, ladder, engine))
+        route_batch(
+            lake, before, options, PlanProvider(lake, before, ladder, _engine_of(call, before))
+        )
         return route_batch(lake, run, options, provider)
+
+
+def _engine_of(call: _Call, run: Run) -> Engine:
+    """Arrow takes files whole, so rows that are told by key go through Spark."""
+    wanted = SparkEngine.name if run.is_by_key else call.options.engine
+    return engine_for(call.lake, wanted, call.options.state_partitions)
 
 
 def _added(one: RunSummary, other: RunSummary) -> RunSummary:

@@ -4,10 +4,11 @@ import shutil
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import pyarrow as pa
 import structlog
+from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import EngineError
@@ -35,6 +36,17 @@ def keeps_files_here(spark: SparkSession) -> bool:
     except AttributeError:
         return False
     return str(conf.get("fs.defaultFS")).startswith("file:")
+
+
+def files_at(spark: SparkSession, place: str, column: Literal["path", "content"]) -> list[str]:
+    """Paths, or texts, of a small file or a folder's, as a session sees them; there may be none."""
+    try:
+        found = spark.read.format("binaryFile").load(without_patterns(place))
+        return [x[0] for x in found.selectExpr(f"CAST({column} AS STRING)").collect()]
+    except AnalysisException as error:
+        if error.getCondition() != "PATH_NOT_FOUND":
+            raise
+        return []
 
 
 def sees_file(spark: SparkSession, file: Path) -> bool:

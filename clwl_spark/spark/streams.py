@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from pyspark.errors import StreamingQueryException
+from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.listener import StreamingQueryProgress
 
@@ -43,7 +43,7 @@ def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> di
     for left in reversed(range(_STARTS)):
         try:
             return _run_once(rows, function, checkpoint)
-        except StreamingQueryException as error:
+        except PySparkException as error:  # Connect starts a Python before there is a query
             ours = raised_within(str(error))
             if ours is not None:
                 raise ours from None

@@ -28,9 +28,12 @@ INGEST: Final = [
 """The samples' topology as snapshot `demo`; where to is left out."""
 OF_ONE_RUN: Final = frozenset(
     {
+        "base_loaded_at",
         "engine",
+        "event_id",
         "finished_at",
         "judged_at",
+        "load_id",
         "loaded_at",
         "query_id",
         "rejected_at",
@@ -41,12 +44,10 @@ OF_ONE_RUN: Final = frozenset(
         "started_at",
         "validation_id",
         "versions",
-        # How far tables were taken is in the checkpoint alone where a server has it.
         "checkpoint",
         "memory_version",
-        "messages_from",
         "messages_id",
-        "messages_version",
+        # How far hops are followed is in the checkpoint alone where a server has it.
         "outcomes_from",
         "outcomes_id",
         "outcomes_version",

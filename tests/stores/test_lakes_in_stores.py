@@ -1,6 +1,7 @@
 """A lake in an object store has the rows of one on the disk, by the same commands."""
 
 import json
+import re
 import subprocess
 import sys
 from datetime import timedelta
@@ -94,6 +95,18 @@ def test_routing_where_nothing_is_new_lists_each_log_once(two, proxy):
     proxy.seen.clear()
     subprocess.run(words, check=True)
     assert set(proxy.listings().values()) == {1}
+
+
+def test_a_commit_asks_for_the_end_of_its_log_only(two, proxy):
+    _, lake = two
+    do("generate", "--lake", lake, "--messages", 100, *CLUSTER)
+    do("route", "--lake", lake)
+    append_more(lake)
+    proxy.seen.clear()
+    subprocess.run([sys.executable, "-m", "clwl_spark", "route", "--lake", lake], check=True)
+    assert any(x.method == "PUT" and "outcomes/_delta_log" in x.path for x in proxy.seen)
+    whole = [x.lists for x in proxy.seen if x.lists and not re.search(r"0{18}[1-9]", x.query)]
+    assert len(whole) == len(set(whole)) > 0
 
 
 def test_python_asks_it(two):

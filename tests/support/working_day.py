@@ -56,7 +56,7 @@ WHOLE_DAY = (
     "ask busiest-channels",
     "report --out report",
     f"reallocate {CHANNEL} --status STOPPED --backlog 20 --at 2026-09-14T22:00:00Z",
-    "state verify",
+    "state",
     "upgrade",
     "metrics",
     "maintain",

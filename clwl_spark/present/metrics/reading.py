@@ -14,10 +14,13 @@ from typing import Any, Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.routing.intake.pending_messages import pending_messages
+from clwl_spark.routing.ledger.run_record import NOTHING
 from clwl_spark.routing.ledger.runs import DONE, begin, newest_run
+from clwl_spark.routing.ledger.source_offsets import taken_before
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS
@@ -148,16 +151,36 @@ def _last_run(row: Mapping[str, Any] | None) -> list[Figure]:
 
 
 def _backlog(lake: Lake) -> list[Figure]:
-    """Messages that the next run would take; nothing where only Spark can tell."""
-    if not lake.is_here or not lake.exists(MESSAGES.name):
+    """Messages that the next run would take; no sample where that cannot be told."""
+    if not lake.exists(MESSAGES.name):
         return []
     try:
-        with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
-            pending = pending_messages(lake, begin(lake), Path(scratch))
+        if not lake.exists(RUNS.name):
+            count: int | None = lake.read(MESSAGES.name).count()
+        else:
+            count = _pending_here(lake) if lake.is_here else _pending_by_history(lake)
     except InputError:
         return []  # the next run says why
-    rows = [] if pending is None else [Sample(float(pending.rows), {})]
+    rows = [] if count is None else [Sample(float(count), {})]
     return [_gauge("clwl_backlog_messages", "Messages that the next run would take.", rows)]
+
+
+def _pending_here(lake: Lake) -> int | None:
+    with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
+        pending = pending_messages(lake, begin(lake), Path(scratch))
+    return None if pending is None else pending.rows
+
+
+def _pending_by_history(lake: Lake) -> int | None:
+    """The rows that writers say they have added since the last run."""
+    taken = taken_before(lake, begin(lake))
+    if taken is None:
+        return None
+    if taken.version == NOTHING:
+        return lake.read(MESSAGES.name).count()
+    since = commits_after(lake, MESSAGES.name, taken.version)
+    counts = [None] if since is None else [x.new_rows for x in since]
+    return None if None in counts else sum(filter(None, counts))
 
 
 def _snapshots(lake: Lake) -> list[Figure]:

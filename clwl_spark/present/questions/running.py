@@ -5,6 +5,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
+from pyspark.errors import UnsupportedOperationException
+
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.place import name_in_catalog
 from clwl_spark.errors import UsageError
@@ -108,9 +110,19 @@ def create_views(lake: Lake) -> list[str]:
     lake.create([TABLES[name] for name in tables_of(*(view.sql for view in views))])
     # A view's query is kept with the schema that bare names are looked up in.
     with in_schema(lake.spark, lake.root):
-        for statement in view_statements(lake.root).values():
-            lake.spark.sql(statement)
+        for view in views:
+            _replace_view(lake, view)
     return [f"{lake.root}.{view.name}" for view in views]
+
+
+def _replace_view(lake: Lake, view: View) -> None:
+    """In one step, which keeps its grants; in two where a catalog replaces none (Unity's own)."""
+    statement = _statement(view, lake.root)
+    try:
+        lake.spark.sql(statement)
+    except UnsupportedOperationException:
+        lake.spark.sql(f"DROP VIEW IF EXISTS {name_in_catalog(lake.root, view.name)}")
+        lake.spark.sql(statement.replace("OR REPLACE ", "", 1))
 
 
 def view_statements(schema: str) -> dict[str, str]:

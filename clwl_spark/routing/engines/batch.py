@@ -24,6 +24,7 @@ from clwl_spark.routing.engines.choose import AUTO, Engine
 from clwl_spark.routing.engines.stream import FIGURES, Bounds, routed_blocks, state_settings
 from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT, from_ipc
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
+from clwl_spark.routing.intake.new_messages import needs_keys, new_messages
 from clwl_spark.routing.ledger.run_record import APPLY, Run, RunSummary
 from clwl_spark.routing.ledger.runs import finish, summary_of, write_stream
 from clwl_spark.routing.ledger.source_offsets import taken_by_batch
@@ -117,6 +118,10 @@ class PlansMissingError(ClwlError):
     """Messages ask for plans that were not made yet; which ones is left in a note."""
 
 
+class RowsHiddenError(ClwlError):
+    """The batch lacks rows that a MERGE or an overwrite brought; nothing of it is written."""
+
+
 class DuplicatesAskedError(ClwlError):
     """Whether messages are duplicates has to be looked up; which ones is left in a note."""
 
@@ -133,6 +138,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
     Raises:
         EarlierBatchError: the checkpoint has to route the batch before first.
         CheckpointLostError: a new checkpoint has to be begun.
+        RowsHiddenError: one has to be begun by key.
         LakeStateError: the checkpoint is ahead of the lake.
     """
     query = _Query(lake, run, options, provider, DuplicateNotes(lake, run), time.time())
@@ -185,8 +191,7 @@ class _Query:
             run.rejects_duplicates,
             self.options.message_exit,
         )
-        before = run.taken.version if run.taken is not None and run.begins_checkpoint else None
-        messages = lake.stream("messages", before)
+        messages = new_messages(lake, run)
         known = self.duplicates
         blocks = routed_blocks(messages, self._facts(), run, bounds, engine, known.set_aside)
         batch = _Batch(lake, run, engine, self.provider.missing, known.note, self.started)
@@ -250,6 +255,8 @@ class _Batch:
         state is never written and the query stays stuck.
         """
         self._check(batch_id)
+        run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
+        self._refuse_hidden(run)
         with persisted(blocks) as kept:
             lacking = F.when(F.col(KIND).isin(KIND_MISSING, KIND_ASKED), F.col(DATA)).alias(DATA)
             said = kept.select(KIND, MESSAGES, FIGURES, SPLIT, lacking).collect()
@@ -266,7 +273,6 @@ class _Batch:
             channels = sum(figures(x[FIGURES])[CHANNELS] for x in said if x[KIND] == KIND_HISTORY)
             self._write_tables(kept, summary, splits, channels)
         seconds = round(time.time() - self.started, 3)
-        run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
         finish(self.lake, run, replace(summary, seconds=seconds, engine=self.engine.name))
 
     def _check(self, batch_id: int) -> None:
@@ -282,6 +288,11 @@ class _Batch:
         if is_there and not run.resumed and batch == run.batch_id - 1:
             raise EarlierBatchError("the batch before was not committed")
         raise self._behind(batch)
+
+    def _refuse_hidden(self, run: Run) -> None:
+        """A MERGE may have come since the run began; what the batch ends with is certain now."""
+        if run.written is None and run.upto is not None and needs_keys(self.lake, run):
+            raise RowsHiddenError("the stream has passed over new rows")
 
     def _behind(self, batch: int) -> ClwlError:
         """What to do with a checkpoint that does not have what the lake's runs took."""

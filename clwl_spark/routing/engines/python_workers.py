@@ -6,13 +6,15 @@ of them for garbage after each task. Source: `pyspark.daemon`, whose work this l
 
 import gc
 import importlib
-
-from pyspark.daemon import manager
+import sys
 
 _OF_WORKERS = ("pandas", "pyarrow", "pyspark.worker", "clwl_spark.routing.engines.arrow")
 
 if __name__ == "__main__":
+    # Spark puts archives first, whose PySpark is compiled anew each time; the installed one is not.
+    sys.path.sort(key=lambda x: x.endswith((".zip", ".jar")))
+    daemon = importlib.import_module("pyspark.daemon")
     for name in _OF_WORKERS:
         importlib.import_module(name)
     gc.freeze()
-    manager()
+    daemon.manager()

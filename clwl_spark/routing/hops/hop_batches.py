@@ -17,7 +17,8 @@ from typing import Any
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.files import active_files, changes_after, new_files
+from clwl_spark.delta.files import active_files, new_files
+from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.protocol import Transaction
@@ -137,7 +138,7 @@ def next_batch(here: Lake, hop: int, last: HopBatch | None) -> HopBatch:
 def has_more(here: Lake, batch: HopBatch) -> bool:
     """Whether commits after what was followed before a batch brought, changed or took any rows."""
     before = batch.before.version if batch.before else NOTHING
-    return changes_after(here.path(OUTCOMES.name), before) is not False
+    return changes_after(here, OUTCOMES.name, before) is not False
 
 
 def claim(lake: Lake, batch: HopBatch, version: int) -> None:

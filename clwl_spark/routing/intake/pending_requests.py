@@ -39,8 +39,10 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
         The requests in order; None where there are many, or messages for more cores than this
         process has, or only a stream can tell.
     """
+    if run.resumed or run.is_by_key:
+        return None
     before, upto = taken_before(lake, run), newest(lake)
-    if run.resumed or before is None or upto is None or before.table_id not in ("", upto.table_id):
+    if before is None or upto is None or before.table_id not in ("", upto.table_id):
         return None
     files = new_files(lake.path(MESSAGES.name), before.version, upto.version)
     if files is None:

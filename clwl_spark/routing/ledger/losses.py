@@ -123,6 +123,7 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
             f"table messages of lake {lake.root} was changed after it was routed, as an older copy "
             "that is appended to again is: give --engine embedded, which tells new rows by key"
         )
+    _refuse_other_messages(lake, run)
     committed = committed_batch(lake, run)
     if committed is None:
         return
@@ -134,6 +135,18 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
             f"checkpoint {lake.checkpoint_root}/{run.checkpoint} has routed other messages than "
             f"the lake's runs up to batch {before.batch_id}: {_RESTORE}; without the checkpoint, "
             "routing goes on from the lake's own router_memory"
+        )
+
+
+def _refuse_other_messages(lake: Lake, run: Run) -> None:
+    """A new checkpoint goes on behind a version, which says nothing of another table."""
+    if not run.begins_checkpoint or run.taken is None or not run.taken.table_id:
+        return
+    now = newest(lake)
+    if now is not None and now.table_id != run.taken.table_id:
+        raise LakeStateError(
+            f"table messages of lake {lake.root} was made anew after it was routed: restore it, or "
+            "outside a catalog give --engine embedded, which tells new rows by key"
         )
 
 

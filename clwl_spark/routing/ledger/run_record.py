@@ -8,6 +8,7 @@ from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.snapshots.catalog import Pin
 
+_BY_KEY: Final = "-by-key"
 _FROM: Final = "-from-"
 APPLY: Final = "applyInPandasWithState"
 TRANSFORM: Final = "transformWithState"
@@ -110,7 +111,7 @@ class Run:
     def first_batch(self) -> int:
         """The batch that the checkpoint begins with: it counts from there."""
         _, _, first = self.checkpoint.partition(_FROM)
-        return int(first) if first else 0
+        return int(first.removesuffix(_BY_KEY)) if first else 0
 
     @property
     def planning_checkpoint(self) -> str:
@@ -128,6 +129,11 @@ class Run:
         return bool(self.batch_id) and self.first_batch == self.batch_id
 
     @property
+    def is_by_key(self) -> bool:
+        """Whether the run's batch begins a checkpoint with the rows whose keys are new."""
+        return self.begins_checkpoint and self.checkpoint.endswith(_BY_KEY)
+
+    @property
     def rejects_duplicates(self) -> bool:
         """Whether messages that batches before have routed are set aside."""
         return self.outcomes_version is not None
@@ -136,13 +142,13 @@ class Run:
         """What makes the batch's append to a table be done once."""
         return Transaction(f"clwl-{self.router_id}-{table}", self.batch_id)
 
-    def with_new_checkpoint(self, operator: str = APPLY) -> "Run":
+    def with_new_checkpoint(self, operator: str = APPLY, *, by_key: bool = False) -> "Run":
         """The run with a checkpoint of an operator's that begins with its batch."""
         first = first_checkpoint(self.router_id)
         if operator == TRANSFORM:
             first = f"{_TRANSFORMS}{self.router_id}"
         behind = f"{_FROM}{self.batch_id}" if self.batch_id else ""
-        return replace(self, checkpoint=f"{first}{behind}")
+        return replace(self, checkpoint=f"{first}{behind}{_BY_KEY if by_key else ''}")
 
 
 def first_checkpoint(router_id: str) -> str:

@@ -1,10 +1,10 @@
 """How far the messages are taken: what a run's row says, or Spark's checkpoint."""
 
-from clwl_spark.delta.files import changes_after
+from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.versions import versions_of
-from clwl_spark.routing.ledger.run_record import UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.run_record import Run, Taken
 from clwl_spark.storage.places import is_uri, joined
 from clwl_spark.tables import MESSAGES
 
@@ -16,16 +16,21 @@ def all_taken(lake: Lake, run: Run) -> bool:
         lake: the lake.
         run: a run that has begun.
     """
-    taken, now = taken_before(lake, run), newest(lake)
-    if taken is None or now is None or taken.table_id != now.table_id:
+    taken = taken_before(lake, run)
+    if taken is None or taken.version < 0:
         return False
-    if taken.version == UNKNOWN:
+    now = newest(lake)
+    if now is None or taken.table_id != now.table_id:
         return False
-    return changes_after(lake.path(MESSAGES.name), taken.version) is False
+    since = commits_after(lake, MESSAGES.name, taken.version, now.version)
+    return since is not None and not any(x.changes_rows for x in since)
 
 
 def newest(lake: Lake) -> Taken | None:
-    """The table `messages` as it is now; None where only Spark can tell."""
+    """The table `messages` as it is now; None where delta-rs, which is to tell it, cannot."""
+    if not lake.is_here:
+        (detail,) = lake.spark.sql(f"DESCRIBE DETAIL {lake.sql_name(MESSAGES.name)}").collect()
+        return Taken(detail.id, lake.version(MESSAGES.name))
     found = versions_of(lake, [MESSAGES.name])
     return Taken(*found[0]) if found and found[0] is not None else None
 
@@ -38,7 +43,7 @@ def taken_before(lake: Lake, run: Run) -> Taken | None:
     """
     if run.taken is not None:
         return run.taken
-    if not _is_here(lake) or not run.checkpoint:
+    if not run.checkpoint:
         return None
     offsets, before = _offsets(lake, run), run.batch_id - 1 - run.first_batch
     return _taken(offsets, before) if offsets.is_last(before) else None
@@ -48,9 +53,9 @@ def taken_by_batch(lake: Lake, run: Run) -> Taken | None:
     """What is taken after the run's batch, as the checkpoint that it goes through says.
 
     Returns:
-        It; None where the checkpoint is elsewhere or does not have the batch.
+        It; None where the checkpoint does not have the batch.
     """
-    if not _is_here(lake) or not run.checkpoint:
+    if not run.checkpoint:
         return None
     return _taken(_offsets(lake, run), run.batch_id - run.first_batch)
 
@@ -62,7 +67,7 @@ def is_checkpoint_lost(lake: Lake, run: Run) -> bool:
         lake: the lake.
         run: that has begun.
     """
-    if run.taken is None or not _is_here(lake) or run.batch_id == run.first_batch:
+    if run.taken is None or run.batch_id == run.first_batch:
         return False
     return not _offsets(lake, run).has_begun(run.batch_id - 1 - run.first_batch)
 
@@ -71,9 +76,10 @@ def committed_batch(lake: Lake, run: Run) -> int | None:
     """The newest batch that the checkpoint which a run goes through has done.
 
     Returns:
-        None where it is elsewhere, or has done none.
+        None where it has done none; or where a server, which goes on with the batch of a client
+        that was killed, may do so at any moment.
     """
-    if not _is_here(lake) or not run.checkpoint:
+    if not run.checkpoint or (run.resumed and not _is_here(lake)):
         return None
     done = _offsets(lake, run).done()
     return done[-1] + run.first_batch if done else None
@@ -90,4 +96,6 @@ def _taken(offsets: Offsets, batch: int) -> Taken | None:
 
 
 def _offsets(lake: Lake, run: Run) -> Offsets:
-    return Offsets(joined(lake.checkpoint_root, run.checkpoint))
+    return Offsets(
+        joined(lake.checkpoint_root, run.checkpoint), None if _is_here(lake) else lake.spark
+    )

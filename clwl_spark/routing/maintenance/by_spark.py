@@ -4,6 +4,8 @@ import math
 from datetime import timedelta
 from typing import Final
 
+from pyspark.errors import PySparkException
+
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.upkeep import Permission, TableUpkeep
 from clwl_spark.spark.conf import with_settings
@@ -15,6 +17,7 @@ _TASKS: Final = {
 }
 """Spark's own numbers of tasks in which VACUUM looks for files: of however few, half a minute on
 two cores."""
+_CATALOG_S: Final = "DELTA_UNSUPPORTED_CATALOG_MANAGED_TABLE_OPERATION"
 _FILES_A_TASK: Final = 1_000
 _IS_FILE: Final = r"path RLIKE '[.][a-z]+$'"
 """VACUUM lists a folder of change data, too, all of whose files are to stay."""
@@ -35,6 +38,18 @@ def maintain_by_spark(
         keep: how long deleted files stay.
         dry_run: change nothing.
     """
+    try:
+        return _maintained(lake, table, permission, keep, dry_run=dry_run)
+    except PySparkException as error:
+        if _CATALOG_S not in str(error):
+            raise
+    files = _files(lake, lake.sql_name(table))
+    return TableUpkeep(table, files, files, note="left alone: its catalog lets no client do it")
+
+
+def _maintained(
+    lake: Lake, table: str, permission: Permission, keep: timedelta, *, dry_run: bool
+) -> TableUpkeep:
     name = lake.sql_name(table)
     before = _files(lake, name)
     after: int | None = before

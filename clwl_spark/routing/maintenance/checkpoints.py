@@ -6,13 +6,15 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.delta.files import changes_after
+from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.maintenance.followers import Follower
 from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import MESSAGES, RUNS
 
-_OF_ROUTER: Final = re.compile(r"(?:buckets|route|plan|asked|missing)-(.+?)(?:-from-\d+)?")
+_OF_ROUTER: Final = re.compile(
+    r"(?:buckets|route|transform|plan|asked|missing)-(.+?)(?:-from-\d+(?:-by-key)?)?"
+)
 _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 
 
@@ -54,7 +56,7 @@ def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) 
 def _is_behind(lake: Lake, stream: Follower) -> bool:
     if stream.version is None:
         return True
-    return changes_after(lake.path(MESSAGES.name), stream.version) is not False
+    return changes_after(lake, MESSAGES.name, stream.version) is not False
 
 
 def _routers(lake: Lake) -> set[str]:

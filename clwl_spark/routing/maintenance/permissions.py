@@ -3,9 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from pyspark.sql import functions as F
-
-from clwl_spark.delta.files import changes_after
+from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.upkeep import Permission
 from clwl_spark.delta.versions import versions_of
@@ -19,12 +17,11 @@ from clwl_spark.routing.run import WRITTEN
 from clwl_spark.tables import HOP_BATCHES, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 
-ROUTERS_OWN: Final = ("buckets-", "route-", "plan-")
+ROUTERS_OWN: Final = ("buckets-", "route-", "transform-", "plan-")
 """Checkpoints of routing's own streams; `routed_until` says how far it has come."""
 OF_HOPS: Final = "hops-"
 """Checkpoints of streams that followed outcomes, until `hop_batches` said how far that is."""
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
-_MOVES_ONLY: Final = ("OPTIMIZE", "VACUUM START", "VACUUM END")
 _RUNS: Final = "a run of routing is in hand or was killed (RUNNING in table runs)"
 _AFTERWARDS: Final = "run clwl route, then this again"
 
@@ -75,7 +72,7 @@ def _of_followed(
     known = [x for x in taken if x is not None]
     if len(known) < len(taken):
         return _only_checkpoint("how far it is taken cannot be told")
-    changed = _has_changes(lake, table, min(known))
+    changed = changes_after(lake, table, min(known))
     if changed is None:
         return _only_checkpoint("its log has lost commits that were not taken yet")
     if changed:
@@ -139,12 +136,3 @@ def _followed_until(lake: Lake, table: str) -> int | None:
 def _has_hops(lake: Lake) -> bool:
     """Whether outcomes were followed to other queue managers."""
     return not lake.read_or_empty(HOP_BATCHES.name).isEmpty()
-
-
-def _has_changes(lake: Lake, table: str, version: int) -> bool | None:
-    """Whether rows came, changed or went after a version; None = the log does not say."""
-    if lake.is_here:
-        return changes_after(lake.path(table), version)
-    history = lake.spark.sql(f"DESCRIBE HISTORY {lake.sql_name(table)}")
-    after = history.where(F.col("version") > version)
-    return not after.where(~F.col("operation").isin(*_MOVES_ONLY)).isEmpty()

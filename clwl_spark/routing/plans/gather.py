@@ -168,11 +168,13 @@ def _topology(lake: Lake, snapshot_ids: Sequence[str]) -> dict[str, Dataset] | N
     found: dict[str, Dataset] = {}
     for name in _LOOKED_AT:
         here = lake.dataset(name, c.SNAPSHOT_ID, snapshot_ids)
-        if here is None and not (lake.is_here and lake.steps()):
-            return None
-        found[name] = (
-            dataset(lake.in_memory(name, c.SNAPSHOT_ID, snapshot_ids)) if here is None else here
-        )
+        if here is None:
+            read = lake.in_memory if lake.is_here and lake.steps() else lake.few_in_memory
+            rows = read(name, c.SNAPSHOT_ID, snapshot_ids)
+            if rows is None:
+                return None
+            here = dataset(rows)
+        found[name] = here
     return found
 
 

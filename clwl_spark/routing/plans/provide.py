@@ -19,6 +19,7 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.choose import Engine, unread_by_arrow
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.intake.by_spark import distinct_requests
+from clwl_spark.routing.intake.new_messages import new_messages
 from clwl_spark.routing.intake.pending_requests import few_requests
 from clwl_spark.routing.intake.splits import spark_hash
 from clwl_spark.routing.ledger.run_record import Run
@@ -102,8 +103,7 @@ class PlanProvider:
         Where it hands out two batches, as after a kill, those of the first are missing later.
         """
         run = self._run
-        before = run.taken.version if run.taken is not None and run.begins_checkpoint else None
-        messages = self.engine.asking(self._lake.stream("messages", before), run.pins)
+        messages = self.engine.asking(new_messages(self._lake, run), run.pins)
         write = partial(_write_requests, self.engine, run, self._asked)
         checkpoint_of = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
         run_batches(messages, write, checkpoint_of)

@@ -1,0 +1,101 @@
+"""What commits did to a table's rows: by its log where this process reads it, else as Spark says.
+
+Sources: "Delta Transaction Log Protocol": add and remove file; Delta Lake's manual: table history,
+its operation metrics, and `skipChangeCommits`.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from pyspark.sql import Row
+
+from clwl_spark.delta.files import commit_actions
+from clwl_spark.delta.reader import LakeReader
+
+_BRING_NO_ROWS: Final = ("DELETE", "UPDATE", "TRUNCATE")
+_REPLACE: Final = ("REPLACE TABLE", "CREATE OR REPLACE TABLE", "RESTORE", "CLONE")
+_LEAVE_ROWS: Final = ("OPTIMIZE", "VACUUM START", "VACUUM END", "SET TBLPROPERTIES", "ADD COLUMNS")
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """What one commit did.
+
+    Attributes:
+        changes_rows: rows came, changed or went; not so where they only moved, as by compaction.
+        hides_rows: it may have brought new rows, and took files away, as a MERGE that updates and
+            an overwrite do: a stream passes over all of it.
+        new_rows: how many it brought; None = that was not told.
+    """
+
+    changes_rows: bool
+    hides_rows: bool = False
+    new_rows: int | None = None
+
+
+def commits_after(
+    lake: LakeReader, table: str, version: int, upto: int | None = None
+) -> list[Commit] | None:
+    """The commits after a version of a table, in no order; None = the log has lost some.
+
+    Args:
+        lake: has the table.
+        table: its name.
+        version: -1 = before the first one.
+        upto: the last one's version; None = the newest.
+    """
+    last = lake.version(table) if upto is None else upto
+    if lake.is_here:
+        try:
+            return [*map(_of_actions, commit_actions(lake.path(table), version + 1, last))]
+        except (OSError, ValueError):
+            return None
+    rows = _history(lake, table, range(version + 1, last + 1))
+    return None if len(rows) < last - version else [*map(_of_history, rows)]
+
+
+def changes_after(lake: LakeReader, table: str, version: int) -> bool | None:
+    """Whether rows came, changed or went after a version; None = the log says it no more."""
+    found = commits_after(lake, table, version)
+    return None if found is None else any(x.changes_rows for x in found)
+
+
+def _of_actions(actions: Sequence[Mapping[str, Any]]) -> Commit:
+    adds, removes = (
+        any(x[kind].get("dataChange", True) for x in actions if x.get(kind))
+        for kind in ("add", "remove")
+    )
+    said = {x.get("commitInfo", {}).get("operation") for x in actions}
+    return Commit(adds or removes, adds and removes and said.isdisjoint(_BRING_NO_ROWS))
+
+
+def _history(lake: LakeReader, table: str, versions: range) -> list[Row]:
+    """Those of the versions that the log has; Spark counts from the newest, and more may come."""
+    most = len(versions)
+    while most:
+        rows = lake.spark.sql(f"DESCRIBE HISTORY {lake.sql_name(table)} LIMIT {most:d}").collect()
+        if len(rows) < most or min(x.version for x in rows) <= versions.start:
+            return [x for x in rows if x.version in versions]
+        most *= 2
+    return []
+
+
+def _of_history(row: Row) -> Commit:
+    operation, said = row.operation, row.operationParameters or {}
+    if operation in (*_LEAVE_ROWS, *_BRING_NO_ROWS):
+        return Commit(operation in _BRING_NO_ROWS, new_rows=0)
+    if operation == "MERGE":
+        kinds = ("inserted", "updated", "deleted")
+        new, *others = (_metric(row, f"numtargetrows{x}") for x in kinds)
+        return Commit(True, new != 0 and others != [0, 0], new)
+    mode = said.get("mode", said.get("outputMode", ""))
+    if not operation or operation.startswith(_REPLACE) or mode in ("Overwrite", "Complete"):
+        return Commit(True, True)
+    return Commit(True, new_rows=_metric(row, "numoutputrows", "numaddedrows"))
+
+
+def _metric(row: Row, *names: str) -> int | None:
+    """A number of a commit's; Spark writes numTargetRows, delta-rs num_target_rows."""
+    told = (row.operationMetrics or {}).items()
+    return next((int(y) for x, y in told if x.replace("_", "").lower() in names), None)

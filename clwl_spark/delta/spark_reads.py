@@ -1,0 +1,84 @@
+"""Small tables that Spark alone reads, read once a version: in a catalog, a store, over Connect.
+
+Each query of a Delta table takes Spark a job over its log, and a command asks dozens of times for
+a dozen small tables. DESCRIBE DETAIL tells without one whether a table is what it was.
+"""
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+from weakref import WeakKeyDictionary
+
+import pyarrow as pa
+from pyspark.errors import AnalysisException
+from pyspark.sql import DataFrame, Row, SparkSession
+
+from clwl_spark.delta.protocol import MOST_KEPT, SMALL_BYTES, SMALL_FILES, SMALL_ROWS
+from clwl_spark.tables.arrow import to_arrow_schema
+
+_STATE: Final = ("id", "numFiles", "sizeInBytes", "unix_millis(lastModified) AS millis")
+_COARSEST_SECONDS: Final = 1.1
+"""Some stores tell the second of a commit only: one that comes so much later has another moment."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Read:
+    """A table as it was read.
+
+    Attributes:
+        state: what DESCRIBE DETAIL said before.
+        since: when it first said so, by `time.monotonic`.
+        rows: all; None = they are too many.
+        is_certain: no commit after the reading can leave the same state.
+    """
+
+    state: Row
+    since: float
+    rows: pa.Table | None
+    is_certain: bool
+
+
+_READ: Final[WeakKeyDictionary[SparkSession, dict[str, _Read]]] = WeakKeyDictionary()
+"""By session, whose rights may be other ones than another's, and the table's name."""
+
+
+def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -> pa.Table | None:
+    """All rows of a table as it is now; None = it is not small, or no table of Delta's.
+
+    Args:
+        spark: the session.
+        name: within SQL, of a table or view that is there.
+        load: gives its rows, as they are to be kept.
+    """
+    state = _state_if_small(spark, name)
+    if state is None:
+        return None
+    known, since = _READ.setdefault(spark, {}), time.monotonic()
+    if (before := known.get(name)) is not None and before.state == state:
+        if before.is_certain:
+            return before.rows
+        since = before.since
+    is_certain = state.millis % 1000 != 0 or time.monotonic() - since > _COARSEST_SECONDS
+    rows = _few_rows(load(), is_empty=not state.numFiles)
+    if len(known) >= MOST_KEPT:
+        known.clear()
+    known[name] = _Read(state, since, rows, is_certain)
+    return rows
+
+
+def _state_if_small(spark: SparkSession, name: str) -> Row | None:
+    try:
+        (state,) = spark.sql(f"DESCRIBE DETAIL {name}").selectExpr(*_STATE).collect()
+    except AnalysisException:  # a view
+        return None
+    if None in [*state] or state.numFiles > SMALL_FILES or state.sizeInBytes > SMALL_BYTES:
+        return None
+    return state
+
+
+def _few_rows(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:
+    if is_empty:
+        return to_arrow_schema(frame.schema).empty_table()
+    rows = frame.limit(SMALL_ROWS + 1).toArrow()
+    return rows if rows.num_rows <= SMALL_ROWS else None
