@@ -13,7 +13,7 @@ from clwl_spark.cli.report import write_report
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.running import ask, prepared
-from clwl_spark.present.questions.texts import question_named
+from clwl_spark.present.questions.texts import Question
 from clwl_spark.routing.hops.journeys import check_hops, follow_messages
 from clwl_spark.routing.run import RunSummary, route
 from clwl_spark.snapshots.catalog import list_snapshots
@@ -70,15 +70,13 @@ def routed(rules: Rules, hops: int, algorithm: str | None, exit_function: str | 
     return summary
 
 
-def answer_of(lake: Lake, name: str, limit: int) -> pd.DataFrame:
+def answer_of(lake: Lake, question: Question, limit: int) -> pd.DataFrame:
     """The rows of a ready question; `attrs` has it, what it answers, and if there are `more`.
 
     Raises:
-        UnknownQuestionError: there is none of that name.
         UsageError: less than one row.
         MissingLakeError: nothing was routed yet.
     """
-    question = question_named(name)
     if limit < 1:
         raise UsageError(f"limit {limit}: ask for at least one row")
     lake.read(OUTCOMES.name)

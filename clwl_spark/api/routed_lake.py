@@ -26,8 +26,10 @@ from clwl_spark.api.happened import (
 from clwl_spark.api.routed import answer_of, report_of, routed, snapshots_of, table_of
 from clwl_spark.api.rules import Rules
 from clwl_spark.api.sessions import ended
-from clwl_spark.cli.moments import Moment
+from clwl_spark.cli.moments import Moment, span_of
 from clwl_spark.delta.lake import Lake
+from clwl_spark.present.questions.parameters import with_parameters
+from clwl_spark.present.questions.texts import question_named
 from clwl_spark.routing.run import RunSummary
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
@@ -190,8 +192,18 @@ class RoutedLake:
         return routed(self._rules, hops, algorithm, exit_function)
 
     @releasing()
-    def ask(self, name: str, limit: int = 1000) -> pd.DataFrame:
+    def ask(
+        self,
+        name: str,
+        limit: int = 1000,
+        *,
+        object_name: str | None = None,
+        since: Moment | None = None,
+        until: Moment | None = None,
+    ) -> pd.DataFrame:
         """Answer one of the ready questions about what was routed (`clwl ask` lists them).
+
+        `shares-per-hour` takes an `object_name`; it and `changes-per-day` take `since` and `until`.
 
         >>> lake.ask("unbalanced")
 
@@ -201,8 +213,10 @@ class RoutedLake:
 
         Raises:
             UnknownQuestionError: there is none of that name.
+            UsageError: it has no such parameter.
         """
-        return answer_of(self.tables, name, limit)
+        question = with_parameters(question_named(name), object_name, *span_of(since, until))
+        return answer_of(self.tables, question, limit)
 
     @releasing()
     def report(self, out: str | Path) -> Path:

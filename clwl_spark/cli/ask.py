@@ -9,6 +9,7 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.commands.ask import AskWords
+from clwl_spark.cli.moments import span_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.tables import listing
@@ -17,6 +18,7 @@ from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.page import page
+from clwl_spark.present.questions.parameters import with_parameters
 from clwl_spark.present.questions.rendering import (
     answer_document,
     cell,
@@ -46,7 +48,7 @@ from clwl_spark.tables import OUTCOMES
 def run(common: Common, options: AskWords) -> int:
     """Ask, list, print or write what the options say, and return the exit code."""
     _check(options)
-    question = question_named(options.name) if options.name is not None else None
+    question = _question(options)
     if options.sql:
         return _printed(common, question)
     if options.create_views:
@@ -71,6 +73,16 @@ def _check(options: AskWords) -> None:
         given.append("--sql")
     if len(given) > 1:
         raise UsageError(f"{' and '.join(given)} ask for different things: give one of them")
+
+
+def _question(options: AskWords) -> Question | None:
+    """The one that is named, with its parameters."""
+    since, until = span_of(options.since, options.until)
+    if options.name is not None:
+        return with_parameters(question_named(options.name), options.object_name, since, until)
+    if since or until or options.object_name is not None:
+        raise UsageError("--object, --since and --until are a question's: give its NAME")
+    return None
 
 
 def _asked(common: Common, question: Question, limit: int) -> int:

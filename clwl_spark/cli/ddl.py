@@ -1,26 +1,45 @@
 """`clwl ddl`: the SQL that makes a lake's tables."""
 
+from clwl_spark.cli.commands.ddl import DdlWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import absolute, check_place, screen_of, settings_of
 from clwl_spark.delta.catalogs import create_schema
+from clwl_spark.delta.creation import cluster_statement, tag_statement
 from clwl_spark.delta.place import name_in_catalog
+from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.running import view_statements
-from clwl_spark.routing.maintenance.creation import create_statements
+from clwl_spark.routing.maintenance.creation import create_statements, sql_names
+from clwl_spark.tables import MESSAGES, OUTCOMES
 
 
-def run(common: Common) -> int:
+def run(common: Common, options: DdlWords) -> int:
     """Print the SQL as it is, to be piped; no session starts."""
     settings = settings_of(common)
     check_place(settings)
     place = settings.catalog or absolute(settings.lake)
     found = create_statements(place, in_catalog=bool(settings.catalog))
+    altered = _altered(place, options, in_catalog=bool(settings.catalog))
     screen = screen_of(common, settings, "ddl")
     made = create_schema(place) if settings.catalog else ""
     views = view_statements(place) if settings.catalog else {}
     more = {"schema": made, "views": views} if settings.catalog else {}
-    screen.document({"lake": place, "ddl": found, **more})
+    screen.document({"lake": place, "ddl": found, "alter": altered, **more})
     if not screen.as_json:
         uses = [made, f"USE {name_in_catalog(*place.split('.'))}"] if made else []
-        texts = (*uses, *found.values(), *views.values())
+        texts = (*uses, *found.values(), *altered, *views.values())
         screen.out.write("".join(f"{sql};\n\n" for sql in texts))
     return 0
+
+
+def _altered(place: str, options: DdlWords, *, in_catalog: bool) -> list[str]:
+    """Statements for what a platform has beside the contract; tables that are there take them."""
+    names, tags = sql_names(place, in_catalog=in_catalog), {}
+    for tag in options.tags or ():
+        key, _, tags[key] = tag.partition("=")
+        if not (key and in_catalog):
+            raise UsageError(f"--tag {tag}: give KEY=VALUE, and --catalog, whose tables have tags")
+    large = (MESSAGES, OUTCOMES) if options.clustered else ()
+    return [
+        *(cluster_statement(names[x.name]) for x in large),
+        *(tag_statement(x, tags) for x in names.values() if tags),
+    ]

@@ -2,7 +2,7 @@
 
 import time
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,6 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from clwl_spark import tables as schemas
+from clwl_spark.cli.commands.demo import DemoWords
 from clwl_spark.cli.ingest import ingest_table, tell_rejects
 from clwl_spark.cli.night import NIGHT, SCRIPT, change_for_tonight
 from clwl_spark.cli.options import Common
@@ -30,13 +31,13 @@ from clwl_spark.tables import columns as c
 
 LAKE: Final = "clwl-demo"
 SNAPSHOT: Final = "demo"
+NEXT_DAY: Final = "next-day"
 VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
 PUTTER: Final = "SHOP1"
 QUEUE: Final = "PARCEL.IN"
 STATE_PARTITIONS: Final = 2
 """Nine queue managers need no more, and fewer end sooner."""
 
-_ONCE: Final = Transaction("clwl-demo", 1)
 _QUERIES: Final = (
     """SELECT qmgr, object_name, dest_qmgr, channel, count(*) AS messages
   FROM {outcomes} WHERE reason = 0 GROUP BY ALL ORDER BY ALL""",
@@ -47,29 +48,30 @@ _QUERIES: Final = (
 )
 
 
-def run(common: Common) -> int:
+def run(common: Common, words: DemoWords) -> int:
     """Make the cluster, route its traffic, show it, and return the exit code."""
     placed = common.lake or common.catalog or common.config or common.assignments
     named = common if placed else replace(common, lake=LAKE)
     with at_work("demo", named, reads=(), routes={}) as work:
         started = time.monotonic()
         _refuse_other_lakes(work.lake)
-        document = _shown(work)
+        document = _shown(work, words)
         document["seconds"] = round(time.monotonic() - started, 3)
         work.screen.document(document)
     return 0
 
 
-def _shown(work: Work) -> dict[str, Any]:
+def _shown(work: Work, words: DemoWords) -> dict[str, Any]:
     """Ingest, put, route, refuse a change, explain; each shown, the whole as one document."""
-    screen, lake = work.screen, work.lake
-    samples = samples_folder()
+    screen, lake, samples = work.screen, work.lake, samples_folder()
     with screen.progress("demo") as tell:
         tell("ingest", 0, 1)
         when = IngestOptions(valid_from=VALID_FROM)
         ingested = ingest(lake, [samples / "topology"], SNAPSHOT, when).to_json()
         tell("ingest", 1, 1)
         _put(lake, samples / "messages.csv")
+        if words.two_days:
+            _next_day(lake, samples)
         options = replace(route_options(work.settings), state_partitions=STATE_PARTITIONS)
         summary = route(lake, options, tell)
         tell("gates", 0, 1)
@@ -78,8 +80,7 @@ def _shown(work: Work) -> dict[str, Any]:
         tell("report", 0, 1)
         report = _report(work)
         tell("report", 1, 1)
-    request = ExplainRequest(qmgr=PUTTER, object_name=QUEUE)
-    explanation = explain(lake, request)
+    explanation = explain(lake, ExplainRequest(qmgr=PUTTER, object_name=QUEUE))
     tell_rejects(ingested)
     screen.show(ingest_table(ingested), "")
     if summary.messages:
@@ -90,7 +91,7 @@ def _shown(work: Work) -> dict[str, Any]:
     screen.show(render(explanation), "", *night.shown(), "", _tables(lake))
     if report is not None:
         screen.show("", f"Report, a page for a browser: {report}")
-    screen.show(_next(work))
+    screen.show(_next(work, words))
     return {
         "lake": lake.root,
         "ingest": ingested,
@@ -104,16 +105,23 @@ def _shown(work: Work) -> dict[str, Any]:
 def _refuse_other_lakes(lake: Lake) -> None:
     """Leave alone a lake that something else was loaded into."""
     snapshots = lake.read_or_empty(schemas.SNAPSHOTS.name)
-    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT)).isEmpty():
+    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, NEXT_DAY)).isEmpty():
         raise LakeStateError(f"lake {lake.root} is not one of the demo's: give a new --lake")
 
 
-def _put(lake: Lake, path: Path) -> None:
-    """Append the sample's messages, once per lake."""
+def _put(lake: Lake, path: Path, day: int = 0) -> None:
+    """Append the sample's messages of a day, once per lake."""
     lake.create([schemas.MESSAGES])
-    rows = sample_messages(path)
+    rows = sample_messages(path, day)
     frame = frame_from_rows(lake.spark, rows, schemas.MESSAGES.schema)
-    lake.append(schemas.MESSAGES.name, frame, _ONCE)
+    lake.append(schemas.MESSAGES.name, frame, Transaction("clwl-demo", 1 + day))
+
+
+def _next_day(lake: Lake, samples: Path) -> None:
+    """A weight is changed overnight, and the same is put again."""
+    when = IngestOptions(VALID_FROM + timedelta(days=1), base=SNAPSHOT)
+    ingest(lake, [samples / "change" / f"{NEXT_DAY}.mqsc"], NEXT_DAY, when)
+    _put(lake, samples / "messages.csv", day=1)
 
 
 def _report(work: Work) -> Path | None:
@@ -135,7 +143,7 @@ def _tables(lake: Lake) -> Table:
     return table
 
 
-def _next(work: Work) -> Text:
+def _next(work: Work, words: DemoWords) -> Text:
     """What to try next."""
     place, in_catalog = work.settings.lake or work.settings.catalog, work.lake.in_catalog
     names = {
@@ -148,4 +156,7 @@ def _next(work: Work) -> Text:
     option = "--catalog" if in_catalog else "--lake"
     lines += ["", "and", ""]
     lines += [f"  clwl explain {option} {place} --from {PUTTER} --object RECEIPT.PRINT"]
+    if words.two_days:
+        asked = ("moved-traffic", f"shares-per-hour --object {QUEUE}")
+        lines += [f"  clwl ask {x} {option} {place}" for x in asked]
     return Text("\n".join(lines))

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from rich.table import Table
 
 from clwl_spark.cli import ddl
+from clwl_spark.cli.commands.ddl import DdlWords
 from clwl_spark.cli.commands.init import InitWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
@@ -16,7 +17,7 @@ from clwl_spark.tables import TABLES
 
 def run(common: Common, options: InitWords) -> int:
     """Make the tables, or print the SQL that makes them, and return the exit code."""
-    return ddl.run(common) if options.ddl else _made(common)
+    return ddl.run(common, DdlWords()) if options.ddl else _made(common)
 
 
 def _made(common: Common) -> int:

@@ -26,6 +26,14 @@ def moment_of(option: str, given: Moment) -> datetime:
         raise UsageError(f"{option} {error}") from error
 
 
+def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:
+    """As `moment_of`, of `--since` and `--until`, where they are given."""
+    return (
+        None if since is None else moment_of("--since", since),
+        None if until is None else moment_of("--until", until),
+    )
+
+
 def micros_of(option: str, given: Moment) -> int:
     """The same in microseconds since 1970.
 

@@ -3,7 +3,8 @@
 import csv
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -19,15 +20,26 @@ def samples_folder() -> Path:
     return packaged if packaged.is_dir() else package.parent / "data" / "samples"
 
 
-def sample_messages(path: Path) -> list[tuple[Any, ...]]:
+def sample_messages(path: Path, day: int = 0) -> list[tuple[Any, ...]]:
     """The messages of the list, in the order of the contract's columns.
 
     `put_seq` counts each queue manager's messages by put_time.
+
+    Args:
+        path: of the list.
+        day: so many days later the same is put again, with identifiers and opens of its own.
     """
     with path.open(encoding="utf-8", newline="") as lines:
-        series = [Series(number, words) for number, words in enumerate(csv.DictReader(lines), 1)]
-    puts = sorted((put for one in series for put in one.puts()), key=_by_time)
-    return [tuple(map(put.get, MESSAGES.names)) for put in _numbered(puts)]
+        listed = [*csv.DictReader(lines)]
+    days = [sorted(_puts(listed, x), key=_by_time) for x in range(day + 1)]
+    puts = [*_numbered(chain(*days))][-len(days[day]) :]
+    return [tuple(map(put.get, MESSAGES.names)) for put in puts]
+
+
+def _puts(listed: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
+    for number, words in enumerate(listed, day * len(listed) + 1):
+        for put in Series(number, words).puts():
+            yield put | {c.PUT_TIME: put[c.PUT_TIME] + timedelta(days=day)}
 
 
 def _numbered(puts: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:

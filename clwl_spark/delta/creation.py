@@ -15,6 +15,7 @@ from clwl_spark.errors import CannotWriteError, is_full_disk
 from clwl_spark.storage.files import is_file, write_new
 from clwl_spark.storage.places import is_store, joined
 from clwl_spark.tables import Column, Table
+from clwl_spark.tables import columns as c
 
 LOG: Final = "_delta_log"
 _PLAIN: Final = re.compile(r"[\w .:+-]*", re.ASCII)
@@ -32,6 +33,17 @@ def create_statement(name: str, table: Table) -> str:
         f"CREATE TABLE IF NOT EXISTS {name} (\n  {columns}\n) USING DELTA "
         f"COMMENT '{_quoted(table.comment)}'" + (f" TBLPROPERTIES ({given})" if given else "")
     )
+
+
+def cluster_statement(name: str) -> str:
+    """SQL after which OPTIMIZE keeps the rows of a span of time and a queue manager together."""
+    return f"ALTER TABLE {name} CLUSTER BY ({c.PUT_TIME}, {c.QMGR})"
+
+
+def tag_statement(name: str, tags: Mapping[str, str]) -> str:
+    """Databricks' SQL that gives a table tags."""
+    pairs = ", ".join(f"'{_quoted(x)}' = '{_quoted(y)}'" for x, y in tags.items())
+    return f"ALTER TABLE {name} SET TAGS ({pairs})"
 
 
 def declared(column: Column) -> str:

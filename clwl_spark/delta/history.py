@@ -15,7 +15,15 @@ from clwl_spark.delta.reader import LakeReader
 
 _BRING_NO_ROWS: Final = ("DELETE", "UPDATE", "TRUNCATE")
 _REPLACE: Final = ("REPLACE TABLE", "CREATE OR REPLACE TABLE", "RESTORE", "CLONE")
-_LEAVE_ROWS: Final = ("OPTIMIZE", "VACUUM START", "VACUUM END", "SET TBLPROPERTIES", "ADD COLUMNS")
+_LEAVE_ROWS: Final = (
+    "OPTIMIZE",
+    "VACUUM START",
+    "VACUUM END",
+    "SET TBLPROPERTIES",
+    "ADD COLUMNS",
+    "CLUSTER BY",
+    "UPGRADE PROTOCOL",
+)
 
 
 @dataclass(frozen=True, slots=True)

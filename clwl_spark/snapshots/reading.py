@@ -3,6 +3,7 @@
 What comes of a file is small (`FileReading`), so that thousands of files need no memory here.
 """
 
+import hmac
 import pickle
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -198,8 +199,10 @@ def _read(data: bytes, source: str, sources: Sources) -> FileReading:
     return read_states(decode(data, sources.encoding), source, sources.observer)
 
 
-def read_by_workers(spark: SparkSession, sources: Sources) -> DataFrame:
+def read_by_workers(spark: SparkSession, sources: Sources, key: bytes) -> DataFrame:
     """Read the files in parallel, once: the frame is kept on disk.
+
+    That may be a volume that others can write: payloads are signed with `key`, a random one.
 
     Grain: one row per (queue manager, file) and one per file that is of none: qmgr (`''` = none),
     position (of the file), payload (`unpacked`), channels (names of its CLUSRCVRs), error.
@@ -209,7 +212,7 @@ def read_by_workers(spark: SparkSession, sources: Sources) -> DataFrame:
     def read_batches(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
         for batch in batches:
             for at, name, path in zip(batch[POSITION], batch["name"], batch["path"], strict=True):
-                yield _pieces(_read_file(Path(path), name, plain), at)
+                yield _pieces(_read_file(Path(path), name, plain), at, key)
 
     rows = [(at, str(path), str(path.absolute())) for at, path in enumerate(sources.files)]
     files = frame_from_rows(spark, rows, f"{POSITION} int, name string, path string")
@@ -224,7 +227,7 @@ def _read_file(path: Path, name: str, sources: Sources) -> FileReading:
         return FileReading(name, (), (), str(error))
 
 
-def _pieces(reading: FileReading, position: int) -> pd.DataFrame:
+def _pieces(reading: FileReading, position: int, key: bytes) -> pd.DataFrame:
     """What a file says, by queue manager; what is of none goes with the first."""
     rows = []
     for state in reading.states:
@@ -236,15 +239,32 @@ def _pieces(reading: FileReading, position: int) -> pd.DataFrame:
             needless=reading.needless if first else {},
             actions=reading.actions if first else {},
         )
-        rows.append((state.qmgr, position, pickle.dumps(own), receivers(state), ""))
+        rows.append((state.qmgr, position, _packed(own, key), receivers(state), ""))
     if not rows:
-        rows.append(("", position, pickle.dumps(reading), [], reading.error))
+        rows.append(("", position, _packed(reading, key), [], reading.error))
     return pd.DataFrame(rows, columns=[QMGR, POSITION, PAYLOAD, CHANNELS, ERROR])
 
 
-def unpacked(payloads: Sequence[bytes]) -> list[FileReading]:
-    """What files say, as `read_by_workers` packed it."""
-    return [pickle.loads(payload) for payload in payloads]  # noqa: S301  (packed by `_pieces`)
+def _packed(reading: FileReading, key: bytes) -> bytes:
+    data = pickle.dumps(reading)
+    return b" ".join([_signature(data, key), data])
+
+
+def _signature(data: bytes, key: bytes) -> bytes:
+    return hmac.digest(key, data, "sha256").hex().encode()
+
+
+def unpacked(payload: bytes, key: bytes) -> FileReading:
+    """What a file says, as `read_by_workers` packed it with that key.
+
+    Raises:
+        IngestError: somebody else packed it; nothing of it is loaded.
+    """
+    signature, _, data = payload.partition(b" ")
+    if not hmac.compare_digest(signature, _signature(data, key)):
+        raise IngestError("what was read has been changed since: see who may write the checkpoints")
+    reading: FileReading = pickle.loads(data)  # noqa: S301  (packed by this command)
+    return reading
 
 
 def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:

@@ -4,6 +4,7 @@ Queue managers that no file is about keep their rows, which never leave Spark.
 """
 
 import json
+import secrets
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -118,12 +119,13 @@ def settle_files(
         rows_of = partial(rows_here, lake.spark, settled)
     else:
         tell("reading", 0, sources.count)
-        files = r.read_by_workers(lake.spark, sources)
+        key = secrets.token_bytes()
+        files = r.read_by_workers(lake.spark, sources, key)
         r.refuse_errors(files)
         tell("reading", sources.count, sources.count)
         tell("settling", 0, 1)
         names = [x[0] for x in files.select(r.QMGR).distinct().collect()]
-        workers = _settled_by_workers(lake, files, names, earlier_id, merging=merging)
+        workers = _settled_by_workers(lake, files, key, names, earlier_id, merging=merging)
         pieces = checkpoint(workers)
         tell("settling", 1, 1)
         rows = pieces.where(F.col(OF).isin(REJECT, PASSED, GIVEN)).collect()
@@ -252,7 +254,13 @@ def _settled_here(
 
 
 def _settled_by_workers(
-    lake: Lake, files: DataFrame, names: Sequence[str], earlier_id: str | None, *, merging: bool
+    lake: Lake,
+    files: DataFrame,
+    key: bytes,
+    names: Sequence[str],
+    earlier_id: str | None,
+    *,
+    merging: bool,
 ) -> DataFrame:
     """The rows of each queue manager, as `settled_rows.packed` has them.
 
@@ -260,37 +268,38 @@ def _settled_by_workers(
     """
     owners = r.owners_of(files)
     if earlier_id is None:
-        return files.groupBy(r.QMGR).applyInPandas(_settling(owners), _ROWS)
+        return files.groupBy(r.QMGR).applyInPandas(_settling(owners, key), _ROWS)
     of_them = F.broadcast(frame_from_rows(lake.spark, [(x,) for x in names], f"{TEXT_OF} string"))
     earlier = owned_rows(lake, earlier_id).join(of_them, TEXT_OF, "left_semi")
-    apply = _settling_on(_with_earlier(lake, owners, earlier_id), merging=merging)
+    apply = _settling_on(_with_earlier(lake, owners, earlier_id), key, merging=merging)
     return files.groupBy(r.QMGR).cogroup(earlier.groupBy(TEXT_OF)).applyInPandas(apply, _ROWS)
 
 
-def _settling(owners: Owners) -> Callable[[pd.DataFrame], pd.DataFrame]:
+def _settling(owners: Owners, key: bytes) -> Callable[[pd.DataFrame], pd.DataFrame]:
     """What a worker does with the files of one queue manager."""
 
     def of_one(files: pd.DataFrame) -> pd.DataFrame:
-        return _of_one(files, [], owners, merging=True)
+        return _of_one(files, key, [], owners, merging=True)
 
     return of_one
 
 
 def _settling_on(
-    owners: Owners, *, merging: bool
+    owners: Owners, key: bytes, *, merging: bool
 ) -> Callable[[pd.DataFrame, pd.DataFrame], pd.DataFrame]:
     """What a worker does with the files and the earlier rows of one queue manager."""
 
     def of_one(files: pd.DataFrame, earlier: pd.DataFrame) -> pd.DataFrame:
         pairs = zip(earlier[OF], earlier[ROW], strict=True)
         rows = [(of, _whole(of, json.loads(row))) for of, row in pairs]
-        return _of_one(files, rows, owners, merging=merging)
+        return _of_one(files, key, rows, owners, merging=merging)
 
     return of_one
 
 
 def _of_one(
     files: pd.DataFrame,
+    key: bytes,
     earlier: Sequence[tuple[str, dict[str, Any]]],
     owners: Owners,
     *,
@@ -298,7 +307,7 @@ def _of_one(
 ) -> pd.DataFrame:
     """The rows of one queue manager, in a worker."""
     ordered = files.sort_values(r.POSITION)
-    readings = r.unpacked(list(ordered[r.PAYLOAD]))
+    readings = [r.unpacked(x, key) for x in ordered[r.PAYLOAD]]
     states = [state for found in readings for state in found.states]
     rejects = [reject for found in readings for reject in found.rejects]
     settled = Settled({})

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from pyspark import inheritable_thread_target
 from pyspark.errors import PySparkAttributeError
-from pyspark.sql import SparkSession
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.spark.embedded import is_embedded
@@ -37,6 +37,13 @@ def run_whole(
     Side by side in a session that is this process's own and whose settings are not changed for it.
     """
     return run_parallel(spark, do, many) if is_embedded(spark) else [*map(do, many)]
+
+
+def by_number(frame: DataFrame, column: str, partitions: int) -> DataFrame:
+    """Rows in the partition that a column numbers; Spark 4.0 may put two numbers into one."""
+    if hasattr(DataFrame, "repartitionById"):
+        return frame.repartitionById(partitions, F.col(column))
+    return frame.repartition(partitions, column)
 
 
 def cores(spark: SparkSession) -> int:

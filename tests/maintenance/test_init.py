@@ -165,3 +165,10 @@ def test_ddl_is_a_command_of_its_own(capsys):
     told = document(capsys, ["ddl", "--catalog", "main.mq"])
     assert told["ddl"].keys() == TABLES.keys()
     assert told == document(capsys, ["init", "--ddl", "--catalog", "main.mq"])
+
+
+def test_tags_are_quoted_and_for_catalogs(capsys):
+    assert main(["ddl", "--catalog", "main.mq", "--tag", "owner=it's=ours", "--tag", "mq"]) == 0
+    tagged = "ALTER TABLE `main`.`mq`.`outcomes` SET TAGS ('owner' = 'it\\'s=ours', 'mq' = '');"
+    assert tagged in capsys.readouterr().out
+    assert main(["ddl", "--lake", "lake", "--tag", "owner=us"]) == 2

@@ -9,12 +9,11 @@ import shutil
 import subprocess
 
 import pytest
-from lake_rows import differing
 from object_stores import BUCKET, HOST, SECRET, Server, s3_server
 from other_stores import ACCOUNT, ACCOUNT_KEY, CONTAINER, SERVICE_ACCOUNT, azurite, fake_gcs, key_of
 from platform_jars import ABFS, ABFS_EXCLUDED, GCS, S3A, S3A_EXCLUDED, platform_jars, shaded_jar
 from store_faults import Handler, proxy_before
-from working_day import MORNING, assert_as_on_the_disk
+from working_day import MORNING, OF_THE_NIGHT, assert_as_on_the_disk, worked
 
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
@@ -30,20 +29,28 @@ def _without_credentials(monkeypatch):
         monkeypatch.delenv(name)
 
 
-def assert_at_home(folder, settings, jars, secret):
+def assert_at_home(folder, settings, jars, secret, commands=MORNING):
     """The same answers and rows; the secret is in nothing that was said, with `--verbose`."""
-    assert_as_on_the_disk(folder, MORNING, settings | {"spark.jars": ",".join(map(str, jars))})
+    given = settings | {"spark.jars": ",".join(map(str, jars))}
+    said = assert_as_on_the_disk(folder, commands, given)
     assert not [x for x in ("answers", "stderr") if secret in (folder / "there" / x).read_text()]
+    return said
 
 
-def test_s3a(tmp_path, monkeypatch):
-    lake = f"s3a://{BUCKET}/lake"
+def test_s3a_by_spark_then_arrow_then_without_java(tmp_path, monkeypatch):
+    commands = (*MORNING, "load ../puts.csv", "route --engine arrow")
+    jars = platform_jars(S3A, S3A_EXCLUDED)
     with s3_server(tmp_path) as server:
-        for name, value in (server.environment | {"AWS_ENDPOINT_URL": server.endpoint}).items():
+        for name, value in server.environment.items():
             monkeypatch.setenv(name, value)
-        assert_at_home(tmp_path, {"lake": lake}, platform_jars(S3A, S3A_EXCLUDED), SECRET)
-        # What Spark wrote is read without it; a load tells when it was.
-        assert differing(tmp_path / "lake", lake) <= {"loads"}
+        settings = {"lake": f"s3a://{BUCKET}/lake", "storage.endpoint": server.endpoint}
+        said = assert_at_home(tmp_path, settings, jars, SECRET, commands)
+        assert [said[x]["engine"] for x in ("route", commands[-1])] == ["spark", "arrow"]
+        later = OF_THE_NIGHT["puts.csv"].replace("SHOP1", "SHOP2")
+        (tmp_path / "later.csv").write_text(later)
+        back = ("load ../later.csv", "route", "state verify")
+        _, routed, _ = worked(tmp_path / "back", back, settings | {"engine": "embedded"})
+        assert routed["messages"] == later.count("SHOP2")
 
 
 def test_abfss(tmp_path, monkeypatch):

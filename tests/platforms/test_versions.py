@@ -35,8 +35,8 @@ def run(python, folder, *words, path=""):
     return done.returncode, done.stdout, done.stderr
 
 
-def works(python, folder, path=""):
-    """The demo, then both engines on one lake each, whose rows are the same."""
+def works(python, folder, path="", of_spark=("spark",)):
+    """The demo, then engines on one lake each, whose rows are the same."""
 
     def clwl(*words):
         code, said, told = run(python, folder, "-m", "clwl_spark", *words, path=path)
@@ -45,10 +45,10 @@ def works(python, folder, path=""):
 
     clwl("demo", "--lake", "demo")
     assert (folder / "demo-report" / "report.html").is_file()
-    for engine in ("embedded", "spark"):
+    for engine in ("embedded", *of_spark):
         clwl("generate", "--lake", engine, *CLUSTER)
         clwl("route", "--lake", engine, "--engine", engine)
-    assert differing(folder / "embedded", folder / "spark") == set()
+        assert differing(folder / "embedded", folder / engine) == set()
     found = json.loads(run(python, folder, "-m", "clwl_spark", "doctor", "--json", path=path)[1])
     return {x["name"]: x["found"] for x in found["checks"] if not x["ok"]}
 
@@ -66,5 +66,5 @@ def test_another_python(version, wheel, tmp_path):
 
 @pytest.mark.parametrize("version", ["4.0.5", "4.1.4"])
 def test_another_pyspark(version, tmp_path):
-    faults = works(sys.executable, tmp_path, pyspark_of(version))
+    faults = works(sys.executable, tmp_path, pyspark_of(version), ("spark", "arrow"))
     assert faults == {"lock": f"pyspark {version}, locked ==4.2.0"}

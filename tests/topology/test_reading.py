@@ -116,17 +116,23 @@ def test_a_file_s_pieces_are_its_queue_managers_and_its_rejects_come_once():
     both += "     2 : DEFINE QLOCAL(+X+.Q)\n"
     both += "Starting MQSC for queue manager QM2.\n     1 : DEFINE QLOCAL(APP.Q)\n"
     found = reading.read_states(both, "log.txt")
-    pieces = reading._pieces(found, 7)
+    pieces = reading._pieces(found, 7, b"key")
     assert list(pieces["qmgr"]) == ["QM1", "QM2"]
     assert set(pieces["position"]) == {7}
     assert [list(x) for x in pieces["channels"]] == [["TO.QM1"], []]
-    files = unpacked(list(pieces["payload"]))
+    files = [unpacked(x, b"key") for x in pieces["payload"]]
     assert [file.qmgrs for file in files] == [("QM1",), ("QM2",)]
     assert sum(len(file.rejects) for file in files) == len(found.rejects)
 
 
+def test_what_somebody_else_has_packed_is_not_loaded():
+    (payload,) = reading._pieces(reading.read_states(QUEUE, "a.txt"), 0, b"theirs")["payload"]
+    with pytest.raises(IngestError, match="has been changed"):
+        unpacked(payload, b"ours")
+
+
 def test_a_file_of_nobody_is_a_piece_with_the_error():
-    pieces = reading._pieces(reading.read_states(QUEUE, "nobody.txt"), 0)
+    pieces = reading._pieces(reading.read_states(QUEUE, "nobody.txt"), 0, b"key")
     assert list(pieces["qmgr"]) == [""]
     assert "nobody.txt: names no queue manager" in pieces["error"][0]
 

@@ -36,6 +36,23 @@ class AskWords:
         Path | None,
         typer.Option("--page", metavar="FILE", help="Write all answers as one HTML page."),
     ] = None
+    object_name: Annotated[
+        str | None,
+        typer.Option(
+            "--object", metavar="NAME", help="Of shares-per-hour: this queue or topic string."
+        ),
+    ] = None
+    since: Annotated[
+        str | None,
+        typer.Option(
+            "--since",
+            metavar="TIME",
+            help="Of shares-per-hour and changes-per-day: hours or days that begin then or later.",
+        ),
+    ] = None
+    until: Annotated[
+        str | None, typer.Option("--until", metavar="TIME", help="Those that begin before then.")
+    ] = None
 
 
 def ask(common: Common, options: AskWords) -> int:
@@ -49,6 +66,8 @@ def ask(common: Common, options: AskWords) -> int:
     clwl ask
 
     clwl ask unbalanced --lake build/lake
+
+    clwl ask shares-per-hour --lake build/lake --object ORDERS --since 2026-09-15T00:00Z
 
     clwl ask failures --lake build/lake --sql | duckdb
 

@@ -5,10 +5,10 @@ split of another task; the files become part of the table in one commit.
 """
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 import numpy as np
 import pyarrow as pa
@@ -56,6 +56,8 @@ from clwl_spark.routing.output.routed import ANSWER, ROW
 from clwl_spark.routing.output.unpack import ANSWERS, DATA
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.parallel import by_number
+from clwl_spark.storage import access
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -137,6 +139,15 @@ def _set_aside(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
     return from_ipc(payload).select([SPLIT_ROW]).take(pa.array(rows))
 
 
+BY_SPLIT: Final = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed, _set_aside)
+"""Blocks that say which rows of which split they have."""
+
+
+def _for_executors(function: Callable[..., Any], *first: object) -> Callable[..., Any]:
+    """A function with its first arguments, which reaches object stores as this process does."""
+    return partial(access.using, access.in_use(), function, *first)
+
+
 @dataclass(frozen=True, slots=True)
 class ArrowEngine:
     """Rows never enter Java.
@@ -151,7 +162,11 @@ class ArrowEngine:
     outcomes: str
     partitions: int
     name: ClassVar[str] = "arrow"
-    form: ClassVar[BlockForm] = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed, _set_aside)
+
+    @property
+    def form(self) -> BlockForm:
+        """As SparkEngine."""
+        return replace(BY_SPLIT, passed=_for_executors(_passed))
 
     def asking(self, messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:  # noqa: ARG002
         """As SparkEngine: where each message is."""
@@ -160,7 +175,7 @@ class ArrowEngine:
     def requests(self, asking: DataFrame, pins: Sequence[Pin]) -> DataFrame:
         """As SparkEngine; a row per split goes to Python, not one per message."""
         splits = counted_splits(asking).coalesce(self.partitions)
-        met = splits.mapInArrow(partial(_asked, self.messages, pins), REQUEST_TYPES)
+        met = splits.mapInArrow(_for_executors(_asked, self.messages, pins), REQUEST_TYPES)
         return met.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST)
 
     def blocks(
@@ -172,7 +187,7 @@ class ArrowEngine:
         carried: Sequence[str] = (),  # noqa: ARG002
     ) -> DataFrame:
         """As SparkEngine; the blocks say which rows of their split they have."""
-        packed = partial(_pack_splits, self.messages, run.pins, run.buckets, rows_per_byte)
+        packed = _for_executors(_pack_splits, self.messages, run.pins, run.buckets, rows_per_byte)
         return messages.select(*split_columns()).mapInArrow(packed, BLOCK_SCHEMA)
 
     def write_outcomes(
@@ -184,10 +199,9 @@ class ArrowEngine:
             return
         at = frame_from_rows(lake.spark, numbers, f"{SPLIT} string, {_AT} int")
         files = (
-            blocks.join(F.broadcast(at), SPLIT)
-            .repartitionById(len(numbers), F.col(_AT))
+            by_number(blocks.join(F.broadcast(at), SPLIT), _AT, len(numbers))
             .select(SPLIT, DATA, ANSWERS, PAYLOAD)
-            .mapInArrow(partial(_written, self.outcomes), FILE_SCHEMA)
+            .mapInArrow(_for_executors(_written, self.outcomes), FILE_SCHEMA)
             .collect()
         )
         written = [DataFile(x[NAME], x[SIZE], json.loads(x[STATISTICS])) for x in files]
@@ -195,4 +209,4 @@ class ArrowEngine:
 
     def rejected(self, blocks: DataFrame) -> DataFrame:
         """As SparkEngine."""
-        return blocks.select(PAYLOAD, SPLIT).mapInArrow(_unpack_rows, _REJECTED)
+        return blocks.select(PAYLOAD, SPLIT).mapInArrow(_for_executors(_unpack_rows), _REJECTED)

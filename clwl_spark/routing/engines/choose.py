@@ -5,7 +5,6 @@ is none. Plans, memory, choice and blocks are the same: a lake may change its en
 run.
 """
 
-from pathlib import Path
 from typing import Final
 
 from clwl_spark.delta.commits import unreadable, unwritable
@@ -15,6 +14,7 @@ from clwl_spark.routing.engines.arrow import ArrowEngine
 from clwl_spark.routing.engines.fitness import IN_CHECKPOINT, unfit_here
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.ledger.run_record import Run
+from clwl_spark.storage.places import absolute, is_store
 from clwl_spark.tables import MESSAGES, OUTCOMES
 
 AUTO: Final = "auto"
@@ -59,18 +59,24 @@ def engine_for(lake: Lake, wanted: str, partitions: int) -> Engine:
     """
     if wanted == SparkEngine.name:
         return SparkEngine(partitions)
-    why = unread_by_arrow(lake) or unwritable(lake.path(OUTCOMES.name), OUTCOMES)
+    messages, outcomes = (absolute(lake.path(x.name)) for x in (MESSAGES, OUTCOMES))
+    is_asked_for = wanted == ArrowEngine.name
+    why = unread_by_arrow(lake, in_stores=is_asked_for) or unwritable(outcomes, OUTCOMES)
     if not why:
-        messages, outcomes = (Path(lake.path(x.name)).absolute() for x in (MESSAGES, OUTCOMES))
-        return ArrowEngine(str(messages), str(outcomes), partitions)
-    if wanted == ArrowEngine.name:
+        return ArrowEngine(messages, outcomes, partitions)
+    if is_asked_for:
         raise UsageError(f"engine arrow cannot route this lake: {why}; leave engine at auto")
     return SparkEngine(partitions)
 
 
-def unread_by_arrow(lake: Lake) -> str:
-    """Why Arrow cannot read the lake's messages; '' = it can."""
-    if not lake.is_here:
+def unread_by_arrow(lake: Lake, *, in_stores: bool = False) -> str:
+    """Why Arrow cannot read the lake's messages; '' = it can.
+
+    Args:
+        lake: the lake.
+        in_stores: Python is let into object stores, on driver and executors; only users know.
+    """
+    if not (lake.is_here or (in_stores and is_store(lake.root))):
         return _FAR
     if lake.left_out:
         return "some of the messages are left out"

@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.commits import DataFile
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.engines.arrow import ArrowEngine
+from clwl_spark.routing.engines.arrow import BY_SPLIT
 from clwl_spark.routing.intake.blocks import (
     BUCKET,
     KEYS,
@@ -289,7 +289,7 @@ def route(task: RouteTask) -> Routed:
 
 def _route_bucket(one: BucketTask, task: RouteTask, routed: Routed, file: BufferedWriter) -> None:
     memories = dict(one.memories)
-    how = (task.binding, task.memory_mib, ArrowEngine.form, task.message_exit)
+    how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
     bucket = Bucket(memories, task.pins, *how)
     for waiting in one.blocks:
         parts = waiting.stored.read()

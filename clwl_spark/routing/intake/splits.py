@@ -23,8 +23,10 @@ from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.delta.files import active_files, newest_version
 from clwl_spark.errors import SplitError
 from clwl_spark.storage.files import parquet_file, parquet_source
+from clwl_spark.storage.places import is_store
 from clwl_spark.tables.cells import in_type
 
 FILE: Final = "file"
@@ -99,7 +101,10 @@ def found_splits(batches: Iterable[pa.RecordBatch], folder: str) -> list[Split]:
             counted[file, start] += rows
     if not counted:
         return []
-    paths = _paths_by_hash(folder, Path(folder).stat().st_mtime_ns)
+    if is_store(folder):
+        paths = _in_store(folder, newest_version(folder) or 0)
+    else:
+        paths = _paths_by_hash(folder, Path(folder).stat().st_mtime_ns)
     unknown = sum(file not in paths for file, _ in counted)
     if unknown:
         raise SplitError(f"{unknown} files of the batch are not in {folder}")
@@ -171,6 +176,12 @@ def _paths_by_hash(folder: str, _changed: int) -> dict[int, str]:
         for name, path in zip(names, paths, strict=True)
         for scheme in _SCHEMES
     }
+
+
+@lru_cache(maxsize=2)
+def _in_store(folder: str, version: int) -> dict[int, str]:
+    """As `_paths_by_hash`, of a version of the table: its log has them, and no folder is listed."""
+    return {spark_hash([path]): path for path, _ in active_files(folder, version) or ()}
 
 
 def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not exported)

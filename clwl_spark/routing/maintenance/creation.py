@@ -50,11 +50,16 @@ def create_statements(place: str, *, in_catalog: bool) -> dict[str, str]:
         place: folder or URI of a lake, or `catalog.schema`.
         in_catalog: whether it is the latter.
     """
-    names = {
+    names = sql_names(place, in_catalog=in_catalog)
+    return {x: create_statement(names[x], table) for x, table in TABLES.items()}
+
+
+def sql_names(place: str, *, in_catalog: bool) -> dict[str, str]:
+    """Each table's name within SQL, by its own; of a place as for `create_statements`."""
+    return {
         x: name_in_catalog(place, x) if in_catalog else name_of_folder(f"{place.rstrip('/')}/{x}")
         for x in TABLES
     }
-    return {x: create_statement(names[x], table) for x, table in TABLES.items()}
 
 
 def to_json(made: Sequence[Creation]) -> dict[str, Any]:

@@ -16,5 +16,6 @@ SELECT
   count(*) FILTER (WHERE change = 'CHANGED') AS changed,
   count(*) FILTER (WHERE change = 'DELETED') AS deleted
 FROM told
+WHERE TRUE /* time: day */
 GROUP BY day
 ORDER BY day
