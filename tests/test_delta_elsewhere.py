@@ -47,7 +47,7 @@ def test_commits_tell_whether_a_stream_misses_their_rows(here, elsewhere):
     here.spark.sql(f"INSERT INTO {name} VALUES (7), (8)")  # noqa: S608
     here.spark.sql(
         f"MERGE INTO {name} t USING (FROM range(8, 10)) s ON s.id = t.id "
-        "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
+        "WHEN MATCHED AND s.id < 0 THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
     )
     wanted = [
         *(Commit(True, False, 3), Commit(True, False, 2), Commit(True, True, 1)),

@@ -96,7 +96,9 @@ def _of_history(row: Row) -> Commit:
     if operation == "MERGE":
         kinds = ("inserted", "updated", "deleted")
         new, *others = (_metric(row, f"numtargetrows{x}") for x in kinds)
-        return Commit(True, new != 0 and others != [0, 0], new)
+        # Files in which a row matches are written anew, though no condition lets it be changed.
+        took_files = others != [0, 0] or _metric(row, "numtargetfilesremoved") != 0
+        return Commit(True, new != 0 and took_files, new)
     mode = said.get("mode", said.get("outputMode", ""))
     if not operation or operation.startswith(_REPLACE) or mode in ("Overwrite", "Complete"):
         return Commit(True, True)

@@ -11,7 +11,8 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 import pyarrow as pa
-from pyspark.errors import AnalysisException
+from py4j.protocol import Py4JJavaError
+from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
 from clwl_spark.delta.protocol import MOST_KEPT, SMALL_BYTES, SMALL_FILES, SMALL_ROWS
@@ -70,7 +71,7 @@ def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -
 def _state_if_small(spark: SparkSession, name: str) -> Row | None:
     try:
         (state,) = spark.sql(f"DESCRIBE DETAIL {name}").selectExpr(*_STATE).collect()
-    except AnalysisException:  # a view
+    except (PySparkException, Py4JJavaError):  # a view, or a table of which only rows are shared
         return None
     if None in [*state] or state.numFiles > SMALL_FILES or state.sizeInBytes > SMALL_BYTES:
         return None

@@ -23,6 +23,7 @@ from clwl_spark.routing.engines.batch import (
     EarlierBatchError,
     RouteOptions,
     RowsHiddenError,
+    end_lost,
     route_batch,
 )
 from clwl_spark.routing.engines.choose import AUTO, EMBEDDED, Engine, engine_for, routes_here
@@ -30,12 +31,12 @@ from clwl_spark.routing.engines.embedded import EmbeddedEngine
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.engines.workers import Workers, workers
 from clwl_spark.routing.faults import faults_named
-from clwl_spark.routing.intake.new_messages import needs_keys
+from clwl_spark.routing.intake.new_messages import ANY_AGE, by_key, has_lost_its_end, needs_keys
 from clwl_spark.routing.ledger.losses import refuse_foreign_checkpoint, refuse_losses
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.routing.ledger.run_record import Run, RunSummary
 from clwl_spark.routing.ledger.runs import abandon, begin, claim, previous, write_again
-from clwl_spark.routing.ledger.source_offsets import all_taken, is_checkpoint_lost
+from clwl_spark.routing.ledger.source_offsets import all_taken, is_checkpoint_lost, taken_before
 from clwl_spark.routing.ledger.takeover import take_over
 from clwl_spark.routing.plans.facts_cache import FactsCache
 from clwl_spark.routing.plans.provide import PlanProvider
@@ -43,6 +44,7 @@ from clwl_spark.routing.state.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule
 from clwl_spark.snapshots.catalog import apart
+from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -164,9 +166,10 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     summary, operator = None, call.options.operator
     while summary is None:
         try:
-            summary = _plan_and_route(call, run, ladder)
+            with with_settings(call.lake.spark, ANY_AGE if run.is_by_key else {}):
+                summary = _plan_and_route(call, run, ladder)
         except RowsHiddenError:
-            run = _by_key(run, operator)
+            run = _by_key(call, run)
             write_again(call.lake, run)
         except CheckpointLostError:
             if run.first_batch == run.batch_id:
@@ -181,25 +184,24 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
 def _with_checkpoint(call: _Call, run: Run) -> Run:
     """The run with the checkpoint of the batches before it, or a new one where that will not do."""
     operator = call.options.operator
-    is_other = _is_by_another(call, run)
+    if has_lost_its_end(call.lake, run):
+        raise end_lost(call.lake, run)
+    run = replace(run, taken=taken_before(call.lake, run))
+    if not run.resumed and needs_keys(call.lake, run):
+        return _by_key(call, run)
+    is_other = run.upto is None and _is_by_another(call, run)
     if not run.checkpoint or is_other or is_checkpoint_lost(call.lake, run):
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
             write_again(call.lake, run)
     refuse_foreign_checkpoint(call.lake, run)
-    if not run.resumed and needs_keys(call.lake, run):
-        run = _by_key(run, operator)
-        refuse_foreign_checkpoint(call.lake, run)
     return run
 
 
-def _by_key(run: Run, operator: str) -> Run:
-    """The run with a checkpoint that begins with all rows of `messages` whose keys are new."""
-    why = (
-        "a MERGE or an overwrite has changed the table; all of it is read, as it is not for appends"
-    )
+def _by_key(call: _Call, run: Run) -> Run:
+    why = "the table was not only appended to: all rows that it has now are read"
     structlog.get_logger().warning("messages by key", why=why)
-    return run.with_new_checkpoint(operator, by_key=True)
+    return by_key(call.lake, run, call.options.operator)
 
 
 def _is_by_another(call: _Call, run: Run) -> bool:
@@ -223,7 +225,7 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
     if run.checkpoint and is_lost:
         logger = structlog.get_logger()
         logger.warning("checkpoint", lost=run.checkpoint, instead="table router_memory")
-    return run.with_new_checkpoint(operator, by_key=run.is_by_key)
+    return run.with_new_checkpoint(operator, run.keys_as_of)
 
 
 def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:

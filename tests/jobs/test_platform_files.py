@@ -4,6 +4,7 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
 import typer
 import yaml
 
@@ -38,8 +39,10 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
     assert set(named) == bundle["variables"].keys()
 
 
-def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps():
-    cron = yaml.safe_load((FOLDER / "kubernetes.yml").read_text())["spec"]
+@pytest.mark.parametrize("name", ["kubernetes.yml", "kubernetes-spark.yml"])
+def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
+    text = (FOLDER / name).read_text()
+    (cron,) = (x["spec"] for x in yaml.safe_load_all(text) if x["kind"] == "CronJob")
     assert cron["concurrencyPolicy"] == "Forbid"
     (rule,) = cron["jobTemplate"]["spec"]["podFailurePolicy"]["rules"]
     assert set(rule["onExitCodes"]["values"]) == NO_RETRY
@@ -49,8 +52,9 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps():
     assert parses(container["args"]) == "route"
     assert rule["onExitCodes"]["containerName"] == container["name"]
     assert pod["restartPolicy"] == "Never"
-    mounted = {x["name"] for x in container["volumeMounts"]}
-    assert mounted == {x["name"] for x in pod["volumes"]}
+    mounted = {x["name"] for x in container.get("volumeMounts", [])}
+    assert mounted == {x["name"] for x in pod.get("volumes", [])}
+    assert set(re.findall(r"\$\((\w+)\)", text)) <= {x["name"] for x in container["env"]}
 
 
 def test_the_airflow_dag_has_commands_of_clwl():

@@ -1,4 +1,4 @@
-"""Executors whose Python lacks the package."""
+"""spark-submit: to a standalone cluster, and to executors whose Python lacks the package."""
 
 import os
 import subprocess
@@ -7,12 +7,18 @@ import sysconfig
 from pathlib import Path
 
 import pyspark
+from lake_rows import differing
+from standalone import standalone_cluster
 
 from clwl_spark.cli import main
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 
 JOBS = Path(__file__).parents[2] / "jobs"
+FEW_TASKS = (
+    "--conf=spark.sql.shuffle.partitions=2",
+    "--conf=spark.databricks.delta.snapshotPartitions=1",
+)
 
 
 def python_without_clwl(folder):
@@ -26,23 +32,42 @@ def python_without_clwl(folder):
     return program
 
 
-def test_the_remedy_is_named(tmp_path):
-    lake = tmp_path / "lake"
-    assert main(["generate", "--lake", str(lake), "--messages", "20", "--quiet"]) == 0
+def submitted(folder, master, python, *words):
+    """A job that has ended, whose executors had that Python."""
     java = java_home(cache_folder(os.environ), os.environ)
     known = {x: y for x, y in os.environ.items() if "SPARK" not in x and x != "PYTHONPATH"}
     env = known | {
         "PATH": f"{java.path / 'bin'}:{os.environ['PATH']}",
         "SPARK_LOCAL_IP": "127.0.0.1",
         "PYSPARK_DRIVER_PYTHON": sys.executable,
-        "PYSPARK_PYTHON": str(python_without_clwl(tmp_path)),
+        "PYSPARK_PYTHON": str(python),
     }
     submit = str(Path(pyspark.__file__).parent / "bin" / "spark-submit")
-    words = ["--master", "local[1]", str(JOBS / "route.py"), "--lake", str(lake)]
-    done = subprocess.run(
-        [submit, *words, "--engine", "spark"],
-        cwd=tmp_path, env=env, capture_output=True, text=True, check=False,
+    return subprocess.run(
+        [submit, f"--master={master}", "--conf=spark.driver.host=127.0.0.1", *words],
+        cwd=folder, env=env, capture_output=True, text=True, check=False,
     )  # fmt: skip
+
+
+def generated(lake):
+    assert main(["generate", "--lake", str(lake), "--messages", "20", "--quiet"]) == 0
+    return str(lake)
+
+
+def test_a_standalone_cluster_writes_what_one_process_writes(tmp_path):
+    alone, wide = generated(tmp_path / "alone"), generated(tmp_path / "wide")
+    assert main(["route", "--lake", alone, "--quiet"]) == 0
+    words = [JOBS / "clwl.py", "route", "--lake", wide, "--set", "state_partitions=2"]
+    (tmp_path / "cluster").mkdir()
+    with standalone_cluster(tmp_path / "cluster", workers=1) as master:
+        done = submitted(tmp_path, master, sys.executable, *FEW_TASKS, *words)
+    assert done.returncode == 0, done.stderr[-3000:]
+    assert differing(alone, wide) == set()
+
+
+def test_the_remedy_is_named(tmp_path):
+    words = [JOBS / "route.py", "--lake", generated(tmp_path / "lake"), "--engine", "spark"]
+    done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *FEW_TASKS, *words)
     assert done.returncode == 3
     (said,) = [x for x in done.stderr.splitlines() if x.startswith("clwl: ")]
     assert "No module named 'clwl_spark" in said

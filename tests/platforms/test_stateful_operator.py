@@ -1,6 +1,5 @@
 """Both of Spark's operators that keep state lead to the same tables, also where they take turns."""
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,6 @@ from worlds import World
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.ledger.run_record import APPLY, TRANSFORM
-from clwl_spark.routing.ledger.runs import begin
 from clwl_spark.routing.run import RouteOptions, route
 
 pytestmark = pytest.mark.spark
@@ -42,10 +40,7 @@ def test_what_one_operator_remembers_the_other_one_goes_on_with(
 def test_it_is_refused_where_the_checkpoint_alone_knows_what_is_routed(
     routed: Routed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(
-        "clwl_spark.routing.run.begin",
-        lambda *words: replace(begin(*words), taken=None),
-    )
+    monkeypatch.setattr("clwl_spark.routing.run.taken_before", lambda *_: None)
     routed.world.append("messages", routed.world.batch(1), files=1)
     with pytest.raises(LakeStateError, match='set stateful_operator = "applyInPandasWithState"'):
         route(routed.lake, RouteOptions(operator=TRANSFORM))

@@ -9,9 +9,7 @@ from deltalake import DeltaTable, write_deltalake
 from worlds import World, comparable, put_rows
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import LakeStateError
 from clwl_spark.present.metrics.reading import read_figures
-from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.tables import MESSAGES
 
 pytestmark = pytest.mark.spark
@@ -51,6 +49,5 @@ def test_its_outcomes_are_the_plain_router_s(spark, tmp_path):
 
     shutil.rmtree(place)
     here.lake.create([MESSAGES])
-    put_rows(here.lake, "messages", first)
-    with pytest.raises(LakeStateError, match="was made anew"):
-        route(there.lake, RouteOptions())
+    put_rows(here.lake, "messages", [*first, last[-1] | {"put_seq": 10**9}])
+    assert there.route().messages == 1

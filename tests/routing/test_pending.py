@@ -43,3 +43,13 @@ def test_rows_that_an_overwrite_brings_are_routed(spark: SparkSession, tmp_path:
     write_deltalake(place, pa.concat_tables([old, more]), mode="overwrite")
     assert world.route().messages == len(more)
     assert world.route().messages == 0
+
+
+def test_rows_that_two_commits_have_written_are_routed_once(
+    spark: SparkSession, tmp_path: Path
+) -> None:
+    world, place, more = _routed(spark, tmp_path)
+    rows = pa.concat_tables([DeltaTable(place).to_pyarrow_table(), more])
+    for _ in range(2):
+        write_deltalake(place, rows, mode="overwrite")
+    assert world.route().messages == len(more)

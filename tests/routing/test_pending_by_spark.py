@@ -1,13 +1,19 @@
 """Spark's stream passes over a commit that takes files away; routing finds its new rows."""
 
+import shutil
 from collections import Counter
+from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from damaged_lakes import newest_run
-from deltalake import DeltaTable, write_deltalake
+from deltalake import DeltaTable
 from worlds import World, comparable, put_rows
 
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.engines import batch
+from clwl_spark.routing.maintenance.checkpoints import old_checkpoints
 from clwl_spark.routing.plans.provide import PlanProvider
 from clwl_spark.tables import MESSAGES
 
@@ -23,36 +29,71 @@ def upsert(world, rows):
     ).execute()
 
 
-def test_they_are_routed_once_though_they_come_while_a_run_plans_and_it_is_killed(
-    spark, tmp_path, monkeypatch
-):
+@pytest.fixture
+def world(spark, tmp_path):
+    """A cluster with four parts of messages, the first of which is routed."""
     world = World.random(spark, tmp_path, 11, 1, "v9")
     rows = [x for at in world.batches() for x in world.batch(at)]
-    size = len(rows) // 3
-    first, second, third = parts = [rows[x * size : (x + 1) * size] for x in range(3)]
-    put_rows(world.lake, "messages", first)
+    size = len(rows) // 4
+    world.parts = [rows[x * size : (x + 1) * size] for x in range(4)]
+    put_rows(world.lake, "messages", world.parts[0])
     world.route(engine="embedded")
-    appended, merged = second[::2], [second[1::2]]
-    put_rows(world.lake, "messages", appended)
-    plan = PlanProvider.plan_new_messages
+    return world
+
+
+def is_right(world, parts):
+    routed = (y for x in world.parts[:parts] for y in world.references[0].route(x))
+    return world.outcomes() == Counter(map(comparable, routed))
+
+
+def killed_after_its_outcomes(world):
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(batch, "write_memories", lambda *_: 1 / 0)
+        with pytest.raises(Exception, match="division by zero"):
+            world.route()
+
+
+def test_they_are_routed_once_though_they_come_while_a_run_plans_and_it_is_killed(
+    world, monkeypatch
+):
+    _, second, third, last = world.parts
+    merged, plan = [second[1::2]], PlanProvider.plan_new_messages
 
     def beside_a_merge(provider):
         plan(provider)
         if merged:
             upsert(world, merged.pop())
 
-    with monkeypatch.context() as patched:
-        patched.setattr(PlanProvider, "plan_new_messages", beside_a_merge)
-        patched.setattr(batch, "write_memories", lambda *_: 1 / 0)
-        with pytest.raises(Exception, match="division by zero"):
-            world.route()
+    monkeypatch.setattr(PlanProvider, "plan_new_messages", beside_a_merge)
+    put_rows(world.lake, "messages", second[::2])
+    killed_after_its_outcomes(world)
     assert world.route().messages == len(second)
-    assert newest_run(world.lake)["checkpoint"].endswith("-from-1-by-key")
     put_rows(world.lake, "messages", third)
     assert world.route().engine == "arrow"
-    expected = Counter(comparable(y) for x in parts for y in world.references[0].route(x))
-    assert world.outcomes() == expected
-    place = world.lake.path("messages")
-    write_deltalake(place, DeltaTable(place).to_pyarrow_table(), mode="overwrite")
-    assert world.route().messages == 0
-    assert world.route().batch_id is None
+    assert "-from-1-by-key-" in newest_run(world.lake)["checkpoint"]
+    assert old_checkpoints([world.lake], timedelta(0)) == []
+    upsert(world, last)
+    assert world.route().engine == "embedded"
+    assert is_right(world, 4)
+    assert len(old_checkpoints([world.lake], timedelta(0))) == 2
+
+
+def test_a_killed_batch_keeps_its_messages_though_its_checkpoint_is_lost(world):
+    put_rows(world.lake, "messages", world.parts[1])
+    killed_after_its_outcomes(world)
+    shutil.rmtree(world.lake.checkpoint_root)
+    put_rows(world.lake, "messages", world.parts[2])
+    with pytest.raises(LakeStateError, match="its checkpoint is lost, and more messages"):
+        World(Lake(world.spark, f"file:{world.lake.root}")).route()
+    world.route()
+    assert is_right(world, 3)
+
+
+def test_commits_that_the_log_has_lost_are_routed(world):
+    for rows in (world.parts[1][:1], world.parts[1][1:]):
+        put_rows(world.lake, "messages", rows)
+    DeltaTable(world.lake.path("messages")).create_checkpoint()
+    for commit in sorted(Path(world.lake.path("messages")).glob("_delta_log/*.json"))[:-1]:
+        commit.unlink()
+    world.route(engine="spark")
+    assert is_right(world, 2)

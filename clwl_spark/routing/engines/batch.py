@@ -26,7 +26,7 @@ from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.new_messages import needs_keys, new_messages
 from clwl_spark.routing.ledger.run_record import APPLY, Run, RunSummary
-from clwl_spark.routing.ledger.runs import finish, summary_of, write_stream
+from clwl_spark.routing.ledger.runs import finish, summary_of, write_again, write_stream
 from clwl_spark.routing.ledger.source_offsets import taken_by_batch
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.output.routed import (
@@ -124,6 +124,14 @@ class RowsHiddenError(ClwlError):
 
 class DuplicatesAskedError(ClwlError):
     """Whether messages are duplicates has to be looked up; which ones is left in a note."""
+
+
+def end_lost(lake: Lake, run: Run) -> LakeStateError:
+    """A killed batch cannot be given the messages that it had: a stream takes all there are."""
+    return LakeStateError(
+        f"batch {run.batch_id} of lake {lake.root} was killed, its checkpoint is lost, and more "
+        "messages have come: restore it, or outside a catalog give --engine embedded"
+    )
 
 
 def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvider) -> RunSummary:
@@ -256,7 +264,7 @@ class _Batch:
         """
         self._check(batch_id)
         run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
-        self._refuse_hidden(run)
+        self._refuse_other_rows(run)
         with persisted(blocks) as kept:
             lacking = F.when(F.col(KIND).isin(KIND_MISSING, KIND_ASKED), F.col(DATA)).alias(DATA)
             said = kept.select(KIND, MESSAGES, FIGURES, SPLIT, lacking).collect()
@@ -271,6 +279,8 @@ class _Batch:
                 raise self._behind(batch_id)
             splits = {row[SPLIT] for row in said if row[KIND] == KIND_OUTCOMES}
             channels = sum(figures(x[FIGURES])[CHANNELS] for x in said if x[KIND] == KIND_HISTORY)
+            if self.run.written is None and self.run.upto != run.upto:
+                write_again(self.lake, run)  # its end, for a next run without this checkpoint
             self._write_tables(kept, summary, splits, channels)
         seconds = round(time.time() - self.started, 3)
         finish(self.lake, run, replace(summary, seconds=seconds, engine=self.engine.name))
@@ -289,9 +299,13 @@ class _Batch:
             raise EarlierBatchError("the batch before was not committed")
         raise self._behind(batch)
 
-    def _refuse_hidden(self, run: Run) -> None:
+    def _refuse_other_rows(self, run: Run) -> None:
         """A MERGE may have come since the run began; what the batch ends with is certain now."""
-        if run.written is None and run.upto is not None and needs_keys(self.lake, run):
+        if run.written is not None or run.upto in (None, self.run.upto):
+            return
+        if self.run.upto is not None:
+            raise end_lost(self.lake, run)
+        if needs_keys(self.lake, run):
             raise RowsHiddenError("the stream has passed over new rows")
 
     def _behind(self, batch: int) -> ClwlError:

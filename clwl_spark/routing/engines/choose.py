@@ -13,6 +13,7 @@ from clwl_spark.errors import EngineError, UsageError
 from clwl_spark.routing.engines.arrow import ArrowEngine
 from clwl_spark.routing.engines.fitness import IN_CHECKPOINT, unfit_here
 from clwl_spark.routing.engines.spark import SparkEngine
+from clwl_spark.routing.intake.new_messages import has_lost_its_end, needs_keys
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.storage.places import absolute, is_store
 from clwl_spark.tables import MESSAGES, OUTCOMES
@@ -38,12 +39,20 @@ def routes_here(lake: Lake, run: Run, wanted: str) -> bool:
     """
     is_begun_here = run.resumed and not run.checkpoint
     if not (lake.is_embedded or wanted == EMBEDDED or is_begun_here):
-        return False
+        return _is_beyond_streams(lake, run)
     why = unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name)) if lake.is_here else _FAR
     why = IN_CHECKPOINT if run.is_first_here and run.batch_id else why
     if why:
         raise EngineError(f"engine embedded cannot route this lake: {why}; give --engine spark")
     return True
+
+
+def _is_beyond_streams(lake: Lake, run: Run) -> bool:
+    """Whether no stream finds the batch's messages commit by commit, and this process does."""
+    if not lake.is_here or run.is_first_here:
+        return False
+    is_beyond = has_lost_its_end(lake, run) if run.resumed else needs_keys(lake, run)
+    return is_beyond and not unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 
 def engine_for(lake: Lake, wanted: str, partitions: int) -> Engine:

@@ -241,7 +241,7 @@ class _Batch:
         """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
         kept: Any = facts_cache.facts_for(lake, run, requests)
-        if kept is None:
+        if not isinstance(kept, pa.Table):  # none, or a frame of the batch before, by Spark
             maker = PlanMaker(lake, run.pins, ladder)
             if run.resumed:
                 maker.drop_candidates_without_plan()

@@ -1,5 +1,6 @@
 """The stream of the messages that a run of Spark's takes, whatever commit brought them."""
 
+from dataclasses import replace
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -7,40 +8,65 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.ledger.run_record import Run
-from clwl_spark.tables import MESSAGES
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.source_offsets import newest, taken_by_batch
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import require
 
+ANY_AGE: Final = {
+    "spark.databricks.delta.vacuum.enforceTimeTravelWithinDeletedFileRetentionDuration": "false"
+}
+"""For a batch by key: the version before it may be weeks old, and has all of its files."""
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+_ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
 def needs_keys(lake: Lake, run: Run) -> bool:
-    """Whether the run's stream would pass over new rows, of a MERGE or an overwrite.
+    """Whether a stream that goes on from what is taken would not find all new rows.
+
+    That is so after a MERGE or an overwrite, of another table, and of a log that has lost commits.
 
     Args:
         lake: the lake.
         run: commits up to its `upto` are looked at; all new ones where that is not known.
     """
-    if run.is_by_key or run.taken is None or run.taken.version < 0:
+    if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
-    upto = None if run.upto is None else run.upto.version
-    return any(
-        x.hides_rows for x in commits_after(lake, MESSAGES.name, run.taken.version, upto) or ()
-    )
+    upto = run.upto or newest(lake)
+    return upto is not None and _is_other(lake, run.taken, upto)
+
+
+def _is_other(lake: Lake, taken: Taken, upto: Taken) -> bool:
+    """Whether the table is something else than what was taken with appends after it."""
+    if taken.version == UNKNOWN or taken.table_id != upto.table_id:
+        return True
+    commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
+    return commits is None or any(x.hides_rows for x in commits)
+
+
+def has_lost_its_end(lake: Lake, run: Run) -> bool:
+    """Whether a killed batch may have written rows, and a stream would take more than it did."""
+    return run.upto is not None and run.upto not in (taken_by_batch(lake, run), newest(lake))
+
+
+def by_key(lake: Lake, run: Run, operator: str) -> Run:
+    """A run that has written nothing, with a checkpoint that begins with the rows of new keys."""
+    keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
+    return replace(keyed, taken=replace(run.taken or Taken(), version=UNKNOWN))
 
 
 def new_messages(lake: Lake, run: Run) -> DataFrame:
     """A stream for the run's checkpoint. Grain: one row a message.
 
-    By key, its first batch is the whole table without the keys of the version that was routed
-    last: the same rows whenever it is tried, whatever a killed run has written since.
+    By key, its first batch is the whole table without what batches before have routed or rejected:
+    the same rows whenever it is tried, whatever a killed run has written since.
     """
     if run.taken is None or not run.begins_checkpoint:
         return lake.stream(MESSAGES.name)
     if not run.is_by_key:
         return lake.stream(MESSAGES.name, run.taken.version)
-    before = require(lake.frame_as_of(MESSAGES.name, run.taken.version), MESSAGES)
-    routed = before.select(*(F.col(x).alias(f"routed_{x}") for x in _KEY))
+    keys = [F.col(x).alias(f"routed_{x}") for x in _KEY]
+    before = zip(_ROUTED, run.keys_as_of, strict=True)
+    routed, rejected = (lake.frame_as_of(*x).select(*keys) for x in before)
     is_same = [F.col(x).eqNullSafe(F.col(f"routed_{x}")) for x in _KEY]
-    return lake.stream(MESSAGES.name).join(routed, is_same, "left_anti")
+    return lake.stream(MESSAGES.name).join(routed.union(rejected), is_same, "left_anti")

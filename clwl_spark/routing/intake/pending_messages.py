@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
@@ -75,6 +76,8 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> Pending | None:
     upto = run.upto or (taken_by_batch(lake, run) if run.resumed else None) or newest(lake)
     if before is None or upto is None:
         return None
+    if before.version != NOTHING and before.table_id != upto.table_id:
+        before = Taken(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
     files = _files(_Asked(lake, run, scratch), before, upto)
     return None if files is None else Pending(tuple(_splits(files)), before, upto)
 
@@ -102,17 +105,17 @@ def _files(asked: _Asked, before: Taken, upto: Taken) -> Files | None:
         there = active_files(folder, upto.version)
         is_whole = there is None or first_missing(there) is None
         return there if is_whole else _unrouted_by_key(asked, upto)
-    if before.table_id == upto.table_id and before.version > upto.version:
+    if before.version > upto.version:
         raise LakeStateError(
             f"table messages of lake {lake.root} is at version {upto.version}, and version "
             f"{before.version} of it is routed: restore it, or route into another lake"
         )
     found = None
-    if before.table_id == upto.table_id and before.version != UNKNOWN:
+    if before.version != UNKNOWN:
         found = new_files(folder, before.version, upto.version)
     if found is None or first_missing([*found.appended, *found.changed]):
         return _unrouted_by_key(asked, upto)
-    return [*found.appended, *_unrouted(asked, found.changed, found.appended)]
+    return [*found.appended, *_unrouted(asked, found.changed, found.appended, rewritten=True)]
 
 
 def _unrouted_by_key(asked: _Asked, upto: Taken) -> Files | None:
@@ -137,26 +140,37 @@ def _unrouted_by_key(asked: _Asked, upto: Taken) -> Files | None:
     return _unrouted(asked, newest_files, later.appended)
 
 
-def _unrouted(asked: _Asked, among: Files, taken: Files) -> Files:
+def _unrouted(asked: _Asked, among: Files, taken: Files, *, rewritten: bool = False) -> Files:
     """The rows of files that were not routed by a batch before, as a file of their own.
 
     Args:
         asked: whose messages are asked for.
         among: files with new rows and others.
         taken: files whose rows the batch takes already, or does not take.
+        rewritten: a later file may have the rows of an earlier one again; the first one counts.
     """
     if not among:
         return []
     keys = pa.concat_tables([_keys_of(x) for x in among])
     known = pa.concat_tables([*(_keys_of(x) for x in taken), *_routed_keys(asked, keys)])
     numbered = keys.append_column("row", pa.array(range(keys.num_rows), pa.int64()))
-    new = numbered.join(known, [*_KEY], join_type="left anti")["row"].sort()
+    unknown = numbered.join(known, [*_KEY], join_type="left anti")
+    new = (_of_first_files(unknown, among) if rewritten else unknown)["row"].sort()
     rows = pa.concat_tables([_plain(x) for x, _ in among], promote_options="permissive")
     if not len(new):
         return []
     file = asked.scratch / f"{uuid.uuid4().hex}.parquet"
     pq.write_table(rows.take(new.combine_chunks()), file)
     return [(str(file), len(new))]
+
+
+def _of_first_files(keys: pa.Table, files: Files) -> pa.Table:
+    """Of keys with their `row`, counted over all files, those in the first file that has them."""
+    ends = np.cumsum([rows for _, rows in files])
+    at = np.searchsorted(ends, keys["row"].to_numpy(), side="right")
+    placed = keys.append_column("file", pa.array(at))
+    first = placed.group_by([*_KEY]).aggregate([("file", "min")])
+    return placed.join(first, [*_KEY, "file"], [*_KEY, "file_min"], "left semi")
 
 
 def _plain(path: str) -> pa.Table:

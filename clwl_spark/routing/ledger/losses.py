@@ -16,7 +16,7 @@ from pyarrow.dataset import Dataset
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.ledger.run_record import UNKNOWN, Run
+from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.ledger.runs import DONE, after
 from clwl_spark.routing.ledger.source_offsets import committed_batch, newest, taken_by_batch
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
@@ -67,10 +67,11 @@ def refuse_losses(lake: Lake) -> None:
     Raises:
         LakeStateError: a table has lost a batch, or they are not of one moment.
     """
+    repair = "`clwl state repair` routes its messages again, to the same rows"
     for table, batches in losses(lake).by_table().items():
         raise LakeStateError(
             f"table {table} of lake {lake.root} has lost batch {batches[0]}, which table runs says "
-            "is done: `clwl state repair` routes its messages again, to the same rows"
+            f"is done: {repair if lake.is_here else _RESTORE}"
         )
 
 
@@ -115,15 +116,8 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
         run: that has begun.
 
     Raises:
-        LakeStateError: it has batches that the lake has not, or has taken other messages; or only
-            keys tell which messages are new.
+        LakeStateError: it has batches that the lake has not, or has taken other messages.
     """
-    if run.taken is not None and run.taken.version == UNKNOWN:
-        raise LakeStateError(
-            f"table messages of lake {lake.root} was changed after it was routed, as an older copy "
-            "that is appended to again is: give --engine embedded, which tells new rows by key"
-        )
-    _refuse_other_messages(lake, run)
     committed = committed_batch(lake, run)
     if committed is None:
         return
@@ -135,18 +129,6 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
             f"checkpoint {lake.checkpoint_root}/{run.checkpoint} has routed other messages than "
             f"the lake's runs up to batch {before.batch_id}: {_RESTORE}; without the checkpoint, "
             "routing goes on from the lake's own router_memory"
-        )
-
-
-def _refuse_other_messages(lake: Lake, run: Run) -> None:
-    """A new checkpoint goes on behind a version, which says nothing of another table."""
-    if not run.begins_checkpoint or run.taken is None or not run.taken.table_id:
-        return
-    now = newest(lake)
-    if now is not None and now.table_id != run.taken.table_id:
-        raise LakeStateError(
-            f"table messages of lake {lake.root} was made anew after it was routed: restore it, or "
-            "outside a catalog give --engine embedded, which tells new rows by key"
         )
 
 

@@ -8,7 +8,7 @@ from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.snapshots.catalog import Pin
 
-_BY_KEY: Final = "-by-key"
+_BY_KEY: Final = "-by-key-"
 _FROM: Final = "-from-"
 APPLY: Final = "applyInPandasWithState"
 TRANSFORM: Final = "transformWithState"
@@ -111,7 +111,7 @@ class Run:
     def first_batch(self) -> int:
         """The batch that the checkpoint begins with: it counts from there."""
         _, _, first = self.checkpoint.partition(_FROM)
-        return int(first.removesuffix(_BY_KEY)) if first else 0
+        return int(first.partition(_BY_KEY)[0]) if first else 0
 
     @property
     def planning_checkpoint(self) -> str:
@@ -131,7 +131,13 @@ class Run:
     @property
     def is_by_key(self) -> bool:
         """Whether the run's batch begins a checkpoint with the rows whose keys are new."""
-        return self.begins_checkpoint and self.checkpoint.endswith(_BY_KEY)
+        return self.begins_checkpoint and _BY_KEY in self.checkpoint
+
+    @property
+    def keys_as_of(self) -> tuple[int, ...]:
+        """By key: the versions of `outcomes` and `rejected_messages` before the batch; else ()."""
+        said = self.checkpoint.partition(_BY_KEY)[2]
+        return tuple(map(int, said.split("-"))) if self.is_by_key else ()
 
     @property
     def rejects_duplicates(self) -> bool:
@@ -142,13 +148,14 @@ class Run:
         """What makes the batch's append to a table be done once."""
         return Transaction(f"clwl-{self.router_id}-{table}", self.batch_id)
 
-    def with_new_checkpoint(self, operator: str = APPLY, *, by_key: bool = False) -> "Run":
+    def with_new_checkpoint(self, operator: str = APPLY, keys_as_of: tuple[int, ...] = ()) -> "Run":
         """The run with a checkpoint of an operator's that begins with its batch."""
         first = first_checkpoint(self.router_id)
         if operator == TRANSFORM:
             first = f"{_TRANSFORMS}{self.router_id}"
         behind = f"{_FROM}{self.batch_id}" if self.batch_id else ""
-        return replace(self, checkpoint=f"{first}{behind}{_BY_KEY if by_key else ''}")
+        by_key = _BY_KEY + "-".join(map(str, keys_as_of)) if keys_as_of else ""
+        return replace(self, checkpoint=f"{first}{behind}{by_key}")
 
 
 def first_checkpoint(router_id: str) -> str:

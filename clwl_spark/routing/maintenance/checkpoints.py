@@ -8,12 +8,13 @@ from typing import Final
 
 from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.ledger.runs import after, newest_run
 from clwl_spark.routing.maintenance.followers import Follower
 from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import MESSAGES, RUNS
 
 _OF_ROUTER: Final = re.compile(
-    r"(?:buckets|route|transform|plan|asked|missing)-(.+?)(?:-from-\d+(?:-by-key)?)?"
+    r"(?:buckets|route|transform|plan|asked|missing)-(.+?)(?:-from-\d+(-by-key-.+)?)?"
 )
 _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 
@@ -21,8 +22,9 @@ _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
     """Folders beside the checkpoint that nothing has been written to for `keep`.
 
-    Those of a router that no row of `runs` names, and what a killed what-if has left. They are
-    looked for within the lake alone: a folder that the setting `checkpoints` names may be shared.
+    Those of a router that no row of `runs` names, those that a batch by key began and the newest
+    run has not used, and what a killed what-if has left. They are looked for within the lake alone:
+    a folder that the setting `checkpoints` names may be shared.
 
     Args:
         lakes: the lake, and those of its hops.
@@ -32,7 +34,8 @@ def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
     if not lake.is_here or lake.checkpoints:
         return []
     routers = {x for here in lakes for x in _routers(here)}
-    found = (x for x in _folders(lake) if _is_nobodys(x.name, routers))
+    used = {x for here in lakes for x in _in_use(here)}
+    found = (x for x in _folders(lake) if x.name not in used and _is_nobodys(x.name, routers))
     return sorted(x for x in found if _is_old(x, keep))
 
 
@@ -65,6 +68,15 @@ def _routers(lake: Lake) -> set[str]:
     return {row[0] for row in rows if row[0] is not None}
 
 
+def _in_use(lake: Lake) -> set[str]:
+    """The checkpoints that the next run goes on with."""
+    row = newest_run(lake) if lake.exists(RUNS.name) else None
+    if row is None:
+        return set()
+    run = after(row)
+    return {run.checkpoint, f"plan-{run.planning_checkpoint}"}
+
+
 def _folders(lake: Lake) -> list[Path]:
     root = Path(lake.checkpoint_root)
     if is_uri(lake.checkpoint_root) or not root.is_dir():
@@ -76,7 +88,7 @@ def _is_nobodys(name: str, routers: set[str]) -> bool:
     router = _OF_ROUTER.fullmatch(name)
     if router is None:
         return _OF_WHAT_IF.fullmatch(name) is not None
-    return router[1] not in routers
+    return router[1] not in routers or bool(router[2])
 
 
 def _is_old(folder: Path, keep: timedelta) -> bool:

@@ -1,0 +1,59 @@
+# Routing each hour by spark-submit, with executors in pods of their own. The driver is the job's
+# container (deploy mode client), so that its exit code is the job's. The image clwl-spark is yours:
+# Spark's own with this package, jobs/ in /opt/clwl, and the JARs of Delta and of the store.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: clwl}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: clwl-driver}
+rules:
+  - apiGroups: [""]
+    resources: [pods, services, configmaps, persistentvolumeclaims]
+    verbs: [create, get, list, watch, patch, delete, deletecollection]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: clwl-driver}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: clwl-driver}
+subjects: [{kind: ServiceAccount, name: clwl}]
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: {name: clwl-route-by-spark}
+spec:
+  schedule: "0 * * * *"
+  concurrencyPolicy: Forbid        # one writer at a time
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      podFailurePolicy:            # 1 = a gate said no, 2 = bad input: no retry helps
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: clwl, operator: In, values: [1, 2]}
+      template:
+        spec:
+          restartPolicy: Never
+          serviceAccountName: clwl
+          containers:
+            - name: clwl
+              image: clwl-spark:latest
+              command:
+                - /opt/spark/bin/spark-submit
+                - --master=k8s://https://kubernetes.default.svc:443
+                - --conf=spark.driver.host=$(POD_IP)
+                - --conf=spark.executor.instances=4
+                - --conf=spark.kubernetes.authenticate.executor.serviceAccountName=clwl
+                - --conf=spark.kubernetes.container.image=clwl-spark:latest
+                - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
+                - --conf=spark.kubernetes.namespace=$(POD_NAMESPACE)
+                - /opt/clwl/jobs/clwl.py
+              args: [route, --lake, "s3a://lakes/mq", --log, json]
+              env:
+                - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+                - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+                - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+              resources:
+                requests: {cpu: "1", memory: 3Gi}
+              securityContext: {allowPrivilegeEscalation: false}
