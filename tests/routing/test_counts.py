@@ -144,7 +144,7 @@ def test_a_run_starts_no_more_jobs_than_it_did(runs: list[Routed], limits: Limit
 def test_a_first_run_commits_to_each_table_once_and_to_those_it_begins_with_twice(
     runs: list[Routed],
 ) -> None:
-    """Creating a table is a commit; `runs` says RUNNING, DONE, and what the stream said."""
+    """Creating a table is a commit; `runs` says RUNNING, its end, DONE, and what the stream said."""
     assert runs[0].commits == {
         "outcomes": 2,
         "rejected_messages": 1,
@@ -153,13 +153,13 @@ def test_a_first_run_commits_to_each_table_once_and_to_those_it_begins_with_twic
         "balance_history": 2,
         "router_memory": 2,
         "snapshot_resets": 1,
-        "runs": 4,
+        "runs": 5,
     }
 
 
 def test_a_later_run_commits_to_no_table_that_nothing_is_new_in(runs: list[Routed]) -> None:
     commits = {name: number for name, number in runs[1].commits.items() if number}
-    assert commits == {"outcomes": 1, "balance_history": 1, "router_memory": 1, "runs": 3}
+    assert commits == {"outcomes": 1, "balance_history": 1, "router_memory": 1, "runs": 4}
 
 
 def test_messages_go_through_python_no_more_often_than_they_did(
