@@ -202,7 +202,7 @@ def test_a_catalog_lake_is_read_by_spark(spark, lake):
     try:
         spark.sql(f"CREATE TABLE few.{NAME} USING delta LOCATION '{lake.path(NAME)}'")
         found = Lake(spark, "spark_catalog.few", in_catalog=True)
-        assert not in_memory(found)
+        assert found.dataset(NAME) is None  # its files are not opened here
         assert len(same(found, "snapshot_id", ["S1", "S2"])) == 2
         assert found.read_or_empty("queues").isEmpty()
     finally:
