@@ -144,7 +144,7 @@ def test_a_run_starts_no_more_jobs_than_it_did(runs: list[Routed], limits: Limit
 def test_a_first_run_commits_to_each_table_once_and_to_those_it_begins_with_twice(
     runs: list[Routed],
 ) -> None:
-    """Creating a table is a commit; `runs` says RUNNING, its end, DONE, and what the stream said."""
+    """Making a table is a commit; `runs` says RUNNING, its end, DONE, and what the stream said."""
     assert runs[0].commits == {
         "outcomes": 2,
         "rejected_messages": 1,
