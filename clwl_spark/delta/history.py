@@ -63,9 +63,11 @@ def commits_after(
     return None if len(rows) < last - version else [*map(_of_history, rows)]
 
 
-def changes_after(lake: LakeReader, table: str, version: int) -> bool | None:
-    """Whether rows came, changed or went after a version; None = the log says it no more."""
-    found = commits_after(lake, table, version)
+def changes_after(
+    lake: LakeReader, table: str, version: int, upto: int | None = None
+) -> bool | None:
+    """Whether rows came, changed or went in `commits_after`; None = the log has lost some."""
+    found = commits_after(lake, table, version, upto)
     return None if found is None else any(x.changes_rows for x in found)
 
 

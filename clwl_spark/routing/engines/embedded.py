@@ -240,8 +240,8 @@ class _Batch:
     def _facts(self, requests: Mapping[int, Request], ladder: Ladder) -> dict[str, str]:
         """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
-        kept: Any = facts_cache.facts_for(lake, run, requests)
-        if not isinstance(kept, pa.Table):  # none, or a frame of the batch before, by Spark
+        kept: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
+        if kept is None:
             maker = PlanMaker(lake, run.pins, ladder)
             if run.resumed:
                 maker.drop_candidates_without_plan()

@@ -6,13 +6,13 @@ outcomes, and the table says whose. All tables of a batch are appended with the 
 transaction.
 """
 
-import json
 from dataclasses import dataclass
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.offsets import Offsets
 from clwl_spark.mq.vocabulary import DefBind
 from clwl_spark.routing.hops.arrivals import (
     NEXT_QMGR,
@@ -39,7 +39,6 @@ from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.snapshots.defined import defined_qmgrs
 from clwl_spark.snapshots.views import read_topology
-from clwl_spark.spark.files import without_patterns
 from clwl_spark.spark.materialize import broadcast_if_small, checkpoint, releasing
 from clwl_spark.spark.streams import run_batches
 from clwl_spark.tables import (
@@ -129,7 +128,7 @@ class Following:
         Raises:
             LakeStateError: another checkpoint has followed a batch of this number.
         """
-        batch = HopBatch(self.hop, batch_id, self._query_id())
+        batch = HopBatch(self.hop, batch_id, Offsets(self._checkpoint, self.lake.spark).query_id())
         newest = last_batch(self.lake, self.hop)
         if newest is None or newest.batch_id < batch_id:
             self.lake.append(
@@ -138,12 +137,6 @@ class Following:
         elif newest != batch:
             raise other_checkpoint(self.lake, self.hop, newest.batch_id)
         self._write(outcomes, batch)
-
-    def _query_id(self) -> str:
-        """The id of the checkpoint, which Spark writes into it before the first batch."""
-        file = without_patterns(f"{self._checkpoint}/metadata")
-        said = self.lake.spark.read.text(file).collect()
-        return str(json.loads(said[0][0])["id"])
 
     def _write(self, outcomes: DataFrame, batch: HopBatch) -> None:
         """Write the batch's tables; each write is done once, however often it is tried."""

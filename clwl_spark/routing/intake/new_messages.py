@@ -17,7 +17,8 @@ ANY_AGE: Final = {
     "spark.databricks.delta.vacuum.enforceTimeTravelWithinDeletedFileRetentionDuration": "false"
 }
 """For a batch by key: the version before it may be weeks old, and has all of its files."""
-_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+"""By which every engine tells a new row from one that was routed."""
 _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
@@ -65,8 +66,8 @@ def new_messages(lake: Lake, run: Run) -> DataFrame:
         return lake.stream(MESSAGES.name)
     if not run.is_by_key:
         return lake.stream(MESSAGES.name, run.taken.version)
-    keys = [F.col(x).alias(f"routed_{x}") for x in _KEY]
+    keys = [F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY]
     before = zip(_ROUTED, run.keys_as_of, strict=True)
     routed, rejected = (lake.frame_as_of(*x).select(*keys) for x in before)
-    is_same = [F.col(x).eqNullSafe(F.col(f"routed_{x}")) for x in _KEY]
+    is_same = [F.col(x).eqNullSafe(F.col(f"routed_{x}")) for x in MESSAGE_KEY]
     return lake.stream(MESSAGES.name).join(routed.union(rejected), is_same, "left_anti")

@@ -23,6 +23,7 @@ from clwl_spark.delta.files import active_files, new_files, newest_version
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.intake.message_files import first_missing, gone
+from clwl_spark.routing.intake.new_messages import MESSAGE_KEY
 from clwl_spark.routing.intake.splits import Split, middle_of, read_split
 from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
 from clwl_spark.routing.ledger.source_offsets import newest, taken_before, taken_by_batch
@@ -30,8 +31,7 @@ from clwl_spark.storage.files import parquet_file, parquet_source
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
-_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-_KEY_COLUMNS: Final = MESSAGES.arrow(_KEY)
+_KEY_COLUMNS: Final = MESSAGES.arrow(MESSAGE_KEY)
 _READ_ROWS: Final = 200_000
 _SPLIT_ROWS: Final = 2_000_000
 """Rows of a split at the most, in so far as a file has row groups of its own."""
@@ -154,7 +154,7 @@ def _unrouted(asked: _Asked, among: Files, taken: Files, *, rewritten: bool = Fa
     keys = pa.concat_tables([_keys_of(x) for x in among])
     known = pa.concat_tables([*(_keys_of(x) for x in taken), *_routed_keys(asked, keys)])
     numbered = keys.append_column("row", pa.array(range(keys.num_rows), pa.int64()))
-    unknown = numbered.join(known, [*_KEY], join_type="left anti")
+    unknown = numbered.join(known, [*MESSAGE_KEY], join_type="left anti")
     new = (_of_first_files(unknown, among) if rewritten else unknown)["row"].sort()
     rows = pa.concat_tables([_plain(x) for x, _ in among], promote_options="permissive")
     if not len(new):
@@ -169,8 +169,8 @@ def _of_first_files(keys: pa.Table, files: Files) -> pa.Table:
     ends = np.cumsum([rows for _, rows in files])
     at = np.searchsorted(ends, keys["row"].to_numpy(), side="right")
     placed = keys.append_column("file", pa.array(at))
-    first = placed.group_by([*_KEY]).aggregate([("file", "min")])
-    return placed.join(first, [*_KEY, "file"], [*_KEY, "file_min"], "left semi")
+    first = placed.group_by([*MESSAGE_KEY]).aggregate([("file", "min")])
+    return placed.join(first, [*MESSAGE_KEY, "file"], [*MESSAGE_KEY, "file_min"], "left semi")
 
 
 def _plain(path: str) -> pa.Table:
@@ -202,7 +202,7 @@ def _routed_keys(asked: _Asked, keys: pa.Table) -> list[pa.Table]:
         once = asked.run.once(table.name) if asked.run.resumed else None
         rows = asked.lake.dataset(table.name, without=once)
         if rows is not None:
-            kept = rows.to_table([*_KEY], filter=between | pc.field(c.PUT_SEQ).is_null())
+            kept = rows.to_table([*MESSAGE_KEY], filter=between | pc.field(c.PUT_SEQ).is_null())
             tables.append(_without_nulls(kept.cast(_KEY_COLUMNS)))
     return tables
 

@@ -1,6 +1,6 @@
 """How far the messages are taken: what a run's row says, or Spark's checkpoint."""
 
-from clwl_spark.delta.history import commits_after
+from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.versions import versions_of
@@ -22,8 +22,7 @@ def all_taken(lake: Lake, run: Run) -> bool:
     now = newest(lake)
     if now is None or taken.table_id != now.table_id:
         return False
-    since = commits_after(lake, MESSAGES.name, taken.version, now.version)
-    return since is not None and not any(x.changes_rows for x in since)
+    return changes_after(lake, MESSAGES.name, taken.version, now.version) is False
 
 
 def newest(lake: Lake) -> Taken | None:

@@ -7,7 +7,7 @@ is most of the time.
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
@@ -25,6 +25,8 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     TOPOLOGY,
 )
+
+Form = TypeVar("Form")
 
 _FROM: Final = tuple(
     x.name
@@ -70,8 +72,8 @@ class FactsCache:
             self._kept = _Facts(made.facts, made.plan_ids, run.pins, versions)
 
     def facts_for(
-        self, lake: Lake, run: Run, plan_ids: Iterable[int]
-    ) -> DataFrame | pa.Table | None:
+        self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
+    ) -> Form | None:
         """The facts, if a run needs no others.
 
         That is so where nothing that they were worked out from has changed, and the messages that
@@ -82,8 +84,10 @@ class FactsCache:
             lake: the lake.
             run: which is to route.
             plan_ids: of what its messages ask for.
+            form: in which its engine takes facts; the run before may have had another engine.
         """
         kept = self._kept
         if kept is None or kept.pins != run.pins or kept.versions != versions_of(lake, _FROM):
             return None
-        return kept.facts if kept.plan_ids.issuperset(plan_ids) else None
+        serves = kept.plan_ids.issuperset(plan_ids)
+        return kept.facts if serves and isinstance(kept.facts, form) else None

@@ -77,8 +77,7 @@ class PlanProvider:
         """
         requests = self._new_requests()
         if not self._run.resumed:
-            kept = self._facts_cache.facts_for(self._lake, self._run, requests)
-            self._kept = kept if isinstance(kept, DataFrame) else None  # not the engine embedded's
+            self._kept = self._facts_cache.facts_for(self._lake, self._run, requests, DataFrame)
         if self._kept is None:
             self._plan(requests)
 
