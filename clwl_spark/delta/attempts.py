@@ -4,19 +4,29 @@ Between here and an object store an answer may be lost after a put was done, and
 a commit that is there: delta-rs then takes its own commit for another writer's, or says that the
 version it has just made is not available. So each commit says whose it is, and in case of doubt the
 log is read, commit by commit, by their names.
+
+A put whose time is up may arrive yet, but only as the version that it was for. The next attempt is
+for the same version, and one of the two is refused; or that version is there, and says whose it is.
 """
 
+import random
+import time
 import uuid
-from dataclasses import dataclass
+from collections.abc import Callable
 from typing import Final, TypedDict
 
-from deltalake import CommitProperties, PostCommitHookProperties, Transaction
-from deltalake.exceptions import CommitFailedError
+from deltalake import CommitProperties, DeltaTable, PostCommitHookProperties, Transaction
+from deltalake.exceptions import CommitFailedError, DeltaError
 
 from clwl_spark.delta.creation import LOG
-from clwl_spark.storage.files import is_file, read_text, refusal
-from clwl_spark.storage.places import is_store, joined
+from clwl_spark.delta.protocol import has_transaction, keep_opened
+from clwl_spark.errors import OtherWriterError
+from clwl_spark.storage import access
+from clwl_spark.storage.files import is_file, is_late, read_text, refusal
+from clwl_spark.storage.places import is_store, joined, name_of
 
+_WAIT_SECONDS: Final = 0.025
+"""Before another attempt, at the most; twice as long after each conflict."""
 _WHOSE: Final = "clwlCommit"
 """In a commit's commitInfo."""
 _CHECKPOINT_INTERVAL: Final = 100
@@ -30,69 +40,96 @@ class CommitOptions(TypedDict):
     post_commithook_properties: PostCommitHookProperties
 
 
-@dataclass(frozen=True, slots=True)
-class Attempt:
-    """One attempt to commit.
+def commit(
+    folder: str,
+    newest: Callable[[], DeltaTable | None],
+    change: Callable[[DeltaTable, CommitOptions], object],
+    once: tuple[str, int] | None = None,
+    conflicts: int = 5,
+) -> bool:
+    """Change a table by one commit; anew where another writer is faster or the store is late.
 
-    Attributes:
+    Args:
         folder: of the table.
-        after: its version before.
-        whose: word that no other commit has; '' in a folder of this machine, where nothing is lost.
+        newest: gives its newest version, to write to; None = this process may not.
+        change: writes, and commits with these keywords.
+        once: application and version of a transaction; a table that has it is not changed.
+        conflicts: how often another writer may be faster.
+
+    Returns:
+        Whether the change is there; False = `newest` gave no table.
+
+    Raises:
+        OtherWriterError: another writer was faster more often than that.
+        StorageError: the store refuses, or was late more often than the setting `retries` allows.
     """
-
-    folder: str
-    after: int
-    whose: str
-
-    @classmethod
-    def at(cls, folder: str, version: int) -> "Attempt":
-        """An attempt on a table that is at a version."""
-        return cls(folder, version, uuid.uuid4().hex if is_store(folder) else "")
-
-    def options(self, once: tuple[str, int] | None = None) -> CommitOptions:
-        """What delta-rs is told of the commit.
-
-        It would list the whole log after each one, for files that have expired. That is left to
-        the commits that get a checkpoint, as Spark does it.
-
-        Args:
-            once: application and version of its transaction.
-        """
-        gets_checkpoint = (self.after + 2) % _CHECKPOINT_INTERVAL == 0
-        return {
-            "commit_properties": CommitProperties(
-                custom_metadata={_WHOSE: self.whose} if self.whose else None,
-                app_transactions=[Transaction(*once)] if once else None,
-                max_commit_retries=0 if self.whose else None,
-            ),
-            "post_commithook_properties": PostCommitHookProperties(
-                cleanup_expired_logs=None if gets_checkpoint else False
-            ),
-        }
-
-    def is_done(self) -> bool:
-        """Whether the commit is there, though delta-rs says that it failed.
-
-        Raises:
-            StorageError: the store does not answer, or refuses.
-        """
-        if not self.whose:
-            return False
-        version = self.after + 1
-        while is_file(commit := joined(self.folder, LOG, f"{version:020}.json")):
-            if self.whose in read_text(commit):
-                return True
-            version += 1
-        return False
-
-    def is_worth_another(self, error: Exception) -> bool:
-        """Whether the same may be tried again after it failed, and was not done.
-
-        Raises:
-            StorageError: the store does not answer, or refuses.
-        """
-        if isinstance(error, CommitFailedError):
+    whose = uuid.uuid4().hex if is_store(folder) else ""
+    tried_after, lost, late = None, 0, 0
+    while True:
+        table = newest()
+        if tried_after is not None and _is_there(folder, tried_after, whose):
             return True
-        if self.whose and (refused := refusal(self.folder, error)):
-            raise refused from None
-        return False
+        if table is None or (once and has_transaction(table, *once)):
+            return table is not None
+        tried_after = table.version()
+        try:
+            change(table, _options(tried_after, whose, once))
+        except (DeltaError, OSError) as error:
+            if _is_there(folder, tried_after, whose):
+                return True
+            lost += isinstance(error, CommitFailedError)
+            late += is_late(error)
+            _raise_unless_worth_another(folder, error, conflicts - lost, late)
+            _wait(lost)
+        else:
+            keep_opened(folder, table)
+            return True
+
+
+def _options(after: int, whose: str, once: tuple[str, int] | None) -> CommitOptions:
+    """What delta-rs is told of the commit after a version.
+
+    It would list the whole log after each one, for files that have expired. That is left to the
+    commits that get a checkpoint, as Spark does it.
+    """
+    gets_checkpoint = (after + 2) % _CHECKPOINT_INTERVAL == 0
+    return {
+        "commit_properties": CommitProperties(
+            custom_metadata={_WHOSE: whose} if whose else None,
+            app_transactions=[Transaction(*once)] if once else None,
+            max_commit_retries=0 if whose else None,
+        ),
+        "post_commithook_properties": PostCommitHookProperties(
+            cleanup_expired_logs=None if gets_checkpoint else False
+        ),
+    }
+
+
+def _is_there(folder: str, after: int, whose: str) -> bool:
+    """Whether a commit after a version has this word; '' = on a disk, where no answer is lost."""
+    version = after + 1
+    while whose and is_file(file := joined(folder, LOG, f"{version:020}.json")):
+        if whose in read_text(file):
+            return True
+        version += 1
+    return False
+
+
+def _raise_unless_worth_another(folder: str, error: Exception, to_lose: int, late: int) -> None:
+    if isinstance(error, CommitFailedError):
+        if to_lose >= 0:
+            return
+        raise OtherWriterError(
+            f"somebody else wrote to table {name_of(folder)} of lake {folder.rpartition('/')[0]} "
+            "meanwhile: run the command again, it goes on where this one ended"
+        ) from error
+    refused = refusal(folder, error) if is_store(folder) else None
+    if refused is None:
+        raise error
+    if not is_late(error) or late > access.in_use().retries:
+        raise refused from None
+
+
+def _wait(conflicts: int) -> None:
+    """Let another writer finish, longer each time."""
+    time.sleep(_WAIT_SECONDS * 2**conflicts * random.random())  # noqa: S311  (no secret)

@@ -7,22 +7,18 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from deltalake import DeltaTable
-from deltalake.exceptions import DeltaError
 from deltalake.transaction import AddAction
 
-from clwl_spark.delta.attempts import Attempt
+from clwl_spark.delta.attempts import commit
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
     has_transaction,
-    keep_opened,
     opened,
     opened_to_write,
     types_of,
     unread_features,
     unwritten_features,
 )
-from clwl_spark.errors import OtherWriterError
-from clwl_spark.storage.places import name_of
 from clwl_spark.tables import Table
 from clwl_spark.tables.require import wrong_columns
 
@@ -82,32 +78,14 @@ def commit_files(folder: str, files: Sequence[DataFile], application: str, versi
     Raises:
         OtherWriterError: the table was changed meanwhile, otherwise than by an append.
     """
-    table = opened_to_write(folder) or delta_table(folder)
-    if has_transaction(table, application, version):
-        return
-    this, now = Attempt.at(folder, table.version()), int(time.time() * 1000)
-    try:
-        table.create_write_transaction(
-            [AddAction(x.name, x.size, {}, now, True, json.dumps(x.statistics)) for x in files],
-            mode="append",
-            schema=table.schema(),
-            **this.options((application, version)),
-        )
-    except (DeltaError, OSError) as error:
-        if this.is_done():
-            return
-        if not this.is_worth_another(error):
-            raise
-        raise other_writer(folder) from error
-    keep_opened(folder, table)
-
-
-def other_writer(folder: str) -> OtherWriterError:
-    """Another writer of a table was faster."""
-    lake, _, _ = folder.rpartition("/")
-    return OtherWriterError(
-        f"somebody else wrote to table {name_of(folder)} of lake {lake} meanwhile: run the "
-        "command again, it goes on where this one ended"
+    now = int(time.time() * 1000)
+    added = [AddAction(x.name, x.size, {}, now, True, json.dumps(x.statistics)) for x in files]
+    commit(
+        folder,
+        lambda: opened_to_write(folder) or delta_table(folder),
+        lambda x, options: x.create_write_transaction(added, "append", x.schema(), **options),
+        (application, version),
+        conflicts=0,
     )
 
 

@@ -8,25 +8,19 @@ by delta-rs, and a commit that another writer's commit contradicts is refused.
 """
 
 import json
-import random
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final
 
 import pyarrow as pa
 from deltalake import DeltaTable, Schema, write_deltalake
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import Dataset
 
-from clwl_spark.delta.attempts import Attempt
-from clwl_spark.delta.commits import other_writer
+from clwl_spark.delta.attempts import CommitOptions, commit
 from clwl_spark.delta.creation import old_checks, properties
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
-    has_transaction,
     is_odd_place,
-    keep_opened,
     opened,
     opened_to_write,
     unread_features,
@@ -34,10 +28,6 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.errors import InputError
 from clwl_spark.tables import Table
-
-_ATTEMPTS: Final = 6
-_WAIT_SECONDS: Final = 0.05
-"""Before the second attempt, at the most; twice as long before each later one."""
 
 
 def append_rows(
@@ -57,32 +47,13 @@ def append_rows(
     Raises:
         OtherWriterError: another writer is faster, each time.
     """
-    for attempt in range(_ATTEMPTS):
-        found = _known(folder, table)
-        if found is None:
-            return False
-        if not _count(rows) or (once and has_transaction(found, *once)):
-            return True
-        given = rows if isinstance(rows, pa.Table) else rows.scanner().to_reader()
-        this = Attempt.at(folder, found.version())
-        try:
-            with _offences_named(table):
-                write_deltalake(found, given, mode="append", **this.options(once))
-        except (DeltaError, OSError) as error:
-            if this.is_done():
-                return True
-            if not this.is_worth_another(error):
-                raise
-            _wait(attempt)
-            continue
-        keep_opened(folder, found)
-        return True
-    raise other_writer(folder)
 
+    def append(found: DeltaTable, options: CommitOptions) -> None:
+        if _count(rows):
+            given = rows if isinstance(rows, pa.Table) else rows.scanner().to_reader()
+            write_deltalake(found, given, mode="append", **options)
 
-def _wait(attempt: int) -> None:
-    """Let another writer finish, longer each time."""
-    time.sleep(_WAIT_SECONDS * 2**attempt * random.random())  # noqa: S311  (no secret)
+    return _changed(folder, table, append, once)
 
 
 def _count(rows: pa.Table | Dataset) -> int:
@@ -111,13 +82,11 @@ def merge_rows(
     if rows.group_by(keys).aggregate([]).num_rows < rows.num_rows:
         return False
 
-    def merge(found: DeltaTable, this: Attempt) -> None:
-        if once and has_transaction(found, *once):
-            return
-        merging = found.merge(rows, same, source_alias="s", target_alias="t", **this.options(once))
+    def merge(found: DeltaTable, options: CommitOptions) -> None:
+        merging = found.merge(rows, same, source_alias="s", target_alias="t", **options)
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
-    return rows.num_rows == 0 or _changed(folder, table, merge)
+    return rows.num_rows == 0 or _changed(folder, table, merge, once)
 
 
 def replace_rows(folder: str, table: Table, rows: pa.Table, condition: str) -> bool:
@@ -127,8 +96,8 @@ def replace_rows(folder: str, table: Table, rows: pa.Table, condition: str) -> b
         Whether that is done; False = nothing was written, and Spark has to.
     """
 
-    def replace(found: DeltaTable, this: Attempt) -> None:
-        write_deltalake(found, rows, mode="overwrite", predicate=condition, **this.options())
+    def replace(found: DeltaTable, options: CommitOptions) -> None:
+        write_deltalake(found, rows, mode="overwrite", predicate=condition, **options)
 
     return _changed(folder, table, replace)
 
@@ -149,9 +118,9 @@ def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition:
     same = " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
     values = {name: f"s.{name}" for name in table.names}
 
-    def change(found: DeltaTable, this: Attempt) -> None:
+    def change(found: DeltaTable, options: CommitOptions) -> None:
         on = f"{same} AND {condition}"
-        merging = found.merge(rows, on, source_alias="s", target_alias="t", **this.options())
+        merging = found.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging = merging.when_matched_delete(f"s.{gone}")
         merging = merging.when_matched_update(values)
         merging.when_not_matched_insert(values, f"NOT s.{gone}").execute()
@@ -208,8 +177,8 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
         Whether that is done; False = nothing was deleted, and Spark has to.
     """
 
-    def delete(found: DeltaTable, this: Attempt) -> None:
-        found.delete(condition, **this.options())
+    def delete(found: DeltaTable, options: CommitOptions) -> None:
+        found.delete(condition, **options)
 
     return _changed(folder, table, delete)
 
@@ -221,8 +190,8 @@ def clear_rows(folder: str, table: Table, column: str, condition: str) -> bool:
         Whether that is done; False = nothing was written, and Spark has to.
     """
 
-    def clear(found: DeltaTable, this: Attempt) -> None:
-        found.update({column: "NULL"}, predicate=condition, **this.options())
+    def clear(found: DeltaTable, options: CommitOptions) -> None:
+        found.update({column: "NULL"}, predicate=condition, **options)
 
     return _changed(folder, table, clear)
 
@@ -233,30 +202,15 @@ def columns_in(folder: str) -> list[str] | None:
     return None if found is None else [field.name for field in found.schema().fields]
 
 
-def _changed(folder: str, table: Table, change: Callable[[DeltaTable, Attempt], None]) -> bool:
-    """Change a table, if it is known; again and anew, as long as another writer is faster.
-
-    Raises:
-        OtherWriterError: it always is.
-    """
-    for attempt in range(_ATTEMPTS):
-        found = _known(folder, table)
-        if found is None:
-            return False
-        this = Attempt.at(folder, found.version())
-        try:
-            with _offences_named(table):
-                change(found, this)
-        except (DeltaError, OSError) as error:
-            if this.is_done():
-                return True
-            if not this.is_worth_another(error):
-                raise
-            _wait(attempt)
-            continue
-        keep_opened(folder, found)
-        return True
-    raise other_writer(folder)
+def _changed(
+    folder: str,
+    table: Table,
+    change: Callable[[DeltaTable, CommitOptions], None],
+    once: tuple[str, int] | None = None,
+) -> bool:
+    """Change a table, if it is known."""
+    with _offences_named(table):
+        return commit(folder, lambda: _known(folder, table), change, once)
 
 
 @contextmanager

@@ -26,6 +26,8 @@ _OF_STORE: Final = re.compile(
     r"Generic (S3|GCS|MicrosoftAzure) error|lacked the necessary privileges"
 )
 """What those say who are told by an object store that it will not, or by nobody that it does."""
+_LATE: Final = re.compile(r"performing PUT \S+ in \S+ - .*(timed out|kind: Timeout)", re.DOTALL)
+_COLOUR: Final = re.compile(r"\x1b\[\d+m")
 _AT_ONCE: Final = 16
 """Requests for small files that are under way together."""
 
@@ -173,7 +175,7 @@ def write_new(file: str, text: str) -> bool:
         StorageError: the store does not answer, or refuses.
     """
     if is_store(file):
-        return _put_new(file, text.encode())
+        return _put_new(file, text.encode(), access.in_use().retries)
     waiting = Path(file).with_name(f".{uuid.uuid4().hex}.tmp")
     waiting.parent.mkdir(parents=True, exist_ok=True)
     try:
@@ -186,20 +188,20 @@ def write_new(file: str, text: str) -> bool:
     return True
 
 
-def _put_new(file: str, data: bytes) -> bool:
+def _put_new(file: str, data: bytes, retries: int) -> bool:
     from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415
 
     store, path = _at(file)
     try:
-        with answers(file):
-            _obstore().put(store, path, data, mode="create")
+        _obstore().put(store, path, data, mode="create")
     except AlreadyExistsError:
         return False
-    except StorageError:
-        # The answer may be lost, and the file be there all the same.
-        if not is_file(file):
-            raise
-        return False
+    except (OSError, *_refusals()) as error:
+        if is_file(file):  # only the answer is lost
+            return False
+        if retries and is_late(error):
+            return _put_new(file, data, retries - 1)
+        raise store_error(file, error) from None
     return True
 
 
@@ -273,6 +275,11 @@ def refusal(place: str, error: Exception) -> StorageError | None:
     return store_error(place, error) if _OF_STORE.search(str(error)) else None
 
 
+def is_late(error: Exception) -> bool:
+    """Whether a put's time was up and it was not sent again, as a conditional one never is."""
+    return _LATE.search(str(error)) is not None
+
+
 def store_error(place: str, error: Exception) -> StorageError:
     """An object store did not answer, or refused, in one sentence without secrets."""
     root, _ = parts_of(place)
@@ -285,7 +292,7 @@ def store_error(place: str, error: Exception) -> StorageError:
 
 def _first_line(text: str) -> str:
     """What an error says, without the debug text and the document that stores add."""
-    lines: Iterable[str] = text.partition("Debug source")[0].splitlines()
+    lines: Iterable[str] = _COLOUR.sub("", text).partition("Debug source")[0].splitlines()
     said = [x.strip() for x in lines if x.strip() and "<" not in x]
     return " ".join(said[:4])[:700]
 

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -13,6 +14,7 @@ from pyarrow.fs import FileSelector, copy_files
 from store_faults import Fault
 
 from clwl_spark.cli import main
+from clwl_spark.delta.commits import mark_transaction
 from clwl_spark.delta.creation import create_in_folder
 from clwl_spark.delta.files import newest_version
 from clwl_spark.delta.opening import delta_table
@@ -125,6 +127,48 @@ def test_a_row_is_there_once_though_the_answer_to_its_commit_is_lost(place, prox
     assert write(folder, SNAPSHOTS, snapshots("A"), ("one", 1))
     assert proxy.faults[0].met == 1
     assert ids(folder) == ["A-0"]
+
+
+@pytest.mark.parametrize("seconds", [1.05, 1.3, 2.5])
+def test_a_commit_whose_time_is_up_is_there_once_whenever_it_arrives(place, proxy, seconds):
+    folder = f"{place}/snapshots"
+    for version, commit in enumerate(
+        [
+            lambda: create_in_folder(folder, SNAPSHOTS),
+            lambda: append_rows(folder, SNAPSHOTS, snapshots("A")),
+            lambda: mark_transaction(folder, "one", 1),
+        ]
+    ):
+        proxy.faults.append(Fault(of("PUT", COMMIT), "slow", seconds=seconds))
+        commit()
+        assert (proxy.faults[-1].met, newest_version(folder)) == (1, version)
+    assert ids(folder) == ["A-0"]
+
+
+def test_a_commit_that_arrives_just_after_it_was_looked_for_is_not_made_again(
+    place, proxy, monkeypatch
+):
+    def until_it_is_there(_):
+        while newest_version(folder) < 1:
+            time.sleep(0.05)
+
+    folder = f"{place}/snapshots"
+    create_in_folder(folder, SNAPSHOTS)
+    monkeypatch.setattr("clwl_spark.delta.attempts._wait", until_it_is_there)
+    proxy.faults.append(Fault(of("PUT", COMMIT), "slow", seconds=2))
+    assert append_rows(folder, SNAPSHOTS, snapshots("A"))
+    assert ids(folder) == ["A-0"]
+
+
+def test_a_commit_that_is_always_late_is_sent_as_often_as_the_settings_say(place, proxy):
+    folder = f"{place}/snapshots"
+    create_in_folder(folder, SNAPSHOTS)
+    access.use(Storage(timeout_seconds=1, retries=1))
+    proxy.faults.append(Fault(of("PUT", COMMIT), "slow", 10, seconds=3600))
+    with pytest.raises(StorageError, match="timed out") as said:
+        mark_transaction(folder, "one", 1)
+    assert proxy.faults[0].met == 2
+    assert str(said.value).isprintable()
 
 
 def test_a_table_is_made_once_though_many_make_it(place, proxy):

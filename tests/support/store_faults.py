@@ -141,6 +141,8 @@ class Handler(BaseHTTPRequestHandler):
             return
         if fault is not None and fault.kind == "slow":
             time.sleep(fault.seconds)
+            if fault not in self.proxy.faults:  # its test is over
+                return
         status, headers, answer = self._asked(body)
         if fault is not None and fault.kind == "lost":
             self.close_connection = True
