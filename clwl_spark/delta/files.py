@@ -4,7 +4,6 @@ import json
 from collections.abc import Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -28,7 +27,6 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.storage.files import files_in, first_missing, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
-from clwl_spark.tables.moments import MILLISECOND, moment_at
 
 _FEW_COMMITS: Final = 100
 _AN_ADD: Final = {"dataChange": True}
@@ -216,24 +214,6 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
     except (OSError, ValueError, KeyError):
         return None
     return found
-
-
-def commit_time(folder: str, version: int) -> datetime | None:
-    """When a version of a table was made, as its writer says.
-
-    Args:
-        folder: of the Delta table, where this process reads.
-        version: of it.
-
-    Returns:
-        None where the log does not say it (any more).
-    """
-    try:
-        (actions,) = commit_actions(folder, version, version)
-        said = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
-        return moment_at(int(said) * MILLISECOND)
-    except (OSError, ValueError, KeyError, TypeError, StopIteration):
-        return None
 
 
 def is_only_appended(folder: str) -> bool:

@@ -4,15 +4,24 @@ Sources: "Delta Transaction Log Protocol": add and remove file; Delta Lake's man
 its operation metrics, and `skipChangeCommits`.
 """
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, Final
 
+from py4j.protocol import Py4JJavaError
+from pyspark.errors import PySparkException
 from pyspark.sql import Row
 
+from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.reader import LakeReader
+from clwl_spark.spark.files import files_at
+from clwl_spark.tables.moments import MILLISECOND, moment_at
 
+_FIRST_LOOK: Final = 16
+"""Commits among which a version is looked for first."""
 _BRING_NO_ROWS: Final = ("DELETE", "UPDATE", "TRUNCATE")
 _REPLACE: Final = ("REPLACE TABLE", "CREATE OR REPLACE TABLE", "RESTORE", "CLONE")
 _LEAVE_ROWS: Final = (
@@ -59,7 +68,7 @@ def commits_after(
             return [*map(_of_actions, commit_actions(lake.path(table), version + 1, last))]
         except (OSError, ValueError):
             return None
-    rows = _history(lake, table, range(version + 1, last + 1))
+    rows = _history(lake, table, range(version + 1, last + 1), last - version)
     return None if len(rows) < last - version else [*map(_of_history, rows)]
 
 
@@ -71,6 +80,41 @@ def changes_after(
     return None if found is None else any(x.changes_rows for x in found)
 
 
+def is_made_after(lake: LakeReader, table: str, version: int, moment: datetime) -> bool:
+    """Whether the writer of a version says that it came after a moment; False = or it is not said.
+
+    Args:
+        lake: has the table.
+        table: its name.
+        version: of it.
+        moment: with a zone.
+    """
+    try:
+        if lake.is_here:
+            (actions,) = commit_actions(lake.path(table), version, version)
+        else:
+            actions = _actions_if_newer(lake, table, version, moment)
+        said = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
+        return moment_at(int(said) * MILLISECOND) > moment
+    except (OSError, ValueError, KeyError, TypeError, StopIteration):
+        return False
+
+
+def _actions_if_newer(
+    lake: LakeReader, table: str, version: int, moment: datetime
+) -> list[dict[str, Any]]:
+    """Those of a commit, by Spark, whose history has the moment of the file: a copy's is later."""
+    rows = _history(lake, table, range(version, version + 1), _FIRST_LOOK)
+    if not rows or rows[0].timestamp.astimezone(UTC) <= moment:
+        return []
+    (detail,) = lake.spark.sql(f"DESCRIBE DETAIL {lake.sql_name(table)}").collect()
+    try:
+        texts = files_at(lake.spark, f"{detail.location}/{LOG}/{version:020}.json", "content")
+    except (PySparkException, Py4JJavaError):  # a catalog lets nobody at the files that it manages
+        return []
+    return [json.loads(line) for text in texts for line in text.splitlines()]
+
+
 def _of_actions(actions: Sequence[Mapping[str, Any]]) -> Commit:
     adds, removes = (
         any(x[kind].get("dataChange", True) for x in actions if x.get(kind))
@@ -80,10 +124,9 @@ def _of_actions(actions: Sequence[Mapping[str, Any]]) -> Commit:
     return Commit(adds or removes, adds and removes and said.isdisjoint(_BRING_NO_ROWS))
 
 
-def _history(lake: LakeReader, table: str, versions: range) -> list[Row]:
+def _history(lake: LakeReader, table: str, versions: range, most: int) -> list[Row]:
     """Those of the versions that the log has; Spark counts from the newest, and more may come."""
-    most = len(versions)
-    while most:
+    while most > 0:
         rows = lake.spark.sql(f"DESCRIBE HISTORY {lake.sql_name(table)} LIMIT {most:d}").collect()
         if len(rows) < most or min(x.version for x in rows) <= versions.start:
             return [x for x in rows if x.version in versions]

@@ -4,7 +4,10 @@
 """
 
 from contextlib import AbstractContextManager, nullcontext
+from typing import Final
 
+from py4j.protocol import Py4JJavaError
+from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, DataFrameWriter, SparkSession
 from pyspark.sql import functions as F
 
@@ -14,6 +17,8 @@ from clwl_spark.spark.conf import MOMENTS_AS_NUMBERS, with_settings
 from clwl_spark.spark.limits import setting
 from clwl_spark.spark.named import named_frame
 from clwl_spark.tables import Table
+
+_UNKNOWN: Final = "the table does not have this transaction"
 
 
 def append_frame(
@@ -29,6 +34,25 @@ def append_frame(
             writer.saveAsTable(place.sql_name(table.name))
         else:
             writer.save(place.path(table.name))
+
+
+def is_appended(place: LakePlace, table: Table, transaction: Transaction) -> bool:
+    """Whether a table has a transaction, or a later one; it takes the right to write, and does not.
+
+    Spark's SQL does not show transactions. But Delta passes over an append that it knows without
+    looking at its rows, and the one row of this append cannot be worked out.
+
+    Source: Delta Lake's manual, "Idempotent writes".
+    """
+    cells = [F.lit(None).cast(x.type).alias(x.name) for x in table.columns]
+    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, _UNKNOWN).isNull())
+    try:
+        append_frame(place, table, row.select(*cells), transaction)
+    except (PySparkException, Py4JJavaError) as error:
+        if _UNKNOWN not in str(error):
+            raise
+        return False
+    return True
 
 
 def replace_frame(place: LakePlace, table: Table, frame: DataFrame, condition: str) -> None:

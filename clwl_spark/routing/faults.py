@@ -7,6 +7,7 @@ the batch by then is written once, so the next run goes on.
 
 import errno
 import os
+import re
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -15,6 +16,8 @@ from typing import Final
 
 import pyarrow as pa
 from deltalake.exceptions import DeltaError
+from py4j.protocol import Py4JJavaError
+from pyspark.errors import PySparkException
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import (
@@ -26,6 +29,7 @@ from clwl_spark.errors import (
 )
 from clwl_spark.routing.engines.fitness import count_waiting
 from clwl_spark.routing.intake.message_files import unreadable_messages
+from clwl_spark.routing.ledger.runs import routed_elsewhere
 from clwl_spark.storage.files import refusal
 from clwl_spark.storage.places import is_store
 from clwl_spark.tables import MESSAGES, RUNS
@@ -34,6 +38,8 @@ _MEBIBYTE: Final = 2**20
 _BYTES_A_MESSAGE: Final = 100
 """Of outcomes in the lake, or of blocks in the temporary folder, at the most."""
 _ENGINES: Final = (OSError, MemoryError, pa.ArrowException, DeltaError)
+_TWO_RUNS: Final = re.compile("DELTA_CONCURRENT_TRANSACTION|CONCURRENT_STREAM_LOG_UPDATE")
+"""Spark's words for another writer of the same transaction, or of the same checkpoint."""
 GOES_ON: Final = "nothing is lost, the next run goes on"
 
 
@@ -43,6 +49,7 @@ def faults_named(lake: Lake) -> Iterator[None]:
 
     Raises:
         CannotWriteError: a disk is full, or a folder cannot be written.
+        LakeStateError: another run writes the same batch.
         LostMessagesError: a file of messages is gone or damaged.
         OutOfMemoryError: memory is short.
         StorageError: the object store of the lake does not answer, or refuses.
@@ -50,6 +57,10 @@ def faults_named(lake: Lake) -> Iterator[None]:
     try:
         yield
     except ClwlError:
+        raise
+    except (PySparkException, Py4JJavaError) as error:
+        if _TWO_RUNS.search(str(error)):
+            raise routed_elsewhere(lake) from error
         raise
     except _ENGINES as error:
         named = _named(lake, error) if lake.is_here else None

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 import structlog
+from pyspark.errors import PySparkException
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
@@ -31,7 +32,13 @@ from clwl_spark.routing.engines.embedded import EmbeddedEngine
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.engines.workers import Workers, workers
 from clwl_spark.routing.faults import faults_named
-from clwl_spark.routing.intake.new_messages import ANY_AGE, by_key, has_lost_its_end, needs_keys
+from clwl_spark.routing.intake.new_messages import (
+    ANY_AGE,
+    by_key,
+    has_lost_its_end,
+    is_mended_by_keys,
+    needs_keys,
+)
 from clwl_spark.routing.ledger.losses import refuse_foreign_checkpoint, refuse_losses
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.routing.ledger.run_record import Run, RunSummary
@@ -126,7 +133,7 @@ def _route_all(call: _Call) -> RunSummary:
     total: RunSummary | None = None
     while True:
         with one_runner(call.lake):
-            refuse_losses(call.lake)
+            refuse_losses(call.lake, may_write=True)
             run = begin(call.lake, call.options.wanted, call.options.duplicates)
             structlog.contextvars.bind_contextvars(run_id=run.run_id)
             with releasing():
@@ -166,9 +173,11 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     summary, operator = None, call.options.operator
     while summary is None:
         try:
-            with with_settings(call.lake.spark, ANY_AGE if run.is_by_key else {}):
+            with with_settings(call.lake.spark, ANY_AGE):
                 summary = _plan_and_route(call, run, ladder)
-        except RowsHiddenError:
+        except (RowsHiddenError, PySparkException) as error:
+            if isinstance(error, PySparkException) and not is_mended_by_keys(call.lake, run, error):
+                raise
             run = _by_key(call, run)
             write_again(call.lake, run)
         except CheckpointLostError:

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ from worlds import World, put_rows
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.ledger.losses import losses, refuse_foreign_checkpoint
-from clwl_spark.routing.ledger.runs import after, begin, claim
+from clwl_spark.routing.ledger.runs import after, begin, claim, previous, write_end, write_stream
 from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
 from clwl_spark.routing.run import RouteOptions, route
 
@@ -123,6 +124,26 @@ def test_a_run_that_was_killed_is_gone_on_with(lake: Lake, routed: Routed) -> No
     assert losses(lake).batches == []
     lose_newest_commit(lake, "outcomes")
     refused(lake, REPAIR)
+
+
+def test_of_two_runs_one_has_the_batch_though_runs_was_written_between_their_starts(
+    lake: Lake,
+) -> None:
+    first = begin(lake)
+    write_stream(lake, previous(lake, first), {"numInputRows": 1})
+    second = begin(lake)
+    claim(lake, first)
+    with pytest.raises(LakeStateError, match="is being routed by another run"):
+        claim(lake, second)
+    assert [x["run_id"] for x in lake.greatest("runs", "batch_id")] == [first.run_id]
+
+
+def test_who_took_a_live_run_for_killed_changes_neither_its_end_nor_its_counts(lake: Lake) -> None:
+    row, run = newest_run(lake), previous(lake, begin(lake))
+    write_end(lake, run)
+    with pytest.raises(LakeStateError, match="is being routed by another run"):
+        write_end(lake, replace(run, upto=replace(run.upto, version=9)))
+    assert newest_run(lake) == row
 
 
 def test_maintenance_hides_no_batch(lake: Lake) -> None:

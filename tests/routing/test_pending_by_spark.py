@@ -6,13 +6,17 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from damaged_lakes import newest_run
+from damaged_lakes import lose_newest_commit, newest_run
+from damaged_lakes import rows as rows_in
 from deltalake import DeltaTable
 from worlds import World, comparable, put_rows
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import LakeStateError
+from clwl_spark.errors import DamagedMemoryError, LakeStateError
 from clwl_spark.routing.engines import batch
+from clwl_spark.routing.ledger.losses import refuse_losses
+from clwl_spark.routing.ledger.run_record import UNKNOWN
+from clwl_spark.routing.ledger.runs import begin
 from clwl_spark.routing.maintenance.checkpoints import old_checkpoints
 from clwl_spark.routing.plans.provide import PlanProvider
 from clwl_spark.tables import MESSAGES
@@ -32,7 +36,7 @@ def upsert(world, rows):
 @pytest.fixture
 def world(spark, tmp_path):
     """A cluster with four parts of messages, the first of which is routed."""
-    world = World.random(spark, tmp_path, 11, 1, "v9")
+    world = World.random(spark, tmp_path / "lake", 11, 1, "v9")
     rows = [x for at in world.batches() for x in world.batch(at)]
     size = len(rows) // 4
     world.parts = [rows[x * size : (x + 1) * size] for x in range(4)]
@@ -97,3 +101,45 @@ def test_commits_that_the_log_has_lost_are_routed(world):
         commit.unlink()
     world.route(engine="spark")
     assert is_right(world, 2)
+
+
+def by_spark_alone(lake, folder):
+    """A copy, with files of this moment, that is read as one in a catalog or a store is."""
+    shutil.copytree(lake.root, folder, copy_function=shutil.copy)
+    return Lake(lake.spark, f"file:{folder}")
+
+
+def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world, tmp_path):
+    put_rows(world.lake, "messages", world.parts[1])
+    messages = DeltaTable(world.lake.path("messages"))
+    messages.optimize.compact()
+    assert messages.vacuum(0, dry_run=False, enforce_retention_duration=False)
+    elsewhere = World(by_spark_alone(world.lake, tmp_path / "elsewhere"))
+    world.route(engine="arrow")
+    assert is_right(world, 2)
+    assert elsewhere.route().messages == len(world.parts[1])
+    assert rows_in(Lake(world.spark, str(tmp_path / "elsewhere")), "outcomes") == rows_in(
+        world.lake, "outcomes"
+    )
+
+
+def test_spark_alone_tells_tables_that_have_lost_a_commit_from_mere_copies(world, tmp_path):
+    copy = by_spark_alone(world.lake, tmp_path / "copy")
+    refuse_losses(copy, may_write=True)
+    assert copy.version("outcomes") == 1
+    assert begin(copy).taken.version == 1
+    lose_newest_commit(world.lake, "messages")
+    put_rows(world.lake, "messages", world.parts[1])
+    lose_newest_commit(world.lake, "outcomes")
+    damaged = by_spark_alone(world.lake, tmp_path / "damaged")
+    assert begin(damaged).taken.version == UNKNOWN
+    with pytest.raises(LakeStateError, match=r"table outcomes .* has lost batch 0.* restore"):
+        World(damaged).route()
+    assert damaged.version("outcomes") == 0
+
+
+def test_a_memory_that_is_null_is_not_taken_for_none(world):
+    DeltaTable(world.lake.path("router_memory")).update({"payload": "NULL"})
+    put_rows(world.lake, "messages", world.parts[0])
+    with pytest.raises(DamagedMemoryError):
+        world.route(engine="arrow")

@@ -26,7 +26,7 @@ from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.new_messages import needs_keys, new_messages
 from clwl_spark.routing.ledger.run_record import APPLY, Run, RunSummary
-from clwl_spark.routing.ledger.runs import finish, summary_of, write_again, write_stream
+from clwl_spark.routing.ledger.runs import finish, summary_of, write_end, write_stream
 from clwl_spark.routing.ledger.source_offsets import taken_by_batch
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.output.routed import (
@@ -280,7 +280,7 @@ class _Batch:
             splits = {row[SPLIT] for row in said if row[KIND] == KIND_OUTCOMES}
             channels = sum(figures(x[FIGURES])[CHANNELS] for x in said if x[KIND] == KIND_HISTORY)
             if self.run.written is None and self.run.upto != run.upto:
-                write_again(self.lake, run)  # its end, for a next run without this checkpoint
+                write_end(self.lake, run)
             self._write_tables(kept, summary, splits, channels)
         seconds = round(time.time() - self.started, 3)
         finish(self.lake, run, replace(summary, seconds=seconds, engine=self.engine.name))

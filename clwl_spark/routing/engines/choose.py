@@ -51,7 +51,7 @@ def _is_beyond_streams(lake: Lake, run: Run) -> bool:
     """Whether no stream finds the batch's messages commit by commit, and this process does."""
     if not lake.is_here or run.is_first_here:
         return False
-    is_beyond = has_lost_its_end(lake, run) if run.resumed else needs_keys(lake, run)
+    is_beyond = has_lost_its_end(lake, run) or needs_keys(lake, run)
     return is_beyond and not unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 

@@ -249,7 +249,7 @@ class _Known:
     def take(self, row: Any) -> None:  # noqa: ANN401  (a named tuple)
         """Take the facts of a queue manager."""
         self.facts[row.qmgr] = row.facts
-        if row.memory:
+        if isinstance(row.memory, bytes | bytearray):  # an empty one is damaged
             self.memories.setdefault(row.qmgr, row.memory)
         if self.told is not None and row.told is not None:
             self.told[row.qmgr] = row.told

@@ -1,14 +1,19 @@
 """The stream of the messages that a run of Spark's takes, whatever commit brought them."""
 
+import re
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.history import commits_after
+from clwl_spark.delta.files import new_files
+from clwl_spark.delta.history import Commit, commits_after
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.intake.message_files import first_missing
 from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.runs import written_end
 from clwl_spark.routing.ledger.source_offsets import newest, taken_by_batch
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
@@ -16,16 +21,18 @@ from clwl_spark.tables import columns as c
 ANY_AGE: Final = {
     "spark.databricks.delta.vacuum.enforceTimeTravelWithinDeletedFileRetentionDuration": "false"
 }
-"""For a batch by key: the version before it may be weeks old, and has all of its files."""
+"""The version before a batch may be weeks old, and has all of its files."""
 MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 """By which every engine tells a new row from one that was routed."""
+_GONE: Final = re.compile("FILE_NOT_EXIST|FILE_NOT_FOUND|DELTA_MISSING_FILES|DIFFERENT_DELTA_TABLE")
 _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
 def needs_keys(lake: Lake, run: Run) -> bool:
     """Whether a stream that goes on from what is taken would not find all new rows.
 
-    That is so after a MERGE or an overwrite, of another table, and of a log that has lost commits.
+    That is so after a MERGE or an overwrite, of another table, of a log that has lost commits, and
+    of files that were compacted and vacuumed; where Spark alone sees these, `is_mended_by_keys`.
 
     Args:
         lake: the lake.
@@ -42,7 +49,30 @@ def _is_other(lake: Lake, taken: Taken, upto: Taken) -> bool:
     if taken.version == UNKNOWN or taken.table_id != upto.table_id:
         return True
     commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
-    return commits is None or any(x.hides_rows for x in commits)
+    if commits is None or any(x.hides_rows for x in commits):
+        return True
+    if not (lake.is_here and _may_be_vacuumed(commits)):
+        return False
+    found = new_files(lake.path(MESSAGES.name), taken.version, upto.version)
+    return found is not None and first_missing(found.appended) is not None
+
+
+def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
+    return any(not x.changes_rows or x.new_rows == 0 for x in commits)
+
+
+def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
+    """Whether a stream has failed for commits or files that are gone, whose rows the table has.
+
+    Not so where the batch has begun to write: it has to keep the messages that it had.
+    """
+    if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
+        return False
+    if not _GONE.search(str(error)) or written_end(lake, run) is not None:
+        return False
+    return needs_keys(lake, run) or _may_be_vacuumed(
+        commits_after(lake, MESSAGES.name, run.taken.version) or ()
+    )
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
@@ -69,5 +99,6 @@ def new_messages(lake: Lake, run: Run) -> DataFrame:
     keys = [F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY]
     before = zip(_ROUTED, run.keys_as_of, strict=True)
     routed, rejected = (lake.frame_as_of(*x).select(*keys) for x in before)
-    is_same = [F.col(x).eqNullSafe(F.col(f"routed_{x}")) for x in MESSAGE_KEY]
+    kept = {x: F.col(x) for x in MESSAGE_KEY} | {c.QMGR: F.make_valid_utf8(c.QMGR)}
+    is_same = [x.eqNullSafe(F.col(f"routed_{name}")) for name, x in kept.items()]
     return lake.stream(MESSAGES.name).join(routed.union(rejected), is_same, "left_anti")

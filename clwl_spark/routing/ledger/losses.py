@@ -12,14 +12,15 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import pyarrow.compute as pc
-from pyarrow.dataset import Dataset
+from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.spark_writes import is_appended
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.ledger.runs import DONE, after
 from clwl_spark.routing.ledger.source_offsets import committed_batch, newest, taken_by_batch
-from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS, TABLES
 from clwl_spark.tables import columns as c
 
 BATCH: Final = "batch_id"
@@ -58,25 +59,26 @@ class Losses:
         return {table: batches for table, batches in lost if batches}
 
 
-def refuse_losses(lake: Lake) -> None:
+def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
     """Compare the tables with `runs`, before anything is routed.
 
     Args:
         lake: with all tables that routing writes.
+        may_write: the user has that right, without which Spark tells of `router_memory` alone.
 
     Raises:
         LakeStateError: a table has lost a batch, or they are not of one moment.
     """
     repair = "`clwl state repair` routes its messages again, to the same rows"
-    for table, batches in losses(lake).by_table().items():
+    for table, batches in losses(lake, may_write=may_write).by_table().items():
         raise LakeStateError(
             f"table {table} of lake {lake.root} has lost batch {batches[0]}, which table runs says "
             f"is done: {repair if lake.is_here else _RESTORE}"
         )
 
 
-def losses(lake: Lake) -> Losses:
-    """What the tables have lost; in folders of this machine, else of `router_memory` alone.
+def losses(lake: Lake, *, may_write: bool = False) -> Losses:
+    """What the tables have lost; arguments are those of `refuse_losses`.
 
     Raises:
         LakeStateError: the tables are not of one moment, and it cannot be told what was lost.
@@ -91,7 +93,7 @@ def losses(lake: Lake) -> Losses:
     _refuse_older_messages(lake, rows[0])
     runs = lake.dataset(RUNS.name)
     if runs is None:
-        return _of_newest(rows[0], remembered)
+        return _told_by_spark(lake, after(rows[0]), remembered, may_write=may_write)
     lost = {}
     for table, count in _COUNTED:
         known = lake.newest_transaction(table, after(rows[0]).once(table).application)
@@ -155,11 +157,18 @@ def _behind(lake: Lake, table: str, known: str, there: int) -> LakeStateError:
     )
 
 
-def _of_newest(row: Mapping[str, Any], remembered: int) -> Losses:
-    """What `router_memory` has lost, where only Spark can tell more."""
-    is_compared = row[c.STATUS] == DONE and row.get(_SINCE) is not None
-    is_lost = is_compared and row["outcomes"] > 0 and row[BATCH] > remembered
-    return Losses(memory=(row[BATCH],)) if is_lost else Losses()
+def _told_by_spark(lake: Lake, run: Run, remembered: int, *, may_write: bool) -> Losses:
+    """What the tables have lost where Spark alone reads them; of appends, the newest one only."""
+    names = [BATCH, c.STATUS, _SINCE, *(count for _, count in _COUNTED)]
+    runs = dataset(lake.in_memory(RUNS.name, names=names))
+    lost = {"memory": _batches(runs, remembered, "outcomes")}
+    for table, count in _COUNTED if may_write else ():
+        last = _batches(runs, NO_BATCH, count)[-1:]
+        if last and not is_appended(
+            lake, TABLES[table], replace(run, batch_id=last[0]).once(table)
+        ):
+            lost[count] = last
+    return Losses(**lost)
 
 
 def _batches(runs: Dataset, behind: int, count: str) -> tuple[int, ...]:

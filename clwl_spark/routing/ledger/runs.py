@@ -16,7 +16,7 @@ from typing import Any, Final
 import pyarrow as pa
 
 from clwl_spark.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
-from clwl_spark.delta.files import commit_time
+from clwl_spark.delta.history import is_made_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
@@ -85,10 +85,10 @@ def still_taken(lake: Lake, taken: Taken | None, finished_at: datetime | None) -
     Returns:
         With version UNKNOWN where the table is another one by now.
     """
-    if taken is None or taken.version < 0 or finished_at is None or not lake.is_here:
+    if taken is None or taken.version < 0 or finished_at is None:
         return taken
-    made = commit_time(lake.path(MESSAGES.name), taken.version)
-    return taken if made is None or made <= finished_at else replace(taken, version=UNKNOWN)
+    is_other = is_made_after(lake, MESSAGES.name, taken.version, finished_at)
+    return replace(taken, version=UNKNOWN) if is_other else taken
 
 
 def after(row: Mapping[str, Any]) -> Run:
@@ -143,7 +143,28 @@ def claim(lake: Lake, run: Run) -> None:
         return
     once = Transaction(f"clwl-{RUNS.name}", run.runs_version)
     lake.append(RUNS.name, _row(lake, run, RunSummary(run.run_id), RUNNING), once)
-    if not lake.rows(RUNS.name, c.RUN_ID, [run.run_id]):
+    claimed = lake.in_memory(RUNS.name, _BATCH, [run.batch_id], names=[c.RUN_ID])[0].to_pylist()
+    if claimed != [run.run_id]:
+        if run.run_id in claimed:  # a third one's commit gave the two different transactions
+            abandon(lake, run)
+        raise routed_elsewhere(lake)
+
+
+def written_end(lake: Lake, run: Run) -> Taken | None:
+    """With what a run's batch ends, as its row says by now; None = it has written nothing."""
+    return next(map(_upto, lake.rows(RUNS.name, c.RUN_ID, [run.run_id])), None)
+
+
+def write_end(lake: Lake, run: Run) -> None:
+    """Write down with what a batch ends, before any of it: for a run without its checkpoint.
+
+    Raises:
+        LakeStateError: another run took this one for killed, and the batch has other messages.
+    """
+    end = written_end(lake, run)
+    if end is None:
+        write_again(lake, run)
+    elif end != run.upto:
         raise routed_elsewhere(lake)
 
 
