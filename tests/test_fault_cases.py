@@ -22,7 +22,7 @@ from lakes import share_plans
 from pyspark.sql import SparkSession
 from worlds import World, put_rows
 
-from clwl_spark.delta import writes as delta_writes
+from clwl_spark.delta import attempts
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.engines import embedded
 from clwl_spark.routing.ledger import runs
@@ -89,7 +89,8 @@ def test_case_02_without_the_transaction_rows_would_be_there_twice(
         with pytest.raises(Stopped):
             world.route()
     with monkeypatch.context() as patched:
-        patched.setattr(delta_writes, "has_transaction", lambda *_: False)
+        has = attempts.has_transaction
+        patched.setattr(attempts, "has_transaction", lambda *x: "rejected" not in x[1] and has(*x))
         world.route()
     there, once = (killed.tables(x.lake)["rejected_messages"] for x in (world, killed.world))
     assert len(there) - len(once) == world.lake.greatest("runs", "batch_id")[0]["rejected"] > 0

@@ -22,7 +22,7 @@ from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.protocol import has_transaction, keep_opened
 from clwl_spark.errors import OtherWriterError
 from clwl_spark.storage import access
-from clwl_spark.storage.files import is_file, is_late, read_text, refusal
+from clwl_spark.storage.files import is_file, is_late, read_text, refusal, store_error
 from clwl_spark.storage.places import is_store, joined, name_of
 
 _WAIT_SECONDS: Final = 0.025
@@ -64,13 +64,18 @@ def commit(
         StorageError: the store refuses, or was late more often than the setting `retries` allows.
     """
     whose = uuid.uuid4().hex if is_store(folder) else ""
-    tried_after, lost, late = None, 0, 0
+    tried_after: int | None = None
+    lost = late = 0
     while True:
         table = newest()
-        if tried_after is not None and _is_there(folder, tried_after, whose):
+        if _is_there(folder, tried_after, whose):
             return True
-        if table is None or (once and has_transaction(table, *once)):
-            return table is not None
+        if table is None:
+            if late:  # whoever wrote it instead might write it a second time
+                raise store_error(folder, TimeoutError("a commit timed out, and may arrive yet"))
+            return False
+        if once and has_transaction(table, *once):
+            return True
         tried_after = table.version()
         try:
             change(table, _options(tried_after, whose, once))
@@ -81,9 +86,9 @@ def commit(
             late += is_late(error)
             _raise_unless_worth_another(folder, error, conflicts - lost, late)
             _wait(lost)
-        else:
-            keep_opened(folder, table)
-            return True
+            continue
+        keep_opened(folder, table)
+        return True
 
 
 def _options(after: int, whose: str, once: tuple[str, int] | None) -> CommitOptions:
@@ -105,10 +110,12 @@ def _options(after: int, whose: str, once: tuple[str, int] | None) -> CommitOpti
     }
 
 
-def _is_there(folder: str, after: int, whose: str) -> bool:
+def _is_there(folder: str, after: int | None, whose: str) -> bool:
     """Whether a commit after a version has this word; '' = on a disk, where no answer is lost."""
+    if after is None or not whose:
+        return False
     version = after + 1
-    while whose and is_file(file := joined(folder, LOG, f"{version:020}.json")):
+    while is_file(file := joined(folder, LOG, f"{version:020}.json")):
         if whose in read_text(file):
             return True
         version += 1

@@ -83,7 +83,7 @@ def commit_files(folder: str, files: Sequence[DataFile], application: str, versi
     commit(
         folder,
         lambda: opened_to_write(folder) or delta_table(folder),
-        lambda x, options: x.create_write_transaction(added, "append", x.schema(), **options),
+        lambda x, options: x.create_write_transaction([*added], "append", x.schema(), **options),
         (application, version),
         conflicts=0,
     )

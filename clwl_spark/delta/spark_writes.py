@@ -18,7 +18,7 @@ from clwl_spark.spark.limits import setting
 from clwl_spark.spark.named import named_frame
 from clwl_spark.tables import Table
 
-_UNKNOWN: Final = "the table does not have this transaction"
+_UNKNOWN: Final = "the table does not have this transaction: row "
 
 
 def append_frame(
@@ -45,11 +45,12 @@ def is_appended(place: LakePlace, table: Table, transaction: Transaction) -> boo
     Source: Delta Lake's manual, "Idempotent writes".
     """
     cells = [F.lit(None).cast(x.type).alias(x.name) for x in table.columns]
-    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, _UNKNOWN).isNull())
+    said = F.concat(F.lit(_UNKNOWN), F.col("id").cast("string"))  # not in the plan's own text
+    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, said).isNull())
     try:
         append_frame(place, table, row.select(*cells), transaction)
     except (PySparkException, Py4JJavaError) as error:
-        if _UNKNOWN not in str(error):
+        if f"{_UNKNOWN}0" not in str(error):
             raise
         return False
     return True

@@ -192,11 +192,12 @@ def _put_new(file: str, data: bytes, retries: int) -> bool:
     from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415
 
     store, path = _at(file)
+    refusals: tuple[type[Exception], ...] = (OSError, *_refusals())
     try:
         _obstore().put(store, path, data, mode="create")
     except AlreadyExistsError:
         return False
-    except (OSError, *_refusals()) as error:
+    except refusals as error:
         if is_file(file):  # only the answer is lost
             return False
         if retries and is_late(error):

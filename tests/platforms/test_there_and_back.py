@@ -5,6 +5,7 @@ from collections import Counter
 
 import pyarrow as pa
 import pytest
+from damaged_lakes import compact_and_vacuum
 from deltalake import DeltaTable, write_deltalake
 from worlds import World, comparable, put_rows
 
@@ -50,4 +51,8 @@ def test_its_outcomes_are_the_plain_router_s(spark, tmp_path):
     shutil.rmtree(place)
     here.lake.create([MESSAGES])
     put_rows(here.lake, "messages", [*first, last[-1] | {"put_seq": 10**9}])
+    assert there.route().messages == 1
+
+    put_rows(here.lake, "messages", [last[-1] | {"put_seq": 10**9 + 1}])
+    compact_and_vacuum(here.lake, "messages")
     assert there.route().messages == 1

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pyarrow as pa
@@ -10,6 +11,11 @@ from deltalake import DeltaTable, write_deltalake
 from killed_lakes import Killed
 from whole_runs import clwl, complains, goes_on, route
 from worlds import World
+
+from clwl_spark.errors import LakeStateError
+from clwl_spark.routing.engines.fitness import count_waiting
+from clwl_spark.routing.ledger.runs import begin, claim
+from clwl_spark.routing.ledger.source_offsets import newest
 
 
 def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
@@ -24,12 +30,44 @@ def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
     goes_on(killed, world)
 
 
+def made_anew(world: World, old: Path) -> None:
+    """Let the same messages be another table, whose versions mean something else."""
+    place = Path(world.lake.path("messages"))
+    rows = DeltaTable(place.rename(old)).to_pyarrow_table()
+    for at in range(4):
+        write_deltalake(place, rows.take([*range(at, len(rows), 4)]), mode="append")
+
+
+def test_a_killed_batch_that_wrote_nothing_goes_by_key_where_messages_were_made_anew(
+    killed: Killed, tmp_path: Path
+) -> None:
+    world = killed.copy(tmp_path / "lake")
+    waiting = count_waiting(world.lake.path("messages"), world.lake.path("runs"))
+    claim(world.lake, replace(begin(world.lake), upto=newest(world.lake)))
+    made_anew(world, tmp_path / "old")
+    assert world.route().messages == waiting
+    assert world.outcomes() == killed.world.outcomes()
+
+
+def test_one_that_has_written_asks_for_the_table_that_it_had(
+    killed: Killed, tmp_path: Path
+) -> None:
+    world = killed.copy(tmp_path / "lake")
+    killed.kill(world, "after:outcomes")
+    made_anew(world, tmp_path / "old")
+    with pytest.raises(LakeStateError, match="made anew since: restore it"):
+        world.route()
+    Path(world.lake.path("messages")).rename(tmp_path / "new")
+    (tmp_path / "old").rename(world.lake.path("messages"))
+    goes_on(killed, world)
+
+
 def merged(world: World) -> None:
     """Let the messages that wait come by a MERGE that changes one which is routed."""
     messages = DeltaTable(world.lake.path("messages"))
-    newest = messages.version()
+    version = messages.version()
     rows = messages.to_pyarrow_table()
-    messages.restore(newest - 1)
+    messages.restore(version - 1)
     equal = (f"(t.{x} = s.{x} OR (t.{x} IS NULL AND s.{x} IS NULL))" for x in rows.column_names)
     same = " AND ".join(equal)
     merging = messages.merge(rows, same, source_alias="s", target_alias="t")

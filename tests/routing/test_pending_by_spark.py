@@ -6,8 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from damaged_lakes import lose_newest_commit, newest_run
-from damaged_lakes import rows as rows_in
+from damaged_lakes import compact_and_vacuum, lose_newest_commit, newest_run
 from deltalake import DeltaTable
 from worlds import World, comparable, put_rows
 
@@ -109,18 +108,11 @@ def by_spark_alone(lake, folder):
     return Lake(lake.spark, f"file:{folder}")
 
 
-def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world, tmp_path):
+def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world):
     put_rows(world.lake, "messages", world.parts[1])
-    messages = DeltaTable(world.lake.path("messages"))
-    messages.optimize.compact()
-    assert messages.vacuum(0, dry_run=False, enforce_retention_duration=False)
-    elsewhere = World(by_spark_alone(world.lake, tmp_path / "elsewhere"))
+    compact_and_vacuum(world.lake, "messages")
     world.route(engine="arrow")
     assert is_right(world, 2)
-    assert elsewhere.route().messages == len(world.parts[1])
-    assert rows_in(Lake(world.spark, str(tmp_path / "elsewhere")), "outcomes") == rows_in(
-        world.lake, "outcomes"
-    )
 
 
 def test_spark_alone_tells_tables_that_have_lost_a_commit_from_mere_copies(world, tmp_path):

@@ -5,6 +5,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 from worlds import World
 
@@ -38,6 +39,13 @@ def copied(lake: Lake, folder: Path) -> Lake:
 def lose_newest_commit(lake: Lake, table: str) -> None:
     """Delete the newest entry of a table's log."""
     newest_commit(lake, table).unlink()
+
+
+def compact_and_vacuum(lake: Lake, table: str) -> None:
+    """Put a table's files together, and delete them at once."""
+    found = DeltaTable(lake.path(table))
+    found.optimize.compact()
+    assert found.vacuum(0, dry_run=False, enforce_retention_duration=False)
 
 
 def newest_commit(lake: Lake, table: str) -> Path:

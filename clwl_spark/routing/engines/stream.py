@@ -250,7 +250,7 @@ class _Known:
         """Take the facts of a queue manager."""
         self.facts[row.qmgr] = row.facts
         if isinstance(row.memory, bytes | bytearray):  # an empty one is damaged
-            self.memories.setdefault(row.qmgr, row.memory)
+            self.memories.setdefault(row.qmgr, bytes(row.memory))
         if self.told is not None and row.told is not None:
             self.told[row.qmgr] = row.told
 

@@ -24,7 +24,9 @@ ANY_AGE: Final = {
 """The version before a batch may be weeks old, and has all of its files."""
 MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 """By which every engine tells a new row from one that was routed."""
-_GONE: Final = re.compile("FILE_NOT_EXIST|FILE_NOT_FOUND|DELTA_MISSING_FILES|DIFFERENT_DELTA_TABLE")
+_GONE: Final = re.compile(
+    r"FILE_NOT_EXIST\b|FILE_NOT_FOUND|DELTA_MISSING_FILES|DIFFERENT_DELTA_TABLE"
+)
 _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
@@ -70,9 +72,8 @@ def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
         return False
     if not _GONE.search(str(error)) or written_end(lake, run) is not None:
         return False
-    return needs_keys(lake, run) or _may_be_vacuumed(
-        commits_after(lake, MESSAGES.name, run.taken.version) or ()
-    )
+    unseen = None if lake.is_here else commits_after(lake, MESSAGES.name, run.taken.version)
+    return needs_keys(lake, run) or _may_be_vacuumed(unseen or ())
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:

@@ -72,14 +72,29 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> Pending | None:
     Raises:
         LakeStateError: the table `messages` has lost versions, or files.
     """
-    before = taken_before(lake, run)
-    upto = run.upto or (taken_by_batch(lake, run) if run.resumed else None) or newest(lake)
+    before, upto = taken_before(lake, run), _end(lake, run)
     if before is None or upto is None:
         return None
     if before.version != NOTHING and before.table_id != upto.table_id:
         before = Taken(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
     files = _files(_Asked(lake, run, scratch), before, upto)
     return None if files is None else Pending(tuple(_splits(files)), before, upto)
+
+
+def _end(lake: Lake, run: Run) -> Taken | None:
+    """With what a batch ends: as it was begun, unless that is a version of a table that is gone."""
+    now = newest(lake)
+    begun = run.upto or (taken_by_batch(lake, run) if run.resumed else None)
+    if begun is None or now is None:
+        return begun or now
+    if begun.table_id == now.table_id or run.written is not None:
+        return begun
+    if any(lake.has_transaction(x.name, run.once(x.name)) for x in (OUTCOMES, REJECTED_MESSAGES)):
+        raise LakeStateError(
+            f"batch {run.batch_id} of lake {lake.root} was killed when it had begun to write, and "
+            "table messages was made anew since: restore it for one run, or route into another lake"
+        )
+    return now
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,7 +29,7 @@ _COMES_WITH_PYSPARK: Final = (
     "io.airlift:*,io.unitycatalog:*,io.delta:delta-kernel*,javax.annotation:*,org.locationtech*:*,"
     "org.roaringbitmap:*,org.slf4j:*,org.xerial*:*"
 )
-_RESOLVER: Final = (
+RESOLVER: Final = (
     '<ivysettings><settings defaultResolver="central"/><resolvers>'
     '<ibiblio name="central" m2compatible="true" usepoms="true"/></resolvers></ivysettings>'
 )
@@ -199,7 +199,7 @@ def resolve(
     """
     env, trust = reached
     settings, program = work / "ivysettings.xml", work / "nothing.py"
-    settings.write_text(_RESOLVER)
+    settings.write_text(RESOLVER)
     program.write_text("")
     spark_home = Path(pyspark.__file__).parent
     options = " ".join(f'"{option}"' for option in (*proxy_options(env), *trust))
