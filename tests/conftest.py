@@ -123,6 +123,8 @@ class ByFile(LoadScopeScheduling):
     """
 
     def _split_scope(self, nodeid: str) -> str:
+        if nodeid.startswith("tests/platforms/test_versions.py"):  # long, and they share nothing
+            return nodeid
         return "on Spark" if ON_SPARK.search(nodeid) else nodeid.partition("::")[0]
 
 

@@ -137,7 +137,8 @@ def test_ingest_of_nothing_usable_is_bad_input(capsys, tmp_path):
 def test_the_callers_session_is_left_running(spark, tmp_path):
     world = World.random(spark, tmp_path / "lake", 5, 3, "v9")
     world.append("messages", world.batch(0))
-    assert main(["route", "--lake", world.lake.root, "--quiet", "--set", "spark.ui.port=1"]) == 0
+    settings = ["--set", "spark.ui.port=1", "--set", "state_partitions=1"]
+    assert main(["route", "--lake", world.lake.root, "--quiet", *settings]) == 0
     assert spark.range(3).count() == 3
 
 

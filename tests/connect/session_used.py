@@ -68,7 +68,7 @@ def use(spark: SparkSession, place: dict[str, str], checkpoints: str = "") -> in
     here([*INGEST, f"--{option}", where])
     named = {"place" if option == "lake" else option: where}
     settings = {"checkpoints": checkpoints} if checkpoints else {}
-    lake = cw.lake(**named, spark=spark, settings=settings)
+    lake = cw.lake(**named, spark=spark, settings=settings | {"state_partitions": 2})
     lake.tables.create([MESSAGES])
     lake.tables.append(MESSAGES.name, messages(0, 300))
     lake.explain("SHOP1", "PARCEL.IN")

@@ -141,7 +141,7 @@ def test_a_client_that_is_killed_loses_and_doubles_nothing(embedded, server, tmp
     for table in (*TOPOLOGY, SNAPSHOTS):
         shutil.copytree(done / table.name, lake / table.name)
     put(lake, 0, 10_000)
-    words = ["route", "--lake", str(lake)]
+    words = ["route", "--lake", str(lake), "--set", "state_partitions=2"]
     with process(server, words) as client:
         written = lake / "outcomes" / "_delta_log" / f"{1:020}.json"
         while client.poll() is None and not written.exists():

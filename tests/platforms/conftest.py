@@ -1,5 +1,13 @@
 """Tests that need servers, or libraries of platforms, and longer than `make test` may take."""
 
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def _compiled_once(monkeypatch):
+    """Platforms are installed without byte code, as little is needed: Python keeps that."""
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+
 
 def pytest_collection_modifyitems(items):
     """Whatever is in this folder is for `make platforms` alone."""

@@ -11,6 +11,8 @@ from deltalake import DeltaTable
 from kafka_recipe import recipe
 
 from clwl_spark.cli import main
+from clwl_spark.spark.runtime import cache_folder
+from clwl_spark.spark.runtime.jars import RESOLVER
 
 ROOT = Path(__file__).parents[2]
 BROKER = "org.apache.kafka:kafka_2.13:3.9.2"
@@ -22,11 +24,15 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
     (tmp_path / "from_kafka.py").write_text(program, encoding="utf-8")
     for form in ("json", "avro"):
         assert main(["init", "--lake", str(tmp_path / form), "--quiet"]) == 0
+    # Spark's own look into ~/.m2 first, and fail where Maven has left a POM without its JAR.
+    (tmp_path / "ivysettings.xml").write_text(RESOLVER)
     home = Path(pyspark.__file__).parent
     settings = {
         "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
         "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
         "spark.sql.shuffle.partitions": "1",
+        "spark.jars.ivySettings": str(tmp_path / "ivysettings.xml"),
+        "spark.jars.ivy": str(cache_folder(os.environ) / "platforms" / "ivy"),
         "spark.ui.enabled": "false",
     }
     command = [

@@ -47,7 +47,7 @@ def works(python, folder, path="", of_spark=("spark",)):
     assert (folder / "demo-report" / "report.html").is_file()
     for engine in ("embedded", *of_spark):
         clwl("generate", "--lake", engine, *CLUSTER)
-        clwl("route", "--lake", engine, "--engine", engine)
+        clwl("route", "--lake", engine, "--engine", engine, "--set", "state_partitions=2")
         assert differing(folder / "embedded", folder / engine) == set()
     found = json.loads(run(python, folder, "-m", "clwl_spark", "doctor", "--json", path=path)[1])
     return {x["name"]: x["found"] for x in found["checks"] if not x["ok"]}

@@ -17,6 +17,6 @@ if __name__ == "__main__":
     with spark_session({**SMALL_WORK, **workers, "spark.master": master}) as spark:
         runs = []
         for engine, lake in (x.split("=", 1) for x in asked):
-            run = route(Lake(spark, lake), RouteOptions(engine=engine))
+            run = route(Lake(spark, lake), RouteOptions(engine=engine, state_partitions=2))
             runs.append({"engine": run.engine, "rejected": run.rejected})
     json.dump(runs, sys.stdout)

@@ -42,7 +42,7 @@ def python_with(program, wheel):
     pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     if not done.exists():
         subprocess.run([program, "-m", "venv", "--clear", folder], check=True)
-        subprocess.run([*pip, "--require-hashes", "-r", LOCK], check=True)
+        subprocess.run([*pip, "--no-compile", "--require-hashes", "-r", LOCK], check=True)
         done.touch()
     subprocess.run([*pip, "--no-deps", "--force-reinstall", wheel], check=True)
     return python

@@ -94,7 +94,9 @@ def assert_as_on_the_disk(
     shared = tuple(x for x in commands if x not in OF_THEIR_PLACE)
     lake, place = str(folder / "lake"), settings.get("lake") or settings["catalog"]
     wanted = worked(folder / "here", shared, {"lake": lake, "engine": "embedded"})
-    said = worked(folder / "there", commands, {"engine": "spark", **settings})
+    said = worked(
+        folder / "there", commands, {"engine": "spark", "state_partitions": "2", **settings}
+    )
     found = [x for command, x in zip(commands, said, strict=True) if command in shared]
     for command, one, other in zip(shared, found, wanted, strict=True):
         assert _anywhere(one, place) == _anywhere(other, lake), command
