@@ -8,7 +8,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
-from pyspark.errors import AnalysisException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -26,7 +25,7 @@ from clwl_spark.delta.protocol import (
     unread_features,
 )
 from clwl_spark.delta.reads import frame_of, frame_of_files
-from clwl_spark.delta.spark_reads import small_table
+from clwl_spark.delta.spark_reads import load_if_there, load_table, small_table
 from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
@@ -37,15 +36,6 @@ from clwl_spark.tables.require import refuse_wrong, require
 _CONTENT: Final = frozenset(x.name for x in SNAPSHOT_CONTENT)
 _NAMED: Final = 1_000
 """Values that a query names; more are joined with."""
-_NOT_THERE: Final = (
-    "PATH_NOT_FOUND",
-    "DELTA_TABLE_NOT_FOUND",
-    "DELTA_PATH_DOES_NOT_EXIST",
-    "TABLE_OR_VIEW_NOT_FOUND",
-    "DELTA_MISSING_DELTA_TABLE",
-    "SCHEMA_NOT_FOUND",
-    "DELTA_SCHEMA_NOT_SET",
-)
 
 
 @dataclass(frozen=True)
@@ -201,7 +191,7 @@ class LakeReader(LakePlace):
             The rows; None where they are not few, or only Spark can tell.
         """
         columns = self._arrow_columns(table, names).names
-        wanted = self._set_of(table, column, values) if column else None
+        wanted = pa.array(values, self.arrow_schema(table).field(column).type) if column else None
         if not self.is_here:
             rows = None if self._steps_among(table, column, values) else self._small_or_empty(table)
             rows = None if rows is None else delta_files.among(rows, columns, (column, wanted))
@@ -216,10 +206,6 @@ class LakeReader(LakePlace):
         if self._load(table) is None:
             return self.arrow_schema(table).empty_table()
         return self._small(table)
-
-    def _set_of(self, table: str, column: str, values: Sequence[str] | Sequence[int]) -> pa.Array:
-        """Values with their type, which Arrow could not tell where there are none."""
-        return pa.array(values, self.arrow_schema(table).field(column).type)
 
     def _arrow_columns(self, table: str, names: Sequence[str]) -> pa.Schema:
         return pa.schema([x for x in self.arrow_schema(table) if not names or x.name in names])
@@ -348,7 +334,9 @@ class LakeReader(LakePlace):
         if self.is_here or TABLES[table].by_anyone:
             return None
         rows = small_table(
-            self.spark, self.sql_name(table), lambda: require(self._by_spark(table), TABLES[table])
+            self.spark,
+            self.sql_name(table),
+            lambda: require(load_table(self, table), TABLES[table]),
         )
         wanted = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
         return None if rows is None else rows.cast(wanted)
@@ -374,23 +362,7 @@ class LakeReader(LakePlace):
                     f"table '{table}' in lake {self.root} needs a reader with {', '.join(lacks)}, "
                     "which engine embedded is not: give --engine spark"
                 )
-        return self._load_by_spark(table)
-
-    def _by_spark(self, table: str) -> DataFrame:
-        if self.in_catalog:
-            return self.spark.read.table(self.sql_name(table))
-        return self.spark.read.format("delta").load(self.path(table))
-
-    def _load_by_spark(self, table: str) -> DataFrame | None:
-        try:
-            frame = self._by_spark(table)
-            # With Spark Connect, this is what looks whether it is there.
-            names = frame.columns
-        except AnalysisException as error:
-            if any(word in str(error.getCondition()) for word in _NOT_THERE):
-                return None
-            raise
-        return frame if names else None
+        return load_if_there(self, table)
 
 
 def _greatest(frame: DataFrame, column: str) -> pa.Table:

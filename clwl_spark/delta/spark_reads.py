@@ -1,4 +1,4 @@
-"""Small tables that Spark alone reads, read once a version: in a catalog, a store, over Connect.
+"""Tables that Spark alone reads: in a catalog, a store, over Connect; small ones once a version.
 
 Each query of a Delta table takes Spark a job over its log, and a command asks dozens of times for
 a dozen small tables. DESCRIBE DETAIL tells without one whether a table is what it was.
@@ -12,12 +12,22 @@ from weakref import WeakKeyDictionary
 
 import pyarrow as pa
 from py4j.protocol import Py4JJavaError
-from pyspark.errors import PySparkException
+from pyspark.errors import AnalysisException, PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
+from clwl_spark.delta.place import LakePlace
 from clwl_spark.delta.protocol import MOST_KEPT, SMALL_BYTES, SMALL_FILES, SMALL_ROWS
 from clwl_spark.tables.arrow import to_arrow_schema
 
+_NOT_THERE: Final = (
+    "PATH_NOT_FOUND",
+    "DELTA_TABLE_NOT_FOUND",
+    "DELTA_PATH_DOES_NOT_EXIST",
+    "TABLE_OR_VIEW_NOT_FOUND",
+    "DELTA_MISSING_DELTA_TABLE",
+    "SCHEMA_NOT_FOUND",
+    "DELTA_SCHEMA_NOT_SET",
+)
 _STATE: Final = ("id", "numFiles", "sizeInBytes", "unix_millis(lastModified) AS millis")
 _COARSEST_SECONDS: Final = 1.1
 """Some stores tell the second of a commit only: one that comes so much later has another moment."""
@@ -42,6 +52,26 @@ class _Read:
 
 _READ: Final[WeakKeyDictionary[SparkSession, dict[str, _Read]]] = WeakKeyDictionary()
 """By session, whose rights may be other ones than another's, and the table's name."""
+
+
+def load_table(place: LakePlace, table: str) -> DataFrame:
+    """All rows of a table, by Spark's own reader."""
+    if place.in_catalog:
+        return place.spark.read.table(place.sql_name(table))
+    return place.spark.read.format("delta").load(place.path(table))
+
+
+def load_if_there(place: LakePlace, table: str) -> DataFrame | None:
+    """As `load_table`; None where there is no such table."""
+    try:
+        frame = load_table(place, table)
+        # With Spark Connect, this is what looks whether it is there.
+        names = frame.columns
+    except AnalysisException as error:
+        if any(word in str(error.getCondition()) for word in _NOT_THERE):
+            return None
+        raise
+    return frame if names else None
 
 
 def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -> pa.Table | None:

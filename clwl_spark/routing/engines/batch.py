@@ -5,8 +5,7 @@ between a table's commit and the checkpoint's can be routed again.
 """
 
 import time
-from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
@@ -21,6 +20,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import ClwlError, LakeStateError, SplitError
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.choose import AUTO, Engine
+from clwl_spark.routing.engines.counts import counted
 from clwl_spark.routing.engines.stream import FIGURES, Bounds, routed_blocks, state_settings
 from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT, from_ipc
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
@@ -380,27 +380,3 @@ def _summary(run: Run, said: Sequence[Any]) -> RunSummary:
     rejected = sum(row[MESSAGES] for row in said if row[KIND] == KIND_REJECTS)
     messages = sum(row[MESSAGES] for row in said)
     return replace(summary, messages=messages, rejected=rejected)
-
-
-def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
-    """Outcomes of a run by what its routed blocks say of themselves (`routed.RoutedBlock`)."""
-    reasons: Counter[str] = Counter()
-    totals: Counter[str] = Counter()
-    peak = 0.0
-    for text in figures_of_blocks:
-        found = figures(text)
-        reasons.update(found.get("by_reason", {}))
-        totals["outcomes"] += found.get("outcomes", 0)
-        totals["out_of_order"] += found.get("out_of_order", 0)
-        totals["own_opens"] += found.get("own_opens", 0)
-        peak = max(peak, found.get("peak_mib", 0.0))
-    return RunSummary(
-        run.run_id,
-        outcomes=totals["outcomes"],
-        out_of_order=totals["out_of_order"],
-        own_opens=totals["own_opens"],
-        by_reason=dict(sorted(reasons.items())),
-        snapshots=[x.snapshot_id for x in run.pins],
-        worker_peak_mib=round(peak, 1),
-        batch_id=run.batch_id,
-    )

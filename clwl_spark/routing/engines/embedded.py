@@ -23,7 +23,8 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.logs import OnProgress
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.engines.batch import RouteOptions, binding_rules, counted
+from clwl_spark.routing.engines.batch import RouteOptions, binding_rules
+from clwl_spark.routing.engines.counts import counted
 from clwl_spark.routing.engines.fitness import HERE_ROWS
 from clwl_spark.routing.engines.gathered import distinct_requests, duplicates_of, memories_of
 from clwl_spark.routing.engines.portions import bucket_tasks, grouped, spread

@@ -1,0 +1,31 @@
+"""The counts of a run, whichever engine has routed its blocks."""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from clwl_spark.routing.ledger.run_record import Run, RunSummary
+from clwl_spark.routing.output.unpack import figures
+
+
+def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
+    """Outcomes of a run by what its routed blocks say of themselves (`routed.RoutedBlock`)."""
+    reasons: Counter[str] = Counter()
+    totals: Counter[str] = Counter()
+    peak = 0.0
+    for text in figures_of_blocks:
+        found = figures(text)
+        reasons.update(found.get("by_reason", {}))
+        totals["outcomes"] += found.get("outcomes", 0)
+        totals["out_of_order"] += found.get("out_of_order", 0)
+        totals["own_opens"] += found.get("own_opens", 0)
+        peak = max(peak, found.get("peak_mib", 0.0))
+    return RunSummary(
+        run.run_id,
+        outcomes=totals["outcomes"],
+        out_of_order=totals["out_of_order"],
+        own_opens=totals["own_opens"],
+        by_reason=dict(sorted(reasons.items())),
+        snapshots=[x.snapshot_id for x in run.pins],
+        worker_peak_mib=round(peak, 1),
+        batch_id=run.batch_id,
+    )
