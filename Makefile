@@ -39,8 +39,8 @@ quick: $(PACKAGE) $(STORES) ## the tests that need no Java; 15 minutes
 test: $(SPARK) $(STORES) ## every test, in JOBS processes of up to 6 GB each; 25 to 80 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 
-platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 20 minutes
-	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m platforms tests/platforms
+platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; up to an hour
+	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m platforms
 
 soak: $(SPARK) ## KILLS (200) runs killed at random, by all engines; SEED=n tells them again
 	@$(RUN) tests/support/soak.py --kills $(KILLS) $(if $(SEED),--seed $(SEED))

@@ -43,6 +43,7 @@ def test_a_classic_session(spark, tmp_path):
     assert_left(before, state_of(spark))
 
 
+@pytest.mark.platforms
 def test_a_classic_session_with_a_lake_in_its_catalog(spark, tmp_path):
     spark.sql("CREATE SCHEMA clwl_left")
     try:
