@@ -81,7 +81,7 @@ def changes_after(
 
 
 def is_made_after(lake: LakeReader, table: str, version: int, moment: datetime) -> bool:
-    """Whether the writer of a version says that it came after a moment; False = or it is not said.
+    """Whether the writer of a version says that it came after a moment; False if it is silent.
 
     Args:
         lake: has the table.
