@@ -2,12 +2,15 @@
 
 import shutil
 from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, Literal
 
 import pyarrow as pa
 import structlog
+from py4j.protocol import Py4JJavaError
 from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
@@ -17,6 +20,61 @@ from clwl_spark.spark.limits import limited_to
 from clwl_spark.storage import files
 
 _GLOB: Final = frozenset("{}[]*?\\")
+
+
+@dataclass(frozen=True, slots=True)
+class HadoopPath:
+    """A place as the driver's Java reaches it, with no job; what fails is a `Py4JJavaError`.
+
+    Attributes:
+        system: Hadoop's FileSystem.
+        path: Hadoop's Path.
+    """
+
+    system: Any
+    path: Any
+
+    def fingerprint(self) -> tuple[object, ...] | None:
+        """What changes when the file is written a second later; None = there is none."""
+        try:
+            return (self.system.getFileStatus(self.path).getModificationTime(),)
+        except Py4JJavaError:
+            if self.system.exists(self.path):
+                raise
+            return None
+
+    def write_new(self, text: str) -> bool:
+        """Write a small file that is not there yet; False = there was one, which stays."""
+        try:
+            self._write(text, overwrite=False)
+        except Py4JJavaError:
+            if not self.system.exists(self.path):
+                raise
+            return False
+        return True
+
+    def write_over(self, text: str) -> None:
+        """Write a small file in the place of one that is there."""
+        self._write(text, overwrite=True)
+
+    def delete(self) -> None:
+        """Take it away, a folder with all that is in it; it may be gone."""
+        self.system.delete(self.path, True)
+
+    def _write(self, text: str, *, overwrite: bool) -> None:
+        with closing(self.system.create(self.path, overwrite)) as stream:
+            stream.write(text.encode())
+
+
+def hadoop_path(spark: SparkSession, place: str) -> HadoopPath | None:
+    """A place by the session's own file systems; None = it is one of Connect's, without Java."""
+    try:
+        java: Any = spark._jvm  # noqa: SLF001
+        conf = spark._jsparkSession.sessionState().newHadoopConf()  # noqa: SLF001
+    except AttributeError:
+        return None
+    path = java.org.apache.hadoop.fs.Path(place)
+    return HadoopPath(path.getFileSystem(conf), path)
 
 
 def without_patterns(path: str) -> str:
@@ -69,18 +127,13 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
         # A volume is a folder of the driver's, too; which name a folder has here was drawn.
         files.delete_folder(folder.removeprefix("file:"))
         return
-    try:
-        java: Any = spark._jvm  # noqa: SLF001
-        conf = spark._jsparkSession.sessionState().newHadoopConf()  # noqa: SLF001
-    except AttributeError:
-        if _in_worker(spark, partial(_deleted, folder.removeprefix("file:"))):
-            return
+    if found := hadoop_path(spark, folder):
+        found.delete()
+    elif not _in_worker(spark, partial(_deleted, folder.removeprefix("file:"))):
         raise EngineError(
             f"a Spark Connect server's Python does not see {folder}, which has to be deleted: "
             "delete it there, and use a lake in a folder that the server's machines share"
-        ) from None
-    path = java.org.apache.hadoop.fs.Path(folder)
-    path.getFileSystem(conf).delete(path, True)
+        )
 
 
 def forget_folder(spark: SparkSession, folder: str) -> None:

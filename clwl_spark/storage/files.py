@@ -188,6 +188,20 @@ def write_new(file: str, text: str) -> bool:
     return True
 
 
+def write_over(file: str, text: str) -> None:
+    """Write a small file in the place of one that is there.
+
+    Raises:
+        OSError: it cannot be written.
+        StorageError: the store does not answer, or refuses.
+    """
+    if not is_store(file):
+        Path(file).write_text(text, encoding="utf-8")
+        return
+    with answers(file):
+        _obstore().put(*_at(file), text.encode())
+
+
 def _put_new(file: str, data: bytes, retries: int) -> bool:
     from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415
 

@@ -21,9 +21,10 @@ from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import opened, rows_of
 from clwl_spark.delta.writes import append_rows, merge_rows
 from clwl_spark.errors import StorageError
+from clwl_spark.routing.ledger.one_runner import HEARTBEAT
 from clwl_spark.storage import access
 from clwl_spark.storage.access import Storage
-from clwl_spark.storage.files import delete_folder
+from clwl_spark.storage.files import delete_folder, is_file
 from clwl_spark.tables import SNAPSHOTS
 
 QUICK = ("--set", "storage.timeout_seconds=1", "--set", "storage.retries=5")
@@ -109,6 +110,10 @@ def test_each_message_is_routed_once_whatever_goes_wrong(place, server, proxy, g
     do("route", "--lake", place)
     assert any(x.met for x in proxy.faults)
     proxy.faults.clear()
+    assert_routed_once(place)
+
+
+def assert_routed_once(place):
     outcomes = rows_of(opened(f"{place}/outcomes")).to_table(["qmgr", "put_seq"])
     assert outcomes.num_rows == 500
     assert outcomes.group_by(["qmgr", "put_seq"]).aggregate([]).num_rows == 500
@@ -116,6 +121,46 @@ def test_each_message_is_routed_once_whatever_goes_wrong(place, server, proxy, g
     assert runs["messages"].to_pylist() == [500]
     assert runs["status"].to_pylist() == ["DONE"]
     assert newest_version(f"{place}/outcomes") == 1
+
+
+@pytest.fixture
+def in_its_batch(place, server, proxy, generated):
+    """A process that routes, and whose commit of the outcomes is held up until an event is set."""
+    copy_files(str(generated), place.removeprefix("s3://"), destination_filesystem=server.files())
+    held = Fault(of("PUT", r"0{19}1\.json$", "outcomes"), "slow", seconds=600)
+    proxy.faults.append(held)
+    words = [sys.executable, "-m", "clwl_spark", "route", "--quiet", "--lake", place]
+    with subprocess.Popen([*words, "--set", "storage.timeout_seconds=600"]) as run:
+        while not held.met:
+            assert run.poll() is None
+            time.sleep(0.05)
+        yield run, held.over
+        run.kill()
+        proxy.faults.clear()
+        held.over.set()
+
+
+def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_its_batch, capsys):
+    first, go_on = in_its_batch
+    proxy.seen.clear()
+    assert main(["route", "--lake", place, "--quiet"]) == 2
+    assert "is being routed by another run" in capsys.readouterr().err
+    assert {x.path.rpartition("/")[2] for x in proxy.seen if x.method == "PUT"} == {HEARTBEAT}
+    go_on.set()
+    assert first.wait() == 0
+    assert_routed_once(place)
+    assert not is_file(f"{place}/runs/{HEARTBEAT}")
+
+
+def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
+    monkeypatch.setattr("clwl_spark.routing.ledger.heartbeat.SILENT_BEATS", 1)
+    first, _ = in_its_batch
+    first.kill()
+    first.wait()
+    assert is_file(f"{place}/runs/{HEARTBEAT}")
+    do("route", "--lake", place)
+    assert_routed_once(place)
+    assert not is_file(f"{place}/runs/{HEARTBEAT}")
 
 
 @pytest.mark.parametrize("write", [append_rows, merge_rows])

@@ -53,6 +53,7 @@ class Fault:
         times: how often it goes wrong.
         seconds: how late a slow answer is; how long something stays hidden.
         hides: of a hidden key, what it matches.
+        over: lets a slow answer come sooner.
     """
 
     when: Callable[[Request], bool]
@@ -62,6 +63,7 @@ class Fault:
     hides: str = ""
     met: int = 0
     since: float = 0.0
+    over: threading.Event = field(default_factory=threading.Event)
 
 
 @dataclass
@@ -140,7 +142,7 @@ class Handler(BaseHTTPRequestHandler):
             self._answer(503, {}, b"<Error><Code>SlowDown</Code></Error>")
             return
         if fault is not None and fault.kind == "slow":
-            time.sleep(fault.seconds)
+            fault.over.wait(fault.seconds)
             if fault not in self.proxy.faults:  # its test is over
                 return
         status, headers, answer = self._asked(body)

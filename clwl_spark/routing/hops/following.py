@@ -76,11 +76,11 @@ class Following:
             LakeStateError: the outcomes, or the checkpoint, do not belong to the lake, or another
                 run is faster.
         """
-        if self.lake.is_here:
-            with one_runner(self.here):
+        with one_runner(self.here):
+            if self.lake.is_here:
                 self._follow_commits()
-        else:
-            self.follow_stream()
+            else:
+                self.follow_stream()
 
     def _follow_commits(self) -> None:
         """Go on with a batch that was killed; then take what has come since."""

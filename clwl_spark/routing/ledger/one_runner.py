@@ -1,45 +1,80 @@
-"""One run at a time on a lake in folders of this machine.
+"""One run at a time on a lake.
 
 What makes it sure that no message is lost or doubled are Delta's transactions (`runs.claim`); this
-tells a run that is alive from one that was killed. The lock is the system's, on the folder of
-table `runs`: it is gone with the process, however that ends, and leaves no file behind.
-Object stores have no locks: there Delta's transactions alone decide.
+tells a run that is alive from one that was killed. In a folder of this machine it is the system's
+lock on the folder of table `runs`: it is gone with the process, however that ends. Object stores
+and catalogs have no locks: there it is a heartbeat.
 """
 
 import errno
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import Final
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.ledger.heartbeat import OwnPath, beating, is_another_alive
 from clwl_spark.routing.ledger.runs import routed_elsewhere
-from clwl_spark.storage.places import is_store
+from clwl_spark.spark.files import HadoopPath, hadoop_path
+from clwl_spark.storage.places import is_uri, joined
 from clwl_spark.tables import RUNS
 
+HEARTBEAT: Final = "_heartbeat"
+"""Delta's readers and its VACUUM pass over what begins with an underscore."""
 _HELD: Final = (errno.EWOULDBLOCK, errno.EACCES)
 
 
 @contextmanager
 def one_runner(lake: Lake) -> Iterator[None]:
-    """For the block, no other process of this machine routes the lake.
+    """For the block, no other process routes the lake.
 
     Raises:
         LakeStateError: another one does.
     """
-    if not lake.is_here or is_store(lake.root):
+    with ExitStack() as held:
+        if not _locked(lake, held) and (file := _heartbeat_of(lake)):
+            if is_another_alive(file):
+                raise routed_elsewhere(lake)
+            held.enter_context(beating(file))
         yield
-        return
-    folder = os.open(lake.path(RUNS.name), os.O_RDONLY)
+
+
+def _locked(lake: Lake, held: ExitStack) -> bool:
+    """Lock the folder of `runs`; False = it is none of this machine, or there are no locks."""
+    place = "" if lake.in_catalog else _folder_here(lake.path(RUNS.name))
+    if not place:
+        return False
+    folder = os.open(place, os.O_RDONLY)
+    held.callback(os.close, folder)
     try:
-        try:
-            fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
-            if error.errno in _HELD:
-                raise routed_elsewhere(lake) from None
-            # A file system without locks: transactions alone decide.
-        yield
-    finally:
-        with suppress(OSError):
-            os.close(folder)
+        fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        if error.errno in _HELD:
+            raise routed_elsewhere(lake) from None
+        return False
+    return True
+
+
+def _heartbeat_of(lake: Lake) -> OwnPath | HadoopPath | None:
+    """The file: in the folder of `runs`, of a catalog's lake beside the checkpoints.
+
+    Returns:
+        None where a Connect server alone reaches it: its jobs would wait for those that route.
+    """
+    if lake.in_catalog:
+        folder, name = lake.checkpoints, f"{HEARTBEAT}-{lake.sql_name(RUNS.name).replace('`', '')}"
+    else:
+        folder, name = lake.path(RUNS.name), HEARTBEAT
+    if not folder:
+        return None
+    if own := folder if lake.is_here else _folder_here(folder):
+        return OwnPath(joined(own, name))
+    return hadoop_path(lake.spark, joined(folder, name))
+
+
+def _folder_here(place: str) -> str:
+    """The path of a folder that this machine has; '' = it has none there."""
+    path = place.removeprefix("file:")
+    return path if not is_uri(path) and Path(path).is_dir() else ""
