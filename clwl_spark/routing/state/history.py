@@ -185,7 +185,8 @@ def from_bytes(payload: bytes | None, qmgr: str = "") -> Memory:
         whose = f"of {qmgr} " if qmgr else ""
         raise DamagedMemoryError(
             f"the row {whose}in table router_memory is damaged: `clwl state repair` routes the "
-            "batch that wrote it again, to the same row"
+            "batch that wrote it again, to the same row; in a catalog, RESTORE the table to a "
+            "version that has the row whole"
         ) from error
 
 
