@@ -14,7 +14,7 @@ from clwl_spark.tables import columns as c
 Rule = Callable[[DataFrame], DataFrame]
 
 CHOICE_KEY: Final = (c.PLAN_ID, c.CHOICE)
-_BEST: Final = "best_in_play"
+EXTREME: Final = "extreme_in_play"
 _BITS: Final = 32
 
 
@@ -41,6 +41,25 @@ def lowest_in_play(value: Column) -> Column:
 def any_in_play(flag: Column) -> Column:
     """True where `flag` holds for some row of the same choice that is in play."""
     return F.coalesce(best_in_play(flag), F.lit(False))
+
+
+def with_extreme(
+    candidates: DataFrame, extreme: Callable[[str], Column], value: Column, *within: str
+) -> DataFrame:
+    """Add the column `EXTREME`: of the rows in play, the greatest value or the least.
+
+    The value is a column before the window is: Sail would work it out for each group by itself.
+
+    Args:
+        candidates: rows with `eliminated_by`.
+        extreme: `F.max` or `F.min`.
+        value: what is compared.
+        within: columns in which the rows of a choice agree that are compared with one another.
+
+    Grain: one row per candidate, before and after.
+    """
+    held = candidates.withColumn(EXTREME, F.when(in_play(), value))
+    return held.withColumn(EXTREME, extreme(EXTREME).over(Window.partitionBy(*CHOICE_KEY, *within)))
 
 
 def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> DataFrame:
@@ -72,7 +91,7 @@ def eliminate_below_best(
     number, value = first
     second_number, second_value = second
     both = F.shiftleft(value.cast("bigint"), _BITS) + second_value
-    frame = candidates.withColumn(_BEST, best_in_play(both))
-    lost_first = value < F.shiftright(_BEST, _BITS)
+    frame = with_extreme(candidates, F.max, both)
+    lost_first = value < F.shiftright(EXTREME, _BITS)
     lost = F.when(lost_first, number).otherwise(second_number)
-    return eliminate(frame, both < F.col(_BEST), lost).drop(_BEST)
+    return eliminate(frame, both < F.col(EXTREME), lost).drop(EXTREME)

@@ -1,16 +1,10 @@
 """Rules 12 to 14: NETPRTY between channels of one queue manager, then CLWLPRTY."""
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import PlanKind
-from clwl_spark.rules.marking import (
-    CHOICE_KEY,
-    eliminate,
-    eliminate_below_best,
-    in_play,
-    remote,
-)
+from clwl_spark.rules.marking import EXTREME, eliminate, eliminate_below_best, remote, with_extreme
 from clwl_spark.tables import columns as c
 
 
@@ -19,9 +13,8 @@ def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS 4, rule 12 (IBM's algorithm page, rule 12).
     """
-    of_qmgr = Window.partitionBy(*CHOICE_KEY, c.DEST_QMGR)
-    best = F.max(F.when(in_play(), F.col(c.NETPRTY))).over(of_qmgr)
-    return eliminate(candidates, remote() & (F.col(c.NETPRTY) < best), 12)
+    compared = with_extreme(candidates, F.max, F.col(c.NETPRTY), c.DEST_QMGR)
+    return eliminate(compared, remote() & (F.col(c.NETPRTY) < F.col(EXTREME)), 12).drop(EXTREME)
 
 
 def keep_highest_priorities(candidates: DataFrame) -> DataFrame:

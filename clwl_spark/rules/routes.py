@@ -1,11 +1,11 @@
 """What the rules leave: one row per route, and the reason where none is left."""
 
-from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.ladder import PUT_ENABLED, SAME_ROUTE
 from clwl_spark.mq.vocabulary import Reason
-from clwl_spark.rules.marking import CHOICE_KEY, eliminate, in_play
+from clwl_spark.rules.marking import EXTREME, eliminate, with_extreme
 from clwl_spark.tables import columns as c
 
 ROUTE_ORDER = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
@@ -16,10 +16,8 @@ def keep_one_row_per_route(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS R1.
     """
-    lowest = F.min(F.when(in_play(), F.col(c.CHANNEL_CLUSTER))).over(
-        Window.partitionBy(*CHOICE_KEY, *ROUTE_ORDER)
-    )
-    return eliminate(candidates, F.col(c.CHANNEL_CLUSTER) > lowest, SAME_ROUTE)
+    compared = with_extreme(candidates, F.min, F.col(c.CHANNEL_CLUSTER), *ROUTE_ORDER)
+    return eliminate(compared, F.col(c.CHANNEL_CLUSTER) > F.col(EXTREME), SAME_ROUTE).drop(EXTREME)
 
 
 def choice_reason(later_than_put_enabled: tuple[int, ...]) -> Column:
