@@ -18,7 +18,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import SetupError
-from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.conf import forget_hadoop_sources, with_settings
 from clwl_spark.spark.embedded import CONNECT_MODE
 from clwl_spark.spark.java_names import remember_java_names
 from clwl_spark.spark.local_settings import (
@@ -154,10 +154,12 @@ def _start_local(settings: Mapping[str, str], app_name: str) -> SparkSession:
         **_locale(os.environ),
     ):
         try:
-            return builder.getOrCreate()
+            session = builder.getOrCreate()
         except PySparkException as error:
             message = f"Spark did not start with {java.executable}: {error}; see `clwl doctor`"
             raise SetupError(message) from error
+    forget_hadoop_sources(session)
+    return session
 
 
 def _locale(environment: Mapping[str, str]) -> dict[str, str]:

@@ -30,6 +30,7 @@ LAPTOP_SETTINGS: Final[Mapping[str, str]] = {
     "spark.ui.enabled": "false",
     "spark.ui.showConsoleProgress": "false",
     "spark.python.sql.dataFrameDebugging.enabled": "false",
+    "spark.sql.dataFrameQueryContext.enabled": "false",
     "spark.python.unix.domain.socket.enabled": "true",
     "spark.sql.adaptive.enabled": "false",
     "spark.sql.execution.arrow.maxRecordsPerBatch": "50000",
@@ -40,7 +41,7 @@ LAPTOP_SETTINGS: Final[Mapping[str, str]] = {
 """Defaults on one machine, where a small query's time is mostly overhead.
 
 Without unix sockets each job waits some 50 ms for acknowledgements between Java and Python, and
-with debugging every column is looked up in Python's stack (measured: `collect` of one row 94 ms,
+with debugging every column is looked up in both stacks (measured: `collect` of one row 94 ms,
 so 41 ms; a column 2.5 ms, so 0.8 ms). Each sort, aggregation and broadcast takes pages, 64 MB each
 by default, which Java has to clear and collect (4 of 89 s for 10 million messages). Spark keeps
 100 compiled classes, fewer than one planning of many requests needs: a session that plans 29,500

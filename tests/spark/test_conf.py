@@ -1,5 +1,7 @@
 """A session's settings are changed for a block, and are as before after it."""
 
+import pytest
+
 from clwl_spark.spark.conf import with_settings
 
 SET = "spark.sql.session.timeZone"
@@ -10,3 +12,11 @@ def test_settings_are_again_what_they_were_and_unset_ones_unset(spark):
     with with_settings(spark, {SET: "Asia/Tokyo", UNSET: "77"}):
         assert (spark.conf.get(SET), spark.conf.get(UNSET)) == ("Asia/Tokyo", "77")
     assert (spark.conf.get(SET), spark.conf.get(UNSET, None)) == ("UTC", None)
+
+
+@pytest.mark.spark
+def test_hadoops_settings_are_sent_without_the_names_of_their_files(spark, tmp_path):
+    spark.range(1).write.format("delta").save(str(tmp_path))
+    conf = spark._jsparkSession.sessionState().newHadoopConf()
+    assert conf.get("fs.defaultFS") == "file:///"
+    assert conf.getPropertySources("fs.defaultFS") is None
