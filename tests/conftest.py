@@ -26,7 +26,6 @@ JAVA_OPTIONS = (
     "-XX:+UseSerialGC",
     "-Xms2g",
     "-Xmn1g",
-    "-XX:TieredStopAtLevel=1",
     *(["-XX:+UseTransparentHugePages"] if sys.platform == "linux" else []),
 )
 
@@ -42,8 +41,8 @@ def spark(request: pytest.FixtureRequest) -> Iterator[SparkSession]:
 def _apache_spark() -> Iterator[SparkSession]:
     """One session for all tests that Spark has to run: two cores, one shuffle partition.
 
-    Java's second compiler is left out: the tests meet ever new code with few rows, and it took a
-    third of Java's time. Its Java can serve Spark Connect as well (tests/connect/conftest.py).
+    Unlike a command's, this Java lives long enough for its second compiler to pay
+    (docs/performance.md). It can serve Spark Connect as well (tests/connect/conftest.py).
     """
     session = local_session(
         {
