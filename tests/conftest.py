@@ -107,6 +107,11 @@ def pytest_collection_finish() -> None:
     gc.set_threshold(50_000)
 
 
+def pytest_unconfigure() -> None:
+    """What was kept may go: DuckDB would tell of it as leaks, in sixty lines after the result."""
+    gc.unfreeze()
+
+
 def _order(item: pytest.Item) -> tuple[bool, bool, bool]:
     return (
         not ON_SPARK.search(item.nodeid),
