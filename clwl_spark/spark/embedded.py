@@ -17,8 +17,9 @@ import sys
 import threading
 import uuid
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial
 from importlib import metadata
 from pathlib import Path
 from typing import Any, Final
@@ -26,6 +27,7 @@ from typing import Any, Final
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
+from clwl_spark.spark.repeating import repeating
 from clwl_spark.spark.runtime.jars import pyspark_fault
 from clwl_spark.spark.temporary import TemporaryFolder
 from clwl_spark.storage.access import sail_variables
@@ -116,7 +118,8 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
         # Where a column was made is looked up in Python's stack, 3 % of an answer's time.
         session.conf.set("spark.python.sql.dataFrameDebugging.enabled", "false")
         setattr(session, _SCRATCH, scratch)
-        with _kept_alive(session):
+        ask = partial(session.conf.get, "spark.sql.session.timeZone")
+        with repeating(ask, _ALIVE_SECONDS, (PySparkException,)):
             yield session
     finally:
         if session is not None:
@@ -129,25 +132,6 @@ def _broke_off(error: BaseException) -> bool:
     rpc_status = importlib.import_module("grpc_status.rpc_status")
     is_query = isinstance(error, Iterator)
     return isinstance(error, grpc.RpcError) and not is_query and not rpc_status.from_call(error)
-
-
-@contextmanager
-def _kept_alive(session: SparkSession) -> Iterator[None]:
-    """Ask the session for something now and then, so that Sail does not forget it."""
-    ended = threading.Event()
-
-    def ask() -> None:
-        while not ended.wait(_ALIVE_SECONDS):
-            with suppress(PySparkException):
-                session.conf.get("spark.sql.session.timeZone")
-
-    asking = threading.Thread(target=ask, name="clwl-kept-alive", daemon=True)
-    asking.start()
-    try:
-        yield
-    finally:
-        ended.set()
-        asking.join()
 
 
 @contextmanager

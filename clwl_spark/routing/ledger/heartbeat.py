@@ -5,7 +5,6 @@ is, its run was killed. No two clocks are compared, and nobody has to take a fil
 """
 
 import socket
-import threading
 import time
 import uuid
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from py4j.protocol import Py4JError
 
 from clwl_spark.errors import StorageError
 from clwl_spark.spark.files import HadoopPath
+from clwl_spark.spark.repeating import repeating
 from clwl_spark.storage import files
 from clwl_spark.storage.places import is_store
 
@@ -93,20 +93,10 @@ def _watched(file: OwnPath | HadoopPath, before: tuple[object, ...]) -> tuple[ob
 @contextmanager
 def beating(file: OwnPath | HadoopPath) -> Iterator[None]:
     """For the block the file changes with each beat, then it goes; a beat that fails is missed."""
-    ended = threading.Event()
-
-    def beat() -> None:
-        while not ended.wait(BEAT_SECONDS):
-            with suppress(*_FAULTS):
-                file.write_over(_beat())
-
-    thread = threading.Thread(target=beat, name="clwl-heartbeat", daemon=True)
-    thread.start()
     try:
-        yield
+        with repeating(lambda: file.write_over(_beat()), BEAT_SECONDS, _FAULTS):
+            yield
     finally:
-        ended.set()
-        thread.join()
         with suppress(*_FAULTS):
             file.delete()
 
