@@ -22,6 +22,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
 from clwl_spark.routing.hops.following import Following
+from clwl_spark.routing.hops.hop_batches import claim, last_batch, newest_claim, next_batch
 from clwl_spark.routing.hops.journeys import follow_messages, hop_figures
 from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.run import RouteOptions, route
@@ -202,6 +203,22 @@ def test_killed_runs_are_gone_on_with(spark, tmp_path, monkeypatch):
     put(lake, "QMA", "ACQ1", 3, first=31)
     assert_thirds(followed(lake, 3), 33)
     assert lake.read("hop_batches").count() == 6
+
+
+def test_of_two_runs_one_claims_a_batch_though_a_third_commits_between_them(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    follow_messages(lake, OPTIONS, 1)
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    route(lake, OPTIONS)
+    first = newest_claim(lake), next_batch(lake, 1, last_batch(lake, 1))
+    DeltaTable(lake.path("hop_batches")).alter.set_table_description("somebody's own words")
+    put(lake, "QMA", "ACQ1", 3, first=34)
+    route(lake, OPTIONS)
+    second = newest_claim(lake), next_batch(lake, 1, last_batch(lake, 1))
+    claim(lake, first[1], first[0])
+    with pytest.raises(LakeStateError, match="being routed by another run"):
+        claim(lake, second[1], second[0])
+    assert sorted(x["batch_id"] for x in lake.rows("hop_batches")) == [0, 1]
 
 
 def test_outcomes_whose_commits_are_gone_are_told_from_those_that_were_followed(spark, tmp_path):

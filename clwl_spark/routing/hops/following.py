@@ -30,6 +30,7 @@ from clwl_spark.routing.hops.hop_batches import (
     has_more,
     is_done,
     last_batch,
+    newest_claim,
     next_batch,
     other_checkpoint,
     outcomes_of,
@@ -84,11 +85,11 @@ class Following:
 
     def _follow_commits(self) -> None:
         """Go on with a batch that was killed; then take what has come since."""
-        version = self.lake.version(HOP_BATCHES.name)
+        after = newest_claim(self.lake)
         last = self._finished(last_batch(self.lake, self.hop))
         batch = next_batch(self.here, self.hop, last)
         if has_more(self.here, batch):
-            claim(self.lake, batch, version)
+            claim(self.lake, batch, after)
             self._follow(batch)
 
     def _finished(self, last: HopBatch | None) -> HopBatch | None:

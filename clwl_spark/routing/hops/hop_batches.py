@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -41,6 +41,8 @@ from clwl_spark.tables.journeys import (
     OUTCOMES_VERSION,
     QUERY_ID,
 )
+
+_CLAIMS: Final = f"clwl-{HOP_BATCHES.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,18 +143,23 @@ def has_more(here: Lake, batch: HopBatch) -> bool:
     return changes_after(here, OUTCOMES.name, before) is not False
 
 
-def claim(lake: Lake, batch: HopBatch, version: int) -> None:
+def newest_claim(lake: Lake) -> int:
+    """The number of the newest claim, of any hop; commits of others, such as upkeep's, leave it."""
+    return lake.newest_transaction(HOP_BATCHES.name, _CLAIMS)
+
+
+def claim(lake: Lake, batch: HopBatch, after: int) -> None:
     """Write down whose batch it is.
 
     Args:
         lake: of the first hop.
         batch: it.
-        version: of `hop_batches`, that the batch was told from.
+        after: `newest_claim` before the batch was told; of runs that saw the same, one writes.
 
     Raises:
         LakeStateError: another run has claimed the batch in the meantime.
     """
-    once = Transaction(f"clwl-{HOP_BATCHES.name}", version)
+    once = Transaction(_CLAIMS, after + 1)
     lake.append(HOP_BATCHES.name, lake.arrow_rows(HOP_BATCHES.name, [batch.cells]), once)
     if last_batch(lake, batch.hop) != batch:
         raise routed_elsewhere(lake)
