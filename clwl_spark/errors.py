@@ -22,6 +22,7 @@ ClwlError                    anything that the command line turns into one sente
 ├── StorageError             an object store that does not answer, or refuses   (exit 3)
 ├── OtherWriterError         another writer was faster, again and again         (exit 3)
 ├── PlanRefusedError         a question that the engine embedded cannot answer    (exit 3)
+├── TaskError                a platform's task, whose command did not end with 0
 └── SetupError               Java, JARs or Python that do not fit               (exit 3)
 """
 
@@ -214,6 +215,10 @@ class OtherWriterError(ClwlError):
 
 class PlanRefusedError(ClwlError):
     """A question that the engine embedded cannot answer; Spark can."""
+
+
+class TaskError(ClwlError):
+    """A command that a platform runs as a task, in a Python of its own, has not ended with 0."""
 
 
 class SetupError(ClwlError):

@@ -63,6 +63,7 @@ from clwl_spark.cli.commands import (
 from clwl_spark.cli.exit_codes import INTERRUPTED, NOBODY_READS, TERMINATED, WRONG_USAGE
 from clwl_spark.cli.help_screen import Command, Group
 from clwl_spark.cli.options import with_options
+from clwl_spark.errors import TaskError
 from clwl_spark.storage.secrets import without_secrets
 
 _OBJECTS_BETWEEN_COLLECTIONS: Final = 50_000
@@ -143,6 +144,19 @@ def job(command: str) -> Callable[..., int]:
         return main([command, *(sys.argv[1:] if argv is None else argv)])
 
     return run
+
+
+def task() -> None:
+    """Run the words of `sys.argv` inside a Python that goes on, as a wheel task of Databricks is.
+
+    There no exit code is looked at: a task fails by an exception, and by any exit, even with 0.
+
+    Raises:
+        TaskError: the command has not ended with 0; its sentence is on standard error.
+    """
+    words = sys.argv[1:]
+    if code := _guarded(words):
+        raise TaskError(f"clwl {_named(words)}ended with {code}: standard error says why")
 
 
 def program() -> NoReturn:

@@ -1,6 +1,6 @@
 # A Databricks Asset Bundle: what MQ printed and what was put, routed and judged each hour.
 # Copy it to the top of a project beside dist/clwl_spark-*.whl; permissions are yours to add.
-#   databricks bundle deploy --var catalog=main --var schema=mq
+#   databricks bundle deploy --var catalog=main --var schema=mq --var node_type=m6gd.xlarge
 bundle:
   name: clwl
 
@@ -9,6 +9,8 @@ variables:
     default: main
   schema:
     default: mq
+  node_type:
+    description: Of the job's cluster; each cloud has its own names
   landing:
     description: A volume's folder with DISPLAY output or scripts
     default: /Volumes/main/mq/landing
@@ -29,20 +31,27 @@ resources:
         - job_cluster_key: main
           new_cluster:
             spark_version: 18.0.x-scala2.13
+            node_type_id: ${var.node_type}
+            data_security_mode: SINGLE_USER   # Unity Catalog, and a Spark session of its own
             num_workers: 2
             spark_conf:
               spark.databricks.delta.snapshotPartitions: "2"
       tasks:
         - task_key: ingest
           job_cluster_key: main
-          libraries: &libraries [{whl: ./dist/*.whl}]
+          libraries: &libraries     # a wheel comes without its extras: these are gates and report
+            - whl: ./dist/*.whl
+            - pypi: {package: "great-expectations>=1.24,<2"}
+            - pypi: {package: "altair>=5.5,<7"}
+            - pypi: {package: "networkx>=3.4,<4"}
+            - pypi: {package: "vl-convert-python>=1.8"}
           python_wheel_task:
             package_name: clwl-spark
-            entry_point: clwl
+            entry_point: task
             parameters:
               - ingest
               - ${var.landing}
-              - --snapshot=${var.schema}-{{job.start_time.iso_date}}
+              - --snapshot=run-{{job.run_id}}   # one a run: a name that is there would be replaced
               - --catalog=${var.catalog}.${var.schema}
         - task_key: validate
           depends_on: [{task_key: ingest}]
@@ -50,7 +59,7 @@ resources:
           libraries: *libraries
           python_wheel_task:
             package_name: clwl-spark
-            entry_point: clwl
+            entry_point: task
             parameters: [validate, "--catalog=${var.catalog}.${var.schema}"]
         - task_key: route
           depends_on: [{task_key: validate}]
@@ -60,7 +69,7 @@ resources:
           min_retry_interval_millis: 60000
           python_wheel_task:
             package_name: clwl-spark
-            entry_point: clwl
+            entry_point: task
             parameters:
               - route
               - --catalog=${var.catalog}.${var.schema}
@@ -71,7 +80,7 @@ resources:
           libraries: *libraries
           python_wheel_task:
             package_name: clwl-spark
-            entry_point: clwl
+            entry_point: task
             parameters: [conform, "--catalog=${var.catalog}.${var.schema}"]
         - task_key: report
           depends_on: [{task_key: route}]
@@ -79,7 +88,7 @@ resources:
           libraries: *libraries
           python_wheel_task:
             package_name: clwl-spark
-            entry_point: clwl
+            entry_point: task
             parameters:
               - report
               - --catalog=${var.catalog}.${var.schema}

@@ -2,11 +2,13 @@
 
 import ast
 import re
+import tomllib
 from pathlib import Path
 
 import pytest
 import typer
 import yaml
+from jobs.wheel_tasks import wheel_tasks
 
 from clwl_spark.cli import app
 from clwl_spark.cli.exit_codes import ANYTHING_ELSE, BAD_INPUT
@@ -37,6 +39,31 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
     assert list(tasks) == ["ingest", "validate", "route", "conform", "report"]
     named = re.findall(r"\$\{var\.(\w+)\}", (FOLDER / "databricks.yml").read_text())
     assert set(named) == bundle["variables"].keys()
+
+
+def test_the_bundle_s_tasks_have_the_extras_that_their_commands_need():
+    project = tomllib.loads((FOLDER.parents[1] / "pyproject.toml").read_text())["project"]
+    extras = project["optional-dependencies"]
+    (job,) = yaml.safe_load((FOLDER / "databricks.yml").read_text())["resources"]["jobs"].values()
+    for task in job["tasks"]:
+        brought = [x["pypi"]["package"] for x in task["libraries"] if "pypi" in x]
+        assert brought == [*extras["gates"], *extras["report"]]
+
+
+def test_a_task_fails_by_an_exception_and_leaves_its_python_alive(tmp_path):
+    (job,) = yaml.safe_load((FOLDER / "databricks.yml").read_text())["resources"]["jobs"].values()
+    (entry,) = {
+        (x["python_wheel_task"]["package_name"], x["python_wheel_task"]["entry_point"])
+        for x in job["tasks"]
+    }
+    lake = f"--lake={tmp_path / 'lake'}"
+    with wheel_tasks(tmp_path) as run:
+        refused = run(*entry, ["snapshots", lake])
+        made = run(*entry, ["init", lake])
+    assert refused.error == "TaskError: clwl snapshots ended with 2: standard error says why"
+    assert str(tmp_path / "lake") in refused.said
+    assert made.error is None
+    assert (tmp_path / "lake" / "outcomes" / "_delta_log").is_dir()
 
 
 @pytest.mark.parametrize("name", ["kubernetes.yml", "kubernetes-spark.yml"])
