@@ -24,13 +24,20 @@ groups:
           summary: Messages come faster than they are routed.
           description: Route more often, or on more cores; see the page on clusters.
       - alert: ClwlMessagesRejected
-        expr: sum(delta(clwl_rejected_messages[1h])) > 0
+        # Not delta(): an error's series begins with its first messages, which would go untold.
+        expr: >-
+          sum(clwl_rejected_messages)
+          > (sum(clwl_rejected_messages offset 1h) or 0 * sum(clwl_runs_total offset 1h))
         labels: {severity: warning}
         annotations:
           summary: Messages could not be routed.
           description: Table rejected_messages has them, with the reason.
       - alert: ClwlPutsFail
-        expr: sum(rate(clwl_outcomes_total{reason!="0"}[1h])) / sum(rate(clwl_outcomes_total[1h])) > 0.01
+        # Not rate(), likewise: the first puts that fail for a reason are those to be told of.
+        expr: >-
+          (sum(clwl_outcomes_total{reason!="0"})
+          - (sum(clwl_outcomes_total{reason!="0"} offset 1h) or vector(0)))
+          / (sum(clwl_outcomes_total) - sum(clwl_outcomes_total offset 1h)) > 0.01
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -42,3 +49,9 @@ groups:
         annotations:
           summary: Gate {{ $labels.gate }} says no.
           description: "`clwl validate` names the rows, why it matters and what to do."
+      - alert: ClwlGateNotEvaluated
+        expr: clwl_gates{verdict="ERROR"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Some gates could not be evaluated, so nobody knows what they would say.
+          description: "`clwl validate` names them, and what went wrong."
