@@ -36,6 +36,10 @@ spec:
         spec:
           restartPolicy: Never
           serviceAccountName: clwl
+          securityContext:         # executors get theirs by spark.kubernetes.executor.podTemplateFile
+            runAsNonRoot: true
+            runAsUser: 185         # that of Spark's image
+            seccompProfile: {type: RuntimeDefault}
           containers:
             - name: clwl
               image: clwl-spark:latest
@@ -56,4 +60,6 @@ spec:
                 - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
               resources:
                 requests: {cpu: "1", memory: 3Gi}
-              securityContext: {allowPrivilegeEscalation: false}
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities: {drop: [ALL]}

@@ -16,7 +16,11 @@ spec:
       template:
         spec:
           restartPolicy: Never
-          securityContext: {runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000}
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 1000
+            fsGroup: 1000
+            seccompProfile: {type: RuntimeDefault}
           containers:
             - name: clwl
               image: clwl:latest
@@ -26,7 +30,10 @@ spec:
               resources:
                 requests: {cpu: "1", memory: 2Gi}
                 limits: {memory: 6Gi}
-              securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true}
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities: {drop: [ALL]}
+                readOnlyRootFilesystem: true
               volumeMounts:
                 - {name: lake, mountPath: /lake}
                 - {name: tmp, mountPath: /tmp}
