@@ -14,6 +14,7 @@ from py4j.protocol import Py4JJavaError
 from pyspark.errors import PySparkException
 from pyspark.sql import Row
 
+from clwl_spark.delta.compaction import COMPACTION
 from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.reader import LakeReader
@@ -136,6 +137,8 @@ def _history(lake: LakeReader, table: str, versions: range, most: int) -> list[R
 
 def _of_history(row: Row) -> Commit:
     operation, said = row.operation, row.operationParameters or {}
+    if row.userMetadata == COMPACTION:
+        operation = "OPTIMIZE"
     if operation in (*_LEAVE_ROWS, *_BRING_NO_ROWS):
         return Commit(operation in _BRING_NO_ROWS, new_rows=0)
     if operation == "MERGE":

@@ -1,6 +1,6 @@
 """A Delta table in a folder or an object store, kept small: compaction, vacuum, checkpoint, log.
 
-delta-rs compacts, writes checkpoints and says which files no version needs. They are deleted here:
+delta-rs writes checkpoints and says which files no version needs. They are deleted here:
 so a dry run knows them all, the table gets no commit for it, and files stay that a version within
 `keep` has although a checkpoint of the log has forgotten when they were removed.
 
@@ -17,22 +17,20 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from deltalake import DeltaTable
-from deltalake.exceptions import CommitFailedError
 
+from clwl_spark.delta.compaction import compact, small_neighbours
 from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions
+from clwl_spark.errors import OtherWriterError
 from clwl_spark.storage.files import Listed, delete_file, files_in, is_file, read_text, size_of
 from clwl_spark.storage.places import joined, name_of
 
-_TARGET_SIZE: Final = ("delta.targetFileSize", 100 * 2**20)
-"""Bytes of a file that compaction makes, and up to which it takes one: delta-rs' own default."""
 _FILE_RETENTION: Final = ("delta.deletedFileRetentionDuration", timedelta(0))
 _LOG_RETENTION: Final = ("delta.logRetentionDuration", timedelta(days=30))
 _FOREVER: Final = timedelta(days=36_500)
 _INTERVAL: Final = re.compile(r"(\d+) (week|day|hour|minute|second)s?")
 _COMMITS_A_CHECKPOINT: Final = 10
-_ATTEMPTS: Final = 3
 _OF_VERSION: Final = re.compile(r"(\d{20})\.")
 _CHECKPOINT: Final = re.compile(r"(\d{20})\.checkpoint\.parquet")
 _COMMIT: Final = re.compile(r"\d{20}\.json")
@@ -108,8 +106,8 @@ def maintain_folder(
     logs = _expired(table, log, keep, permission.log_from) if permission.vacuum else []
     freed = sum(map(size_of, gone)) + sum(x.size for x in logs)
     allowed = _while_the_log_is_kept(table, log, permission, logs)
-    before = len(_sizes(table))
-    after, note = _compacted(table, dry_run=dry_run) if allowed.compact else (before, "")
+    before = len(add_actions(table))
+    after, note = _compacted(folder, table, dry_run=dry_run) if allowed.compact else (before, "")
     version = table.version() + int(dry_run and after != before)
     checkpoint = _checkpoint_due(log, version) if allowed.checkpoint else None
     if not dry_run:
@@ -164,38 +162,17 @@ def _before_checkpoint(
     return [x for x, version in expired.items() if version < first]
 
 
-def _compacted(table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
+def _compacted(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
     """Compact a table; its data files then, and why it was not done if it was not."""
-    sizes = _sizes(table)
-    planned = files_after_compaction(sizes, _target_size(table))
-    if dry_run or planned == len(sizes):
-        return planned, ""
-    for _ in range(_ATTEMPTS):
-        try:
-            table.optimize.compact()
-        except CommitFailedError:
-            table.update_incremental()
-            continue
-        return len(_sizes(table)), ""
-    return len(_sizes(table)), (
-        "not compacted: others change the table just now; run the command again"
-    )
-
-
-def files_after_compaction(sizes: Sequence[int], target: int) -> int:
-    """How many files there are after compaction, by delta-rs' plan: neighbours that fit together.
-
-    Args:
-        sizes: bytes of the files, in the table's order.
-        target: bytes of a file.
-    """
-    small = [x for x in sizes if x < target]
-    files, filled = len(sizes) - len(small), target
-    for size in small:
-        if filled + size > target:
-            files, filled = files + 1, 0
-        filled += size
-    return files
+    groups, why = small_neighbours(table), ""
+    if dry_run or not groups:
+        return len(add_actions(table)) - sum(len(x) - 1 for x in groups), why
+    try:
+        compact(folder, table, groups)
+    except OtherWriterError:
+        why = "not compacted: others change the table just now; run the command again"
+    table.update_incremental()
+    return len(add_actions(table)), why
 
 
 def _unneeded(
@@ -271,17 +248,6 @@ def _checkpoint_due(log: Sequence[Listed], version: int) -> int | None:
         default=0,
     )
     return version if version - last >= _COMMITS_A_CHECKPOINT else None
-
-
-def _sizes(table: DeltaTable) -> list[int]:
-    """Bytes of the version's data files."""
-    return [int(x) for x in add_actions(table)["size_bytes"].to_pylist()]
-
-
-def _target_size(table: DeltaTable) -> int:
-    name, default = _TARGET_SIZE
-    given = table.metadata().configuration.get(name, "")
-    return int(given) if given.isdecimal() else default
 
 
 def _retention(table: DeltaTable, name: str, default: timedelta) -> timedelta:

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 import pyarrow as pa
 from deltalake import DeltaTable, Schema, write_deltalake
 from deltalake.exceptions import DeltaError
+from deltalake.table import TableAlterer
 from pyarrow.dataset import Dataset
 
 from clwl_spark.delta.attempts import CommitOptions, commit
@@ -141,7 +142,7 @@ def add_columns(folder: str, table: Table) -> bool:
     wanted = {x.name for x in table.columns if x.optional} - there
     fields = Schema.from_json(table.schema.json()).fields
     if absent := [x for x in fields if x.name in wanted]:
-        delta_table(folder).alter.add_columns(absent)
+        _alter(folder, TableAlterer.add_columns, absent)
     return True
 
 
@@ -158,10 +159,14 @@ def renew_checks(folder: str, table: Table) -> bool:
     if found is None or is_odd_place(folder) or unwritten_features(found):
         return False
     for name, check in old_checks(found.metadata().configuration, table).items():
-        to_write = delta_table(folder)
-        to_write.alter.drop_constraint(name)
-        to_write.alter.add_constraint({name: check})
+        _alter(folder, TableAlterer.drop_constraint, name)
+        _alter(folder, TableAlterer.add_constraint, {name: check})
     return True
+
+
+def _alter(folder: str, how: Callable[..., None], what: object) -> None:
+    """Change what a table is, by a commit that is sent again as those of rows are."""
+    commit(folder, lambda: delta_table(folder), lambda x, options: how(x.alter, what, **options))
 
 
 def one_of(column: str, values: Sequence[str | int]) -> str:

@@ -14,14 +14,13 @@ import pyarrow.parquet as pq
 import pytest
 from aged import DAY, grow_older, listed
 from deltalake import CommitProperties, DeltaTable, Transaction, write_deltalake
-from deltalake.exceptions import CommitFailedError
-from deltalake.table import TableOptimizer
 from lakes import lake_with
 
 from clwl_spark.cli import main
 from clwl_spark.delta import upkeep as delta_maintenance
+from clwl_spark.delta.compaction import compact
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.upkeep import Permission, files_after_compaction, maintain_folder
+from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.routing.maintenance import permissions
 from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
@@ -91,7 +90,7 @@ def routed(lake, version=None):
 
 
 def rows_of(lake, table, version=None):
-    found = DeltaTable(lake.path(table), version=version).to_pyarrow_table()
+    found = DeltaTable(lake.path(table), version=version).to_pyarrow_dataset().to_table()
     return sorted(found.to_pylist(), key=str)
 
 
@@ -134,7 +133,9 @@ def test_versions_within_keep_can_be_read_and_older_files_go(lake):
     assert rows_of(lake, "outcomes", 2) == was
     grow_older(lake.root, 2)
     size = sum(x.stat().st_size for x in data_files(lake, "outcomes"))
-    (live,) = delta_maintenance._sizes(DeltaTable(lake.path("outcomes")))
+    (live,) = pa.table(DeltaTable(lake.path("outcomes")).get_add_actions())[
+        "size_bytes"
+    ].to_pylist()
     version = lake.version("outcomes")
     found, whole = kept_up(lake)
     assert (found["outcomes"].files_deleted, found["outcomes"].orphans) == (4, 0)
@@ -456,17 +457,16 @@ def test_tables_of_later_hops_are_the_lakes_too(lake):
 
 def test_others_who_change_the_table_win(lake, monkeypatch):
     append(lake, "outcomes", *outcomes(3))
-    tried = []
 
-    def compact(*_words, **_more):
-        tried.append(1)
-        raise CommitFailedError("others were faster")
+    def after_a_delete(folder, *planned):
+        DeltaTable(folder).delete("put_seq = 0")
+        compact(folder, *planned)
 
-    monkeypatch.setattr(TableOptimizer, "compact", compact)
+    monkeypatch.setattr(delta_maintenance, "compact", after_a_delete)
     found, _ = kept_up(lake)
-    assert len(tried) == 3
-    assert found["outcomes"].files_after == 3
+    assert found["outcomes"].files_after == 2
     assert found["outcomes"].note.startswith("not compacted: others change the table just now")
+    assert [x["put_seq"] for x in rows_of(lake, "outcomes")] == [1, 2]
 
 
 @pytest.mark.fault(12)
@@ -519,12 +519,6 @@ def test_what_compaction_will_do_is_known_before(tmp_path):
         would = maintain_folder(folder, everything, WEEK, dry_run=True)
         assert maintain_folder(folder, everything, WEEK, dry_run=False) == would
         assert len(DeltaTable(folder).file_uris()) == would.files_after < 12
-
-
-def test_files_that_are_large_enough_stay():
-    assert files_after_compaction([], 10) == 0
-    assert files_after_compaction([10, 11], 10) == 2
-    assert files_after_compaction([4, 12, 6, 1], 10) == 3
 
 
 def test_a_damaged_table_is_named(lake):

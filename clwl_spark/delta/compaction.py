@@ -1,0 +1,166 @@
+"""Many small files of a Delta table become few, with the same rows, whoever else writes to it.
+
+delta-rs writes the files and their statistics, but its own compaction is not used. Before 1.7 it
+commits although somebody else has compacted the same files meanwhile: each row is there twice. From
+1.7 on its files say that texts are views, in which Arrow's datasets cannot look for a text.
+
+Source: "Delta Transaction Log Protocol": add and remove, `dataChange`.
+"""
+
+import re
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import pyarrow as pa
+from deltalake import CommitProperties, DeltaTable, WriterProperties, write_deltalake
+from deltalake.exceptions import DeltaError
+from deltalake.transaction import AddAction, RemoveAction
+
+from clwl_spark.delta.attempts import CommitOptions, commit
+from clwl_spark.delta.files import commit_actions
+from clwl_spark.delta.opening import delta_table
+from clwl_spark.delta.protocol import add_actions, unread_features, unwritten_features
+from clwl_spark.errors import OtherWriterError
+from clwl_spark.storage.files import delete_file, parquet_file, parquet_sink
+from clwl_spark.storage.places import joined
+
+COMPACTION: Final = "clwl maintain: compaction"
+"""The commit's userMetadata; its operation is WRITE, of files that change no data."""
+_TARGET_SIZE: Final = ("delta.targetFileSize", 100 * 2**20)
+"""Bytes of a file that compaction makes, and up to which it takes one: delta-rs' own default."""
+_PLAIN: Final = re.compile(r"[\w=+@.-][\w=+@./-]*", re.ASCII)
+"""A path below the table's folder that every writer spells alike in the log."""
+_CONFLICTS: Final = 8
+_NO_LIMIT: Final = 2**50
+
+File = dict[str, Any]
+"""A row of `add_actions`."""
+
+
+def small_neighbours(table: DeltaTable) -> list[list[File]]:
+    """The files that become one each: small ones of a partition, as they came, while they fit."""
+    name, default = _TARGET_SIZE
+    given = table.metadata().configuration.get(name, "")
+    target = int(given) if given.isdecimal() else default
+    parts = [f"partition.{x}" for x in table.metadata().partition_columns]
+    files = add_actions(table).select(["path", "size_bytes", "modification_time", *parts])
+    groups: dict[str, list[list[File]]] = defaultdict(lambda: [[]])
+    filled: dict[str, int] = defaultdict(int)
+    for file in files.sort_by("modification_time").to_pylist():
+        if file["size_bytes"] >= target or not _PLAIN.fullmatch(file["path"]):
+            continue
+        partition = repr([file[x] for x in parts])
+        if filled[partition] + file["size_bytes"] > target:
+            groups[partition].append([])
+            filled[partition] = 0
+        groups[partition][-1].append(file)
+        filled[partition] += file["size_bytes"]
+    return [x for of_partition in groups.values() for x in of_partition if len(x) > 1]
+
+
+def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
+    """Replace each group of files by one, in one commit; appends of others may come before it.
+
+    Args:
+        folder: of the table.
+        table: a version of it whose features delta-rs knows.
+        groups: `small_neighbours` of that version.
+
+    Raises:
+        OtherWriterError: somebody else has taken one of the files away, or is always faster.
+        DeltaError: a file cannot be read, or has a column that the table has not.
+        StorageError: the store does not answer, or refuses.
+    """
+    now = int(time.time() * 1000)
+    added: list[AddAction] = []
+    removed: list[RemoveAction] = []
+    for group in groups:
+        made = _written(folder, table, group)
+        values = dict(made[0].partition_values) if made else None
+        added += made
+        removed += [RemoveAction(x["path"], False, now, x["size_bytes"], values) for x in group]
+    paths = {x["path"] for group in groups for x in group}
+
+    def swap(newest: DeltaTable, options: CommitOptions) -> None:
+        is_known = not (unread_features(newest) or unwritten_features(newest))
+        if not is_known or not paths <= set(add_actions(newest)["path"].to_pylist()):
+            raise OtherWriterError(f"somebody else has rewritten files of {folder} meanwhile")
+        given = options["commit_properties"]
+        said = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}
+        # Only as the very next version: of no other is it known that it has the files.
+        options["commit_properties"] = CommitProperties(said, max_commit_retries=0)
+        parts = newest.metadata().partition_columns
+        actions: list[AddAction | RemoveAction] = [*added, *removed]
+        newest.create_write_transaction(actions, "append", newest.schema(), parts, **options)
+
+    try:
+        commit(folder, lambda: delta_table(folder), swap, conflicts=_CONFLICTS)
+    except OtherWriterError:
+        for file in added:
+            delete_file(joined(folder, file.path))
+        raise
+
+
+def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddAction]:
+    """The rows of files as one in the table's folder, by way of a table in a temporary one."""
+    schema, metadata = pa.schema(table.schema().to_arrow()), table.metadata()
+    skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
+    failures: list[str] = []
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        for file in group:
+            try:
+                yield from _batches(folder, file, schema)
+            except (OSError, pa.ArrowException) as error:
+                # Raised, it would come back from delta-rs with a traceback in its text.
+                failures.append(f"{file['path']}: {error}")
+                return
+
+    with tempfile.TemporaryDirectory(prefix="clwl-compaction-") as scratch:
+        write_deltalake(
+            scratch,
+            pa.RecordBatchReader.from_batches(schema, batches()),
+            partition_by=metadata.partition_columns,
+            configuration=skipping,
+            target_file_size=_NO_LIMIT,
+            writer_properties=WriterProperties(compression="ZSTD", compression_level=4),
+        )
+        if failures:
+            raise DeltaError(failures[0])
+        made = [x["add"] for x in next(commit_actions(scratch, 0, 0)) if "add" in x]
+        return [_brought(Path(scratch), folder, x) for x in made]
+
+
+def _batches(folder: str, file: File, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
+    """A file's rows in the table's columns; those that it lacks are its partition's, or null."""
+    # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
+    with parquet_file(joined(folder, file["path"]), coerce_int96_timestamp_unit="us") as found:
+        there = set(found.schema_arrow.names)
+        if unknown := there - set(schema.names):
+            raise pa.ArrowInvalid(f"it has a column {min(unknown)} that the table has not")
+        same = {x.name: pa.scalar(file.get(f"partition.{x.name}"), x.type) for x in schema}
+        for batch in found.iter_batches():
+            columns = [
+                batch[x.name].cast(x.type)
+                if x.name in there
+                else pa.repeat(same[x.name], len(batch))
+                for x in schema
+            ]
+            yield pa.RecordBatch.from_arrays(columns, schema=schema)
+
+
+def _brought(scratch: Path, folder: str, add: File) -> AddAction:
+    """Copy a file that a temporary table has got into a table's folder."""
+    name = add["path"].rpartition("/")[2]
+    with (
+        next(scratch.rglob(name)).open("rb") as source,
+        parquet_sink(folder, name) as sink,
+        pa.output_stream(sink, compression=None) as stream,
+    ):
+        stream.upload(source)
+    when = add["modificationTime"]
+    return AddAction(name, add["size"], add["partitionValues"], when, False, add["stats"])
