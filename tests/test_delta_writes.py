@@ -69,7 +69,7 @@ def read(lake: Lake, name: str) -> list[str]:
 
 
 def read_outside_spark(lake: Lake, name: str) -> list[str]:
-    return sorted(map(str, DeltaTable(lake.path(name)).to_pyarrow_table().to_pylist()))
+    return sorted(map(str, DeltaTable(lake.path(name)).to_pyarrow_dataset().to_table().to_pylist()))
 
 
 def log_of(folder: str) -> list[dict]:

@@ -126,7 +126,7 @@ def put(lake: Path, first: int, end: int) -> None:
 
 def rows(lake: Path, table: str) -> list[str]:
     """A table's rows in order, without what two runs do not have in common."""
-    found = DeltaTable(lake / table).to_pyarrow_table()
+    found = DeltaTable(lake / table).to_pyarrow_dataset().to_table()
     kept = [x for x in sorted(found.column_names) if x not in OF_ONE_RUN]
     return sorted(map(str, found.select(kept).to_pylist()))
 

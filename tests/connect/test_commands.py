@@ -122,7 +122,8 @@ def test_no_rows_are_left_that_steps_shared(connect):
 
 def test_what_spark_says_of_its_streams_is_told_over_connect_too(embedded, connect):
     without, told = (
-        DeltaTable(x / "lake" / "runs").to_pyarrow_table() for x, _ in (embedded, connect)
+        DeltaTable(x / "lake" / "runs").to_pyarrow_dataset().to_table()
+        for x, _ in (embedded, connect)
     )
     assert without["stream"].null_count == without.num_rows
     batches = dict(
@@ -151,7 +152,7 @@ def test_a_client_that_is_killed_loses_and_doubles_nothing(embedded, server, tmp
     clwl(server)([words])
     for table in ("outcomes", "rejected_messages", "balance_history", "route_candidates"):
         assert rows(lake, table) == rows(done, table), table
-    (run,) = DeltaTable(lake / "runs").to_pyarrow_table().to_pylist()
+    (run,) = DeltaTable(lake / "runs").to_pyarrow_dataset().to_table().to_pylist()
     assert (run["status"], run["messages"]) == ("DONE", 4212)
 
 

@@ -33,7 +33,7 @@ def tables_of(lake):
 
 def test_lakes_of_releases_get_what_they_lack_and_no_row_changes(lake, capsys):
     before = tables_of(lake)
-    rows = {name: table.to_pyarrow_table() for name, table in before.items()}
+    rows = {name: table.to_pyarrow_dataset().to_table() for name, table in before.items()}
     words = ["upgrade", "--lake", str(lake)]
     told = document(capsys, [*words, "--dry-run"])
     assert told["there"] == len(before)
@@ -50,7 +50,7 @@ def test_lakes_of_releases_get_what_they_lack_and_no_row_changes(lake, capsys):
         there = [x.name for x in table.schema().fields]
         assert {x.name for x in contract.columns if x.optional} <= set(there), name
         assert not old_checks(table.metadata().configuration, contract), name
-        found = table.to_pyarrow_table()
+        found = table.to_pyarrow_dataset().to_table()
         assert found.select(rows[name].column_names).equals(rows[name]), name
         for column in lacked.get(name, {"columns": []})["columns"]:
             assert found[column].null_count == found.num_rows

@@ -54,5 +54,5 @@ def test_its_tasks_route_the_lake_and_one_that_cannot_is_not_tried_again(airflow
     done = airflow("dags", "test", "clwl")
     assert done.returncode == 0, (done.stdout + done.stderr)[-3000:]
     assert (lake / "observed_routes").is_dir()
-    assert DeltaTable(lake / "outcomes").to_pyarrow_table().num_rows == 200
+    assert DeltaTable(lake / "outcomes").to_pyarrow_dataset().to_table().num_rows == 200
     assert (tmp_path / "reports" / "report.html").is_file()

@@ -49,5 +49,5 @@ def test_its_ops_route_the_lake_and_one_that_cannot_is_not_tried_again(run, tmp_
     assert main(["generate", "--lake", str(lake), "--messages", "200", "--quiet"]) == 0
     code, said = run()
     assert code == 0, said[-3000:]
-    assert DeltaTable(lake / "outcomes").to_pyarrow_table().num_rows == 200
+    assert DeltaTable(lake / "outcomes").to_pyarrow_dataset().to_table().num_rows == 200
     assert (tmp_path / "reports" / "report.html").is_file()

@@ -33,7 +33,7 @@ def test_it_reads_outcomes_where_they_are(tmp_path):
         capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr[-3000:]
-    rows = outcomes.to_pyarrow_table(columns=["qmgr", "put_seq", "reason"]).to_pylist()
+    rows = outcomes.to_pyarrow_dataset().to_table(columns=["qmgr", "put_seq", "reason"]).to_pylist()
     expected = sorted((x["qmgr"], x["put_seq"]) for x in rows if x["reason"] == 0)
     assert done.stdout.splitlines()[-1] == repr(expected)
     assert expected

@@ -49,7 +49,12 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
     )
     assert done.returncode == 0, done.stdout + done.stderr[-4000:]
     for form in ("json", "avro"):
-        rows = DeltaTable(str(tmp_path / form / "messages")).to_pyarrow_table().to_pylist()
+        rows = (
+            DeltaTable(str(tmp_path / form / "messages"))
+            .to_pyarrow_dataset()
+            .to_table()
+            .to_pylist()
+        )
         good = [x for x in rows if x["qmgr"] is not None]
         assert len(rows) - len(good) == 2
         assert sorted(int(bytes(x["message_id"])) for x in good) == [*range(80)]

@@ -51,8 +51,13 @@ def test_its_materialized_views_are_those_of_the_lake(tmp_path):
     )  # fmt: skip
     assert "Run is COMPLETED" in done.stdout + done.stderr, (done.stdout + done.stderr)[-3000:]
     made = folder / "spark-warehouse"
-    shares = DeltaTable(made / "share_per_hour").to_pyarrow_table().to_pylist()
+    shares = DeltaTable(made / "share_per_hour").to_pyarrow_dataset().to_table().to_pylist()
     assert in_order(shares) == view_of(lake, "share_per_hour")
-    failed = DeltaTable(made / "failures_per_hour").to_pyarrow_table()["messages"].to_pylist()
-    outcomes = DeltaTable(lake / "outcomes").to_pyarrow_table()["reason"].to_pylist()
+    failed = (
+        DeltaTable(made / "failures_per_hour")
+        .to_pyarrow_dataset()
+        .to_table()["messages"]
+        .to_pylist()
+    )
+    outcomes = DeltaTable(lake / "outcomes").to_pyarrow_dataset().to_table()["reason"].to_pylist()
     assert sum(failed) == sum(x != 0 for x in outcomes) > 0

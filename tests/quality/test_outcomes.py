@@ -9,6 +9,7 @@ from datetime import timedelta
 
 import pytest
 from deltalake import DeltaTable, write_deltalake
+from pyarrow.compute import field
 from small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
 from waiting_worlds import routed_lake
 from worlds import put_rows
@@ -157,7 +158,9 @@ def _corrupt(lake, name):
     if change == "DELETE":
         found.delete(whose)
     elif change == "INSERT":
-        rows = found.to_pyarrow_table(filters=[("qmgr", "=", name), ("put_seq", "=", 10)])
+        rows = found.to_pyarrow_dataset().to_table(
+            filter=(field("qmgr") == name) & (field("put_seq") == 10)
+        )
         write_deltalake(found, rows, mode="append")
     else:
         found.update(change, predicate=whose)

@@ -154,7 +154,7 @@ def test_a_snapshot_beyond_memory_is_judged_by_spark(lake):
 def test_rows_are_judged_in_one_order_however_they_lie(lake):
     """Rules keep the first rows that fail, and show them in the order in which they meet them."""
     before = read_rows(lake, "BAD", 1000).arrow["queues"]
-    lying = DeltaTable(lake.path("queues")).to_pyarrow_table()
+    lying = DeltaTable(lake.path("queues")).to_pyarrow_dataset().to_table()
     backwards = lying.take(list(reversed(range(lying.num_rows))))
     write_deltalake(lake.path("queues"), backwards, mode="overwrite")
     assert read_rows(lake, "BAD", 1000).arrow["queues"].equals(before)

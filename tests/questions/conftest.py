@@ -72,12 +72,12 @@ def lake(spark, tmp_path_factory):
 
 @pytest.fixture(scope="package")
 def outcomes(lake):
-    return DeltaTable(lake.path("outcomes")).to_pyarrow_table().to_pylist()
+    return DeltaTable(lake.path("outcomes")).to_pyarrow_dataset().to_table().to_pylist()
 
 
 @pytest.fixture(scope="package")
 def sizes(lake):
-    rows = DeltaTable(lake.path("messages")).to_pyarrow_table().to_pylist()
+    rows = DeltaTable(lake.path("messages")).to_pyarrow_dataset().to_table().to_pylist()
     return {(x["qmgr"], x["put_seq"]): x["msg_length"] for x in rows}
 
 

@@ -54,7 +54,9 @@ def starve(worker: int) -> None:
 
 def append_again(folder: str) -> None:
     """Append rows that are there already."""
-    write_deltalake(folder, DeltaTable(folder).to_pyarrow_table().slice(0, 3), mode="append")
+    write_deltalake(
+        folder, DeltaTable(folder).to_pyarrow_dataset().to_table().slice(0, 3), mode="append"
+    )
 
 
 def compact(folder: str) -> None:

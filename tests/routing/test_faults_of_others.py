@@ -33,7 +33,7 @@ def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
 def made_anew(world: World, old: Path) -> None:
     """Let the same messages be another table, whose versions mean something else."""
     place = Path(world.lake.path("messages"))
-    rows = DeltaTable(place.rename(old)).to_pyarrow_table()
+    rows = DeltaTable(place.rename(old)).to_pyarrow_dataset().to_table()
     for at in range(4):
         write_deltalake(place, rows.take([*range(at, len(rows), 4)]), mode="append")
 
@@ -66,7 +66,7 @@ def merged(world: World) -> None:
     """Let the messages that wait come by a MERGE that changes one which is routed."""
     messages = DeltaTable(world.lake.path("messages"))
     version = messages.version()
-    rows = messages.to_pyarrow_table()
+    rows = messages.to_pyarrow_dataset().to_table()
     messages.restore(version - 1)
     equal = (f"(t.{x} = s.{x} OR (t.{x} IS NULL AND s.{x} IS NULL))" for x in rows.column_names)
     same = " AND ".join(equal)
@@ -89,7 +89,7 @@ def damage_memory(world: World, change: Callable[[bytes], bytes | None]) -> None
     """Change what queue managers remember, all but some of them, in a commit as by hand."""
     folder = world.lake.path("router_memory")
     table = DeltaTable(folder)
-    rows = table.to_pyarrow_table()
+    rows = table.to_pyarrow_dataset().to_table()
     payloads = [change(x) for x in rows["payload"].to_pylist()]
     changed = rows.set_column(3, rows.schema.field("payload"), [pa.array(payloads, pa.binary())])
     write_deltalake(folder, changed, mode="overwrite")

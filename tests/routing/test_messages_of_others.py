@@ -92,7 +92,7 @@ def routed(lake: Lake, engine: str) -> RunSummary:
 
 def rows(lake: Lake, table: str) -> list[dict[str, Any]]:
     """A table's rows as delta-rs reads them, without the moment at which they were set aside."""
-    found = DeltaTable(lake.path(table)).to_pyarrow_table().to_pylist()
+    found = DeltaTable(lake.path(table)).to_pyarrow_dataset().to_table().to_pylist()
     return sorted(({x: y for x, y in row.items() if x != "rejected_at"} for row in found), key=repr)
 
 

@@ -59,7 +59,7 @@ def test_delta_rs_and_duckdb_read_what_was_routed(spark: SparkSession, tmp_path:
     lake = Lake(spark, str(tmp_path))
     _fill(lake)
     assert route(lake, RouteOptions(state_partitions=1)).by_reason == {"0": 8}
-    routed = DeltaTable(lake.path("outcomes")).to_pyarrow_table()
+    routed = DeltaTable(lake.path("outcomes")).to_pyarrow_dataset().to_table()
     rows = duckdb.sql("SELECT dest_qmgr, count(*) FROM routed GROUP BY ALL").fetchall()
     assert sorted(rows) == sorted((name, 2) for name in NAMES[1:])
     assert routed.column_names == OUTCOMES.names

@@ -96,7 +96,8 @@ def _rows(lake: Path, table: Table) -> pa.Table:
     """All rows of a table in one order, less the moment of the run."""
     rows = (
         DeltaTable(str(lake / table.name))
-        .to_pyarrow_table()
+        .to_pyarrow_dataset()
+        .to_table()
         .drop_columns([name for name in table.names if name in OF_THE_RUN])
     )
     simple = [f.name for f in rows.schema if not pa.types.is_nested(f.type)]

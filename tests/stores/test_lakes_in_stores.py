@@ -44,7 +44,11 @@ def append_more(lake):
     """A producer appends a few messages, by a writer of its own."""
     place = f"{lake}/messages"
     table = DeltaTable(place, storage_options=access.options(place))
-    rows = table.to_pyarrow_table().sort_by([("qmgr", "ascending"), ("put_seq", "ascending")])
+    rows = (
+        table.to_pyarrow_dataset()
+        .to_table()
+        .sort_by([("qmgr", "ascending"), ("put_seq", "ascending")])
+    )
     later = pc.add(rows["put_seq"], 10**9).slice(0, 1_000)
     at = rows.column_names.index("put_seq")
     write_deltalake(table, rows.slice(0, 1_000).set_column(at, "put_seq", later), mode="append")

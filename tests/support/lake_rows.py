@@ -60,7 +60,7 @@ def _comparable(lake, table):
     if table != "runs":
         return rows_of(lake, table)
     place = f"{lake}/{table}"
-    found = DeltaTable(place, storage_options=access.options(place)).to_pyarrow_table()
+    found = DeltaTable(place, storage_options=access.options(place)).to_pyarrow_dataset().to_table()
     return Counter(map(repr, found.select(COUNTED).to_pylist()))
 
 

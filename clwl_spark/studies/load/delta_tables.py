@@ -78,7 +78,7 @@ def _content(table: DeltaTable, size: int) -> str:
 def _rows(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
     """The rows of a table; where versions before these are loaded, those appended since."""
     if versions.start == 0:
-        return table.to_pyarrow_table()
+        return table.to_pyarrow_dataset().to_table()
     schema = pa.schema(table.schema().to_arrow())
     parts = [schema.empty_table()]
     for version in versions:
