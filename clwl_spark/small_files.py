@@ -11,6 +11,8 @@ LONGEST: Final = 16 << 20
 """In bytes."""
 _LONGEST_TOML: Final = 1 << 20
 _DEEPEST: Final = 50
+_NO_FILE: Final = (errno.EINVAL, errno.EISDIR)
+"""Of a pipe or a device, and of a folder."""
 
 
 def read_small_text(path: Path, longest: int = LONGEST) -> str:
@@ -41,9 +43,9 @@ def read_toml(path: Path) -> tuple[dict[str, Any], str]:
         values = tomllib.loads(text)
         _depth(values)
     except OSError as error:
-        why = "no file" if path.exists() and not path.is_file() else error.strerror
+        why = "no file" if error.errno in _NO_FILE else error.strerror
         raise UsageError(f"{path}: {why}; give a TOML file") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except ValueError as error:  # Of TOML, of UTF-8, and of a number with too many digits.
         raise UsageError(f"{path} is not TOML: {error}") from error
     except RecursionError as error:
         raise UsageError(f"{path} is not TOML: lists or tables too deep in one another") from error
