@@ -30,6 +30,7 @@ Unread = NDArray[np.bool_] | None
 
 _MOMENT: Final = pa.timestamp("us", tz="UTC")
 _MICROS: Final = {"s": SECOND, "ms": MILLISECOND, "us": 1}
+_NANOS: Final = 1_000
 
 
 def in_type(
@@ -82,7 +83,7 @@ def _plain(cells: pa.Array, wanted: pa.DataType) -> tuple[pa.Array, Unread]:
         return _moments(cells)
     if cells.type == wanted:
         return cells, None
-    if pa.types.is_integer(wanted):
+    if pa.types.is_integer(wanted) and not pa.types.is_null(cells.type):
         return _whole_numbers(cells, wanted)
     return cells.cast(wanted), None
 
@@ -129,16 +130,22 @@ def _moments(cells: pa.Array) -> tuple[pa.Array, Unread]:
     """Text, days, or moments of any unit; without a zone they are in UTC."""
     kind = cells.type
     if pa.types.is_timestamp(kind):
-        unit = kind.unit
+        numbers, unit = cells.view(pa.int64()), kind.unit
         if unit == "ns":
-            cells = pc.floor_temporal(cells.cast(pa.timestamp("ns")), unit="microsecond")
-            cells, unit = cells.cast(pa.timestamp("us")), "us"
-        found = _in_micros(cells.view(pa.int64()), _MICROS[unit])
+            numbers, unit = _whole_micros(numbers), "us"
+        found = _in_micros(numbers, _MICROS[unit])
     elif pa.types.is_date(kind):
         found = _in_micros(cells.cast(pa.date32()).view(pa.int32()).cast(pa.int64()), DAY)
     else:
         found = _in_micros(_spelled(_texts(cells)[0]).view(pa.int64()), 1)
     return _less(cells, found)
+
+
+def _whole_micros(nanos: pa.Array) -> pa.Array:
+    """Cut towards the past; Arrow's own rounding of moments overflows at the least of them."""
+    micros = pc.divide(nanos, _NANOS)
+    is_later = pc.greater(pc.multiply(micros, _NANOS), nanos)
+    return pc.subtract(micros, is_later.cast(pa.int64()))
 
 
 def _in_micros(numbers: pa.Array, micros: int) -> pa.Array:
