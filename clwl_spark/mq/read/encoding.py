@@ -117,11 +117,11 @@ def _guessed(data: bytes) -> str:
     """Decode by what the bytes look like."""
     if data.startswith(_UTF16_MARKS):
         return data.decode("utf-16", errors="replace")
-    encoding = unmarked(data)
+    encoding = "utf-8" if data.startswith(codecs.BOM_UTF8) else unmarked(data)
     if encoding:
         return _named(data, encoding)
     try:
-        return data.decode("utf-8-sig")
+        return data.decode()
     except UnicodeDecodeError:
         return data.decode("latin-1")
 

@@ -1,0 +1,126 @@
+"""What bytes tell of their encoding where nobody names it, and which are no text."""
+
+import bz2
+import codecs
+import gzip
+import lzma
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from clwl_spark.mq.read.encoding import decode, ebcdic_page, is_binary, packed, unmarked
+
+SCRIPT = "DEFINE QLOCAL(ORDERS) +\n  DESCR('[new] orders')\n"
+OPEN_SYSTEMS = SCRIPT.encode("cp037").translate(bytes.maketrans(b"\xba\xbb\x25", b"\xad\xbd\x15"))
+"""Code page 1047, with the line ends of z/OS UNIX."""
+
+
+@pytest.mark.parametrize(
+    ("data", "page"),
+    [
+        (SCRIPT.encode("cp037"), "cp037"),
+        (SCRIPT.encode("cp500"), "cp500"),
+        (OPEN_SYSTEMS, "cp1047"),
+    ],
+)
+def test_square_brackets_tell_the_page_of_ebcdic(data, page):
+    assert ebcdic_page(data) == page
+    assert decode(data) == SCRIPT
+
+
+def test_without_a_pair_of_brackets_the_page_is_1047():
+    assert ebcdic_page("DEFINE QLOCAL(ORDERS)".encode("cp037")) == "cp1047"
+    assert ebcdic_page("DEFINE QLOCAL(ORDERS) DESCR('[')".encode("cp037")) == "cp1047"
+
+
+def test_fewer_than_sixteen_bytes_tell_of_no_ebcdic():
+    data = "DEFINE QLOCAL(A)".encode("cp037")
+    assert (ebcdic_page(data), ebcdic_page(data[:15])) == ("cp1047", None)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"",
+        b"@" * 80,
+        ("\u00e9\u00e8" * 20).encode(),
+        ("\u00e9\u00e8" * 20).encode()[:-1],
+        ("Gr\u00f6\u00dfe \u00e4ndern " * 9).encode("latin-1"),
+        bytes(range(256)),
+    ],
+    ids=["empty", "at signs", "UTF-8", "UTF-8 that is cut", "Latin-1", "all bytes"],
+)
+def test_other_bytes_are_taken_for_neither_ebcdic_nor_utf_16(data):
+    assert unmarked(data) is None
+
+
+@pytest.mark.parametrize("length", [80, 121, 133])
+def test_a_data_set_is_cut_into_records_that_keep_their_indentation(length):
+    lines = ["DEFINE QLOCAL(A) -", "", "  DESCR('" + "x" * (length - 11) + "')"]
+    data = "".join(x.ljust(length) for x in lines).encode("cp037")
+    assert decode(data).split("\n") == lines
+
+
+@pytest.mark.parametrize("text", ["A" * 161, "A" * 100 + "\n" + "B" * 59])
+def test_ebcdic_that_has_line_ends_or_no_whole_records_is_not_cut(text):
+    assert decode(text.encode("cp037"), "ebcdic") == text
+
+
+def test_ascii_is_never_cut_into_records():
+    assert decode(b"A" * 160, "ascii") == "A" * 160
+
+
+@pytest.mark.parametrize("name", ["cp1047", "CP-1047", "ibm_1047", "IBM1047"])
+def test_a_page_may_be_spelt_as_ibm_and_as_python_do(name):
+    assert decode(OPEN_SYSTEMS, name) == SCRIPT
+
+
+def test_a_named_encoding_goes_before_what_the_bytes_look_like():
+    assert decode("\u00e4".encode(), "latin-1") == "\u00c3\u00a4"
+    assert decode(b"A\xe4B", "utf-8") == "A\ufffdB"
+
+
+@settings(derandomize=True, deadline=None, max_examples=60)
+@given(
+    st.lists(st.text("AZ (')\u00e4\u20ac\U0001f600", min_size=1), min_size=1),
+    st.sampled_from(["\n", "\r\n", "\r"]),
+    st.sampled_from(["utf-8", "utf-16-le", "utf-16-be"]),
+)
+def test_a_text_with_a_byte_order_mark_comes_back_with_line_feeds(lines, end, encoding):
+    data = ("\ufeff" + end.join(lines)).encode(encoding)
+    assert decode(data) == decode(data, encoding) == "\n".join(lines)
+
+
+def test_the_mark_of_utf_8_counts_though_a_byte_behind_it_means_nothing():
+    data = codecs.BOM_UTF8 + b"DEFINE QLOCAL(A) DESCR('\xe4')"
+    assert decode(data) == "DEFINE QLOCAL(A) DESCR('\ufffd')"
+
+
+def test_utf_16_that_is_cut_within_a_character_loses_that_one():
+    assert decode(SCRIPT.encode("utf-16-le")[:13]) == "DEFINE\ufffd"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("", False),
+        ("\x1b[0m\tA\f\r\n" * 9, False),
+        ("\0" * 5 + "A" * 95, False),
+        ("\0" * 6 + "A" * 94, True),
+        ("A" * 400 + "\0" * 400, False),
+        ("a@b c@d", False),
+        ("\u00c4\u00c5\u00c6@\u00d8\u00d3", True),
+    ],
+    ids=["empty", "terminal", "a twentieth", "more", "far behind", "addresses", "EBCDIC"],
+)
+def test_many_control_characters_or_blanks_of_ebcdic_make_a_file_binary(text, expected):
+    assert is_binary(text) is expected
+
+
+@pytest.mark.parametrize(
+    ("pack", "by"),
+    [(gzip.compress, "gzip"), (bz2.compress, "bzip2"), (lzma.compress, "xz"), (bytes, "")],
+)
+def test_a_packed_file_tells_what_packed_it(pack, by):
+    assert packed(decode(pack(SCRIPT.encode()))) == by
