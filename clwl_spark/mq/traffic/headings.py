@@ -11,7 +11,7 @@ from typing import Final
 from clwl_spark.mq.traffic.records import LocalMoment
 
 _HEADING: Final = re.compile(
-    r"^\s*(?:\d* ?:)?\s*[*#]+\s*"
+    r"^[ \t]*+(?:\d* ?:)?[ \t]*+[*#]+[ \t]*"
     r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?)\s*$",
     re.MULTILINE,
 )

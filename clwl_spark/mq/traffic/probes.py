@@ -25,7 +25,7 @@ from clwl_spark.mq.traffic.records import (
 )
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
-SIGN: Final = re.compile(r"^AMQ86\d\d[A-Z]?: DSPMQRTE |^\s*OperationType: ", re.MULTILINE)
+SIGN: Final = re.compile(r"^AMQ86\d\d[A-Z]?: DSPMQRTE |^[^\S\n]*OperationType: ", re.MULTILINE)
 KIND: Final = "probe"
 _FIELD: Final = re.compile(r"\s*(\w+): ?(?:X?'(.*?)\s*'|(.*?))\s*")
 _REASONS: Final = {x.replace("_", "").upper(): code for code, x in REASON_TEXTS.items()}

@@ -20,7 +20,7 @@ from clwl_spark.mq.traffic.records import (
     local_moment,
 )
 
-SIGN: Final = re.compile(r"^\s*AMQ8417[A-Z]?:|^\s*CHSTATUS\(", re.MULTILINE)
+SIGN: Final = re.compile(r"^[^\S\n]*(?:AMQ8417[A-Z]?:|CHSTATUS\()", re.MULTILINE)
 _COUNTER: Final = "CHSTATUS MSGS"
 
 
