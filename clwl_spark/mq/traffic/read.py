@@ -88,7 +88,7 @@ def records_of(text: str, first_line: int = 1) -> Recorded:
         if amqsact.STARTS.search(head):
             return _documents(amqsact.records_of_amqsact(text), text, first_line)
         if (reader := _reader(head)) is not None:
-            return _items(reader(text))
+            return _items(reader(text), first_line)
     return _documents(documents_of(text), text, first_line)
 
 
@@ -97,10 +97,11 @@ def _reader(head: str) -> Callable[[str], Items] | None:
     return next((read for sign, read in _TEXTS if sign.search(head)), None)
 
 
-def _items(items: Items) -> Recorded:
+def _items(items: Items, first_line: int) -> Recorded:
     """The items of a text by what they are."""
     found = Recorded([], [], Counter(), Operations())
-    for line, item in items:
+    for own, item in items:
+        line = first_line - 1 + own
         if isinstance(item, Record):
             found.records.append((line, item))
         elif isinstance(item, Unusable):

@@ -85,7 +85,10 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
     """
     pattern = beginnings(data)
     if pattern is None:
-        yield replace(file, data=text_of(data[: file.stop], file.start).encode(errors="replace"))
+        text = text_of(data[: file.stop], file.start)
+        # Counted from the end: a line that names fields may have been put before the new ones.
+        first = max(1, 1 + lines_of(data, 0, file.stop) - text.count("\n"))
+        yield replace(file, line=first, data=text.encode(errors="replace"))
         return
     has_handles = bool(_HANDLES.search(data[:_LOOKED_AT]))
     begin = 0 if has_handles else file.start

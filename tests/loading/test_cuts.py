@@ -1,0 +1,155 @@
+"""A file that is still written, cut at every byte: whole records are taken, half ones wait."""
+
+import json
+from itertools import accumulate
+
+import pytest
+from loading.tool_texts import SMF_WQ
+
+from clwl_spark.mq.read.records import Broken
+from clwl_spark.mq.traffic import records_of, text_of
+from clwl_spark.mq.traffic.cuts import beginnings, whole_size
+from clwl_spark.mq.traffic.documents import documents_of, is_cut
+
+SAMPLE = 'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"}'
+TYPE = "# TYPE ibmmq_queue_mqput_mqput1_count counter\n"
+AWKWARD = 'a "}]" \\ {[ \u00e4'
+
+
+def scrape(minute, value):
+    return f"# 2026-09-14T08:0{minute}:00Z\n{TYPE}{SAMPLE} {value}\n"
+
+
+def activity(number):
+    return f"MonitoringType: MQI Activity Trace\nSeqNumber: {number}\n{'=' * 30}\n\n"
+
+
+def test_a_document_on_one_line_waits_until_its_last_brace_has_come():
+    lines = [json.dumps({"n": [x, AWKWARD]}, ensure_ascii=False).encode() + b"\n" for x in range(3)]
+    data, start = b"".join(lines), 0
+    for end in accumulate(map(len, lines)):
+        assert {whole_size(data[:x]) for x in range(start, end - 1)} == {start}
+        assert (whole_size(data[: end - 1]), whole_size(data[:end])) == (end - 1, end)
+        start = end
+
+
+def test_a_document_over_many_lines_waits_though_its_lines_are_whole():
+    one = json.dumps({"eventSource": {"queueMgr": AWKWARD}, "eventData": {}}, indent=0).encode()
+    known = one.index(b":") + 1
+    sizes = {whole_size(one + b"\n" + one[:x]) for x in range(known, len(one))}
+    assert sizes == {len(one) + 1}
+
+
+def test_the_beginning_of_a_record_of_megabytes_is_found():
+    first = b'{"n": 1}\n'
+    assert whole_size(first + b'{"n":' + b" " * (2 << 20)) == len(first)
+
+
+def test_a_last_document_that_is_broken_does_not_wait():
+    data = b'{"n": 1}\n{"n": oops}\n'
+    assert whole_size(data) == len(data)
+
+
+def test_a_record_of_amqsact_waits_for_the_blank_line_behind_its_rule():
+    first, second = activity(0).encode(), activity(1).encode()
+    known = second.index(b"\n")
+    assert {whole_size(first + second[:x]) for x in range(known, len(second))} == {len(first)}
+    assert whole_size(first + second) == len(first + second)
+    assert [x.start() for x in beginnings(first).finditer(first + second)] == [0, len(first)]
+
+
+def test_a_line_of_smf_waits_until_it_has_all_fields():
+    head, row, *_ = SMF_WQ.encode().splitlines(keepends=True)
+    assert {whole_size(head + row[:x]) for x in range(len(row) - 1)} == {len(head)}
+    assert whole_size(head + row[:-1]) == len(head + row) - 1
+
+
+@pytest.mark.parametrize(
+    ("whole", "cut"),
+    [
+        (scrape(0, 10), scrape(1, 25)[:-2]),
+        (f"{TYPE}{SAMPLE} 1 9\n", f"# HELP it\n{TYPE}{SAMPLE} 2"),
+        (f"{SAMPLE} 10 1789372800000\n", f"{SAMPLE} 25 17893"),
+        ("MonitoringType: A\nPutCount: 10\n", "MonitoringType: B\nQueueName: 'Q'\nPutCount: 2"),
+    ],
+    ids=["moment", "type", "nothing", "report"],
+)
+def test_a_line_that_is_cut_takes_with_it_what_it_needs_above_it(whole, cut):
+    data = (whole + cut).encode()
+    assert beginnings(data) is None
+    assert whole_size(data) == len(whole)
+    assert whole_size(data + b"\n") == len(data) + 1
+
+
+@pytest.mark.parametrize("data", [b"", b"AMQ8417I: Display Channel Status details.\n  MSGS(1"])
+def test_where_nothing_tells_of_a_cut_all_is_whole(data):
+    assert whole_size(data) == len(data)
+
+
+def test_the_rest_of_a_file_gets_the_names_of_its_fields_only_where_it_needs_them():
+    head, first, second, _ = SMF_WQ.split("\n")
+    assert text_of(SMF_WQ.encode()) == SMF_WQ
+    assert text_of(SMF_WQ.encode(), len(head + first) + 2) == f"{head}\n{second}\n"
+    assert text_of((scrape(0, 1) + scrape(1, 2)).encode(), len(scrape(0, 1))) == scrape(1, 2)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("[", True), ('{"a": "}\\', True), ('{"a": "\\\\"}', False), ("{}}", False), ("x {", False)],
+)
+def test_brackets_within_texts_do_not_count(text, expected):
+    assert is_cut(text) is expected
+
+
+def items(text):
+    return [
+        (x.offset, "broken" if isinstance(x.item, Broken) else x.item) for x in documents_of(text)
+    ]
+
+
+def test_documents_may_stand_in_a_list_or_right_behind_one_another():
+    assert items('\ufeff[{"n": 1},\n {}]{"n": "\t"}') == [
+        (2, {"n": 1}),
+        (13, {}),
+        (16, {"n": "\t"}),
+    ]
+    assert items(" \n[]\n") == []
+
+
+@pytest.mark.parametrize(
+    "broken", ['{"n": [1,', "prose", pytest.param('{"n":' * 5_000, id="too deep")]
+)
+def test_a_broken_document_costs_itself_alone(broken):
+    text = f'{{}}\n{broken}\n{{"n": 2}}\n'
+    assert items(text) == [(0, {}), (3, "broken"), (4 + len(broken), {"n": 2})]
+
+
+def test_operations_of_a_broken_trace_are_not_taken_for_documents():
+    broken = '{"eventData": {"activityTrace": [\n{"hobj": 1},\n{"hobj": ?}]}}\n'
+    assert items(broken + '{"eventType": 1}') == [(0, "broken"), (len(broken), {"eventType": 1})]
+
+
+@pytest.mark.parametrize(
+    ("text", "taken", "refused"),
+    [("\n{oops\n", [], [102]), (f"{SAMPLE} 1\n{scrape(0, 1)}", [104], [101])],
+    ids=["JSON", "metrics"],
+)
+def test_lines_of_a_part_count_from_the_one_that_it_begins_with(text, taken, refused):
+    found = records_of(text, 101)
+    assert ([x for x, _ in found.records], [x.line for x in found.refused]) == (taken, refused)
+
+
+@pytest.mark.parametrize(
+    ("text", "more", "line"),
+    [
+        (scrape(0, 1), scrape(1, "many") + scrape(2, 3), 6),
+        (SMF_WQ, "too,few\n" + SMF_WQ.split("\n", 1)[1], 4),
+    ],
+    ids=["metrics", "SMF"],
+)
+def test_a_reject_in_a_file_that_grew_has_its_line_in_the_file(load, tmp_path, text, more, line):
+    file = tmp_path / "grows.txt"
+    file.write_text(text)
+    load(file, "--time-zone", "UTC")
+    file.write_text(text + more)
+    assert [x["line"] for x in load(file, "--time-zone", "UTC")["rejects"]] == [line]
