@@ -1,0 +1,145 @@
+"""Events and statistics, of amqsevt and of amqsmon, with fields left out, padded or wrong."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from clwl_spark.mq.traffic.events import event_records
+from clwl_spark.mq.traffic.monitoring import monitoring_items
+from clwl_spark.mq.traffic.records import Needless, RecordRefusedError, Unusable
+
+TIMES = {
+    "startDate": "2026-09-14",
+    "startTime": "23.45.00",
+    "endDate": "2026-09-15",
+    "endTime": "00.15.00",
+}
+
+
+def rows(kind, reason, data, **outer):
+    document = {
+        "eventSource": {"queueMgr": "SOURCE"},
+        "eventType": {"value": kind},
+        "eventReason": {"name": "Its Name", "value": reason},
+        "eventCreation": {"epoch": 86_400},
+        "eventData": data,
+    }
+    return [x.values for x in event_records(document | outer)]
+
+
+def test_a_channel_event_tells_type_and_other_end_without_padding():
+    data = {"channelName": "TO.QM2  ", "channelType": "Clussdr", "remoteQueueMgrName": "QM2 "}
+    data |= {"queueMgrName": "QM1   ", "reasonQualifier": "Channel Stopped Retry"}
+    assert rows(46, 2283, data) == [
+        {
+            "qmgr": "QM1",
+            "channel": "TO.QM2",
+            "at": datetime(1970, 1, 2, tzinfo=UTC),
+            "chltype": "CLUSSDR",
+            "remote_qmgr": "QM2",
+            "status": "RETRYING",
+            "reason": "Channel Stopped Retry",
+        }
+    ]
+
+
+def test_what_an_events_data_leave_blank_is_taken_from_its_head_or_is_null():
+    (row,) = rows(46, 2279, {"channelName": "C", "queueMgrName": " ", "remoteQueueMgrName": " "})
+    assert (row["qmgr"], row["reason"], row["status"]) == ("SOURCE", "Its Name", "STOPPED")
+    assert (row["chltype"], row["remote_qmgr"]) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("outer", "why"),
+    [
+        ({"eventSource": "QM1"}, "it has no queueMgrName"),
+        ({"eventCreation": {"timeStamp": "2026-09-14T08:00:00Z"}}, "it has no eventCreation"),
+        ({"eventCreation": {"epoch": 10**30}}, "it has no eventCreation"),
+        ({"eventReason": "Channel Started"}, "0 is no reason of a channel event"),
+    ],
+)
+def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
+    with pytest.raises(RecordRefusedError, match=why):
+        rows(46, 2282, {"channelName": "C"}, **outer)
+
+
+@pytest.mark.parametrize(
+    ("kind", "reason"),
+    [(44, 2016), (44, 2222), (45, 2053), (46, 2234), (46, 2371), (99, 2412)],
+    ids=["get inhibited", "active", "performance", "auto-definition", "TLS", "command"],
+)
+def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason):
+    assert rows(kind, reason, {"queueName": "A", "channelName": "C"}) == []
+
+
+@pytest.mark.parametrize(
+    ("data", "put"),
+    [
+        ({"queueName": "A", "objectQmgrName": "QM9 "}, ("QUEUE", "A", "QM9")),
+        ({"queueName": " ", "objectName": "B"}, ("QUEUE", "B", "")),
+        ({"topicString": "news/today"}, ("TOPIC", "news/today", "")),
+    ],
+)
+def test_a_put_that_failed_is_to_a_queue_or_to_a_topic_string(data, put):
+    (row,) = rows(44, 2085, data)
+    assert (row["object_type"], row["object_name"], row["object_qmgr"]) == put
+
+
+def test_an_idle_queue_is_counted_by_statistics_and_not_by_accounting():
+    queues = [{"qName": "IDLE"}, None, {"qName": "BUSY", "puts": ["1", 20], "put1s": 300}]
+    data = {**TIMES, "qStatisticsData": queues, "qAccountingData": queues}
+    counted = [[(x["object_name"], x["messages"]) for x in rows(y, 0, data)] for y in (165, 168)]
+    assert counted == [[("IDLE", 0), ("BUSY", 321)], [("BUSY", 321)]]
+
+
+def test_an_interval_may_pass_midnight():
+    (row,) = rows(165, 0, {**TIMES, "qStatisticsData": [{"qName": "A"}]})
+    assert (row["to_time"].when - row["from_time"].when).total_seconds() == 1_800
+
+
+@pytest.mark.parametrize(
+    ("channel", "times", "why"),
+    [
+        ({"msgs": -1}, {}, "-1 is no count"),
+        ({"msgs": [1, 1.5]}, {}, "1.5 is no count"),
+        ({"msgs": True}, {}, "True is no count"),
+        ({"msgs": 2**63}, {}, "no count that a bigint has room for"),
+        ({"channelName": ""}, {}, "it has no channelName"),
+        ({}, {"endTime": None}, "endDate and endTime: "),
+    ],
+)
+def test_statistics_that_count_nothing_that_can_be_are_refused(channel, times, why):
+    one = {"channelName": "C", "channelType": "Clussdr", "msgs": 2**63 - 1}
+    assert rows(166, 0, {**TIMES, "chlStatisticsData": [one]})[0]["messages"] == 2**63 - 1
+    with pytest.raises(RecordRefusedError, match=why):
+        rows(166, 0, {**TIMES, **times, "chlStatisticsData": [one | channel]})
+
+
+def report(kind, *lines):
+    """Six lines, and those given."""
+    head = [f"MonitoringType: {kind}", "QueueManager: 'QM1   '"]
+    times = [f"Interval{x[0].upper()}{x[1:]}: '{value}'" for x, value in TIMES.items()]
+    return "\n".join([*head, *times, *lines, ""])
+
+
+def test_a_group_of_amqsmon_has_only_its_own_fields():
+    first = ["QueueStatistics: 0", "  QueueName: 'A'", "  PutCount: [1, 2]", "  Put1Count: [4, 8]"]
+    second = ["QueueStatistics: 1", "  QName: 'B'", "  PutCount: 5", "  GetCount: [9, 9]"]
+    text = "QueueName: 'BEFORE'\n" + report("QueueStatistics", *first, *second)
+    names = ("qmgr", "object_name", "messages")
+    found = [(line, *map(x.values.get, names)) for line, x in monitoring_items(text)]
+    assert found == [(2, "QM1", "A", 15), (2, "QM1", "B", 5)]
+
+
+def test_a_report_of_amqsmon_that_gives_no_row_says_why_and_the_next_is_read():
+    channel = ["ChannelStatistics: 0", "ChannelName: 'C'", "ChannelType: Clussdr"]
+    text = report("Weather") + report("MQIAccounting", "PutCount: [1, 1]")
+    text += report("ChannelStatistics", *channel, "MsgCount: many")
+    text += report("ChannelStatistics", *channel, "RemoteQmgr: 'QM2'", "MsgCount: 3")
+    *others, (line, last) = monitoring_items(text)
+    assert others == [
+        (1, Unusable("MonitoringType: Weather", "it is no MonitoringType that is known")),
+        (7, Needless("MQIAccounting")),
+        (14, Unusable("ChannelStatistics", "'many' is no count")),
+    ]
+    assert (line, last.values["remote_qmgr"], last.values["messages"]) == (24, "QM2", 3)
