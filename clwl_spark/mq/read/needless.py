@@ -21,7 +21,8 @@ _CHANNELS: Final = {
     "channel": _CLUSTER_CHANNELS.union(MESSAGE_CHANNEL_TYPES),
 }
 """Kind -> the channel types of which it gives rows."""
-_CHLTYPE: Final = re.compile(r"\bCHLTYPE\s*\(\s*'?(\w+)", re.IGNORECASE)
+_CHLTYPE: Final = re.compile(r"(?:[^']|'[^']*+')*?\bCHLTYPE\s*\(\s*'?(\w+)", re.IGNORECASE)
+"""The first one outside of quotes."""
 _ACTING: Final = {"REFRESH": "REFRESH", "REF": "REFRESH", "RESET": "RESET"}
 _SYNONYMS: Final = {"CHL": "CHANNEL"}
 _ASKING: Final = frozenset({"DIS", "DISPLAY", *ENDS})
@@ -115,6 +116,6 @@ def _command(script: Script) -> str | None:
 
 def _other_channel(script: Script) -> str | None:
     """A channel of a kind that gives no row; None = of another one."""
-    found = _CHLTYPE.search(script.text)
+    found = _CHLTYPE.match(script.text)
     chltype = found[1].upper() if found else ""
     return f"{chltype} channel" if chltype and chltype not in _CHANNELS["channel"] else None
