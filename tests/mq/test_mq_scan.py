@@ -152,3 +152,43 @@ def test_output_within_an_answer_has_the_line_of_its_item():
     item = '{"completionCode": 0, "text": ["AMQ8409I: Display Queue details.", "  QUEUE(%s)"]}'
     found = events('{"commandResponse": [', item % "A" + ",", "", item % "B", "]}")
     assert found == [Shown(2, "queue", {"QUEUE": "A"}), Shown(4, "queue", {"QUEUE": "B"})]
+
+
+@pytest.mark.parametrize(
+    ("item", "kind"),
+    [
+        ('{"queue": "A", "clusqmgr": "QM2"}', "queue"),
+        ('{"channel": "C", "clusqmgr": "QM2", "status": "RUNNING"}', "clusqmgr"),
+        ('{"channel": "C"}', "channel"),
+        ('{"channel": "C", "status": "RUNNING"}', "status"),
+        ('{"qmname": "QM1", "status": "RUNNING"}', "qmstatus"),
+        ('{"profile": "A", "entity": "apps", "authlist": ["put"]}', "authrec"),
+        ('{"conn": "0A", "channel": "C"}', ""),
+    ],
+)
+def test_an_object_in_json_is_of_the_kind_that_its_keys_tell(item, kind):
+    assert [x.kind for x in events(item)] == [kind]
+
+
+def test_values_of_json_are_those_of_a_display():
+    (shown,) = events('{"namelist": "N ", "names": [" A", "B "], "descr": null, "namcount": 0}')
+    assert shown.attributes == {"NAMELIST": "N", "NAMES": "A,B", "DESCR": "", "NAMCOUNT": "0"}
+
+
+def test_answers_in_a_list_are_opened_and_an_item_that_failed_shows_nothing():
+    assert kinds(
+        '[{"commandResponse": [',
+        ' {"completionCode": 2, "parameters": {"queue": "A"}},',
+        ' {"completionCode": 0, "parameters": {"queue": "B"}}]},',
+        ' {"commandResponse": [{"parameters": {"descr": "of nothing"}}]}]',
+    ) == [(Shown, 3), (Broken, 4)]
+
+
+def test_documents_behind_a_list_that_breaks_off_are_read():
+    found = kinds('[{"queue": "A"},', ' {"queue": "B"},', ' {"que', '{"queue": "C"}')
+    assert found == [(Shown, 1), (Shown, 2), (Broken, 2), (Shown, 4)]
+
+
+@pytest.mark.parametrize("first", ["[mqm@host ~]$ ls", "{{ header }}", '{"name": "x"}', "[1]"])
+def test_a_script_that_only_begins_like_json_is_a_script(first):
+    assert kinds(first, "DEF QL(A)") == [(Other, 1), (Script, 2)]
