@@ -111,6 +111,7 @@ def test_a_misspelt_command_is_told_within_a_here_document_and_not_behind_it():
         ("  , clwlrank(3)", "an attribute that no line before goes on with"),
         ("print(x)", None),
         ("see cluster(K)", None),
+        ("cluster names (two)", None),
         ("the qlocal is new", None),
     ],
 )
