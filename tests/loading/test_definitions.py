@@ -1,0 +1,135 @@
+"""What a configuration event makes of the rows of its object, and of whose rows."""
+
+import json
+
+import pytest
+
+from clwl_spark.studies.load.definitions import Definitions
+from clwl_spark.tables import TABLES
+
+
+def row(table, **cells):
+    usual = {"snapshot_id": "S1", "observer": "*", "qmgr": "QM1", "source": "base:1"}
+    return table, dict.fromkeys(TABLES[table].names) | usual | cells
+
+
+def queue(name="Q", cluster="K", **more):
+    return row("queues", queue=name, cluster=cluster, qtype="QLOCAL", **more)
+
+
+def receiver(cluster="K", **more):
+    return row("cluster_channels", channel="TO.QM1", cluster=cluster, **more)
+
+
+def event(object_type, name, change="CHANGED", **attributes):
+    told = {"change": change, "attributes": json.dumps(attributes), "source": "events:7"}
+    return {"qmgr": "QM1", "object_type": object_type, "object_name": name, **told}
+
+
+def changes(rows, *events):
+    definitions = Definitions({x: [y for of, y in rows if of == x] for x, _ in rows})
+    before = dict(definitions.rows)
+    for one in events:
+        definitions.take(one)
+    return [*definitions.changes_since(before)]
+
+
+def brief(found, *names):
+    return [(x.change, *(x.row[name] for name in names)) for x in found]
+
+
+def test_what_an_event_tells_is_changed_and_what_it_does_not_tell_stays():
+    known = queue(clwlrank=3, clwlprty=1, put_enabled=True, altered="then")
+    (change,) = changes([known], event("QUEUE", "Q", clwlprty=0, put_enabled=False))
+    expected = queue(clwlrank=3, clwlprty=0, put_enabled=False, source="events:7")[1]
+    del expected["snapshot_id"]
+    assert (change.table, change.change, change.source) == ("queues", "CHANGED", "events:7")
+    assert change.row == expected
+
+
+def test_an_attribute_that_is_no_column_of_the_objects_table_is_left_out():
+    told = event("CHANNEL", "TO.QM1", clwlwght=20, xmitq="XQ")
+    (change,) = changes([receiver()], told)
+    assert (change.row["clwlwght"], "xmitq" in change.row) == (20, False)
+
+
+def test_everybodys_row_and_the_owners_own_change_and_the_views_of_others_stay():
+    rows = [queue(observer=x) for x in ("*", "QM1", "QM2")]
+    altered = changes(rows, event("QUEUE", "Q", clwlrank=5))
+    assert brief(altered, "observer") == [("CHANGED", "*"), ("CHANGED", "QM1")]
+    deleted = changes(rows, event("QUEUE", "Q", "DELETED"))
+    assert brief(deleted, "observer") == [("REMOVED", "*"), ("REMOVED", "QM1")]
+
+
+def test_objects_of_another_name_type_or_queue_manager_stay():
+    rows = [queue("TO.QM1"), queue("OTHER"), queue("TO.QM1", qmgr="QM2"), receiver()]
+    (change,) = changes(rows, event("QUEUE", "TO.QM1", "DELETED"))
+    assert (change.table, change.row["qmgr"], change.row["queue"]) == ("queues", "QM1", "TO.QM1")
+
+
+def test_a_queue_of_several_clusters_changes_in_each_where_no_cluster_is_told():
+    found = changes([queue(cluster="K"), queue(cluster="L")], event("QUEUE", "Q", clwlrank=5))
+    assert brief(found, "cluster", "clwlrank") == [("CHANGED", "K", 5), ("CHANGED", "L", 5)]
+
+
+def test_the_cluster_that_is_told_takes_the_place_of_all_others_in_each_view():
+    rows = [queue(cluster="K", clwlrank=2), queue(cluster="L", clwlrank=2)]
+    rows.append(queue(observer="QM1", clwlrank=3))
+    found = changes(rows, event("QUEUE", "Q", cluster="M"))
+    assert brief(found, "observer", "cluster", "clwlrank") == [
+        ("REMOVED", "*", "K", 2),
+        ("REMOVED", "*", "L", 2),
+        ("ADDED", "*", "M", 2),
+        ("REMOVED", "QM1", "K", 3),
+        ("ADDED", "QM1", "M", 3),
+    ]
+
+
+def test_out_of_its_cluster_a_queue_is_still_there_and_a_receiver_is_not():
+    of_queue = changes([queue()], event("QUEUE", "Q", cluster=""))
+    assert brief(of_queue, "cluster") == [("ADDED", ""), ("REMOVED", "K")]
+    of_receiver = changes([receiver()], event("CHANNEL", "TO.QM1", cluster=""))
+    assert brief(of_receiver, "cluster") == [("REMOVED", "K")]
+
+
+@pytest.mark.parametrize("change", ["CREATED", "CHANGED"])
+def test_a_queue_that_the_snapshot_lacks_is_everybodys_and_has_nothing_but_what_is_told(change):
+    (new,) = changes([], event("QUEUE", "Q", change, qtype="QALIAS", target="T"))
+    assert new.change == "ADDED"
+    assert {x: y for x, y in new.row.items() if y is not None} == {
+        "observer": "*", "qmgr": "QM1", "queue": "Q", "cluster": "", "qtype": "QALIAS",
+        "target": "T", "source": "events:7",
+    }  # fmt: skip
+
+
+def test_a_new_receiver_is_that_of_a_partial_repository_and_a_known_one_keeps_its_role():
+    told = event("CHANNEL", "TO.QM1", cluster="K", netprty=2)
+    assert brief(changes([], told), "qmtype") == [("ADDED", "NORMAL")]
+    assert brief(changes([receiver(qmtype="REPOS")], told), "qmtype") == [("CHANGED", "REPOS")]
+
+
+def test_an_event_of_the_queue_manager_needs_no_name():
+    rows = [row("queue_managers", qmid="ID"), row("queue_managers", qmgr="QM2")]
+    found = changes(rows, event("QMGR", "", clwlmruc=4))
+    assert brief(found, "qmgr", "qmid", "clwlmruc") == [("CHANGED", "QM1", "ID", 4)]
+
+
+def test_a_queue_that_is_deleted_and_made_again_has_nothing_of_the_old_one():
+    again = event("QUEUE", "Q", "CREATED", cluster="K", qtype="QLOCAL")
+    found = changes([queue(clwlrank=9)], event("QUEUE", "Q", "DELETED"), again)
+    assert brief(found, "clwlrank") == [("CHANGED", None)]
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        [event("QUEUE", "Q", cluster="K", clwlrank=3)],
+        [event("QUEUE", "Q", clwlrank=4), event("QUEUE", "Q", clwlrank=3)],
+        [event("QUEUE", "NEW", "CREATED"), event("QUEUE", "NEW", "DELETED")],
+        [event("QUEUE", "NONE", "DELETED")],
+        [event("CHANNEL", "LONE", "CREATED", cluster="")],
+    ],
+    ids=["the same", "there and back", "come and gone", "never there", "of no cluster"],
+)
+def test_events_that_leave_every_attribute_as_it_was_are_no_change(events):
+    assert changes([queue(clwlrank=3, altered="then")], *events) == []

@@ -1,0 +1,163 @@
+"""Counts from readings of counters, and which of several counts of the same time stands."""
+
+from datetime import UTC, datetime, timedelta
+
+import pyarrow as pa
+import pytest
+from worlds import put_rows
+
+from clwl_spark.studies.load.counting import added_up, counted, settled
+from clwl_spark.studies.load.derived import last_of_keys, with_counts
+from clwl_spark.tables import TABLES
+
+GREATEST = 2**63 - 1
+CHANNEL = {"qmgr": "QM1", "object_type": "CHANNEL", "object_name": "TO.QM2", "remote_qmgr": "QM2"}
+MIDNIGHT = datetime(2026, 9, 14, tzinfo=UTC)
+
+
+def at(hour):
+    return None if hour is None else MIDNIGHT + timedelta(hours=hour)
+
+
+def reading(hour, value, began=None, **more):
+    told = {"at": at(hour), "value": value, "began": at(began), "source": f"scrape:{hour}"}
+    return {**CHANNEL, "counter": "msgs", "since_last": False, **told, **more}
+
+
+def count(messages, source="a:1 (accounting)", **more):
+    told = {"from_time": at(8), "to_time": at(9), "messages": messages, "source": source}
+    return {**CHANNEL, **told, **more}
+
+
+def table(name, rows):
+    return pa.Table.from_pylist([*rows], TABLES[name].arrow(TABLES[name].names))
+
+
+def loaded_before(lake, name, rows):
+    lake.create([TABLES[name]])
+    put_rows(lake, name, rows)
+
+
+def of_readings(lake, *rows):
+    return counted(lake, table("counter_readings", rows))
+
+
+def of_counts(*rows):
+    return table("observed_counts", rows)
+
+
+def spans(found):
+    return [(x["from_time"].hour, x["to_time"].hour, x["messages"]) for x in found.rows.to_pylist()]
+
+
+def messages(rows):
+    return rows["messages"].to_pylist()
+
+
+def test_no_readings_give_no_counts(lake):
+    found = of_readings(lake)
+    assert (found.rows, found.alone, found.restarted) == (of_counts(), 0, 0)
+
+
+def test_readings_are_neighbours_by_their_moments_and_a_count_names_both(lake):
+    found = of_readings(lake, reading(10, 45), reading(8, 10), reading(9, 30))
+    assert spans(found) == [(8, 9, 20), (9, 10, 15)]
+    assert found.rows["source"].to_pylist() == ["scrape:8 to scrape:9", "scrape:9 to scrape:10"]
+
+
+def test_of_two_readings_of_one_moment_the_last_counts(lake):
+    assert spans(of_readings(lake, reading(8, 1), reading(9, 5), reading(9, 7))) == [(8, 9, 6)]
+
+
+@pytest.mark.parametrize(
+    ("second", "counts"),
+    [
+        (reading(10, 500, began=9), [(9, 10, 500)]),
+        (reading(10, 5, began=8), [(8, 10, 5)]),
+        (reading(10, 500, began=7), []),
+        (reading(10, 0, began=10), []),
+        (reading(10, 500), []),
+        (reading(10, 99, began=6), []),
+    ],
+    ids=["shows more", "at the reading", "before it", "just now", "not told", "shows less"],
+)
+def test_a_counter_that_began_anew_counts_only_time_that_no_other_count_has(lake, second, counts):
+    found = of_readings(lake, reading(8, 100, began=6), second)
+    assert (spans(found), found.restarted) == ([(6, 8, 100), *counts], 1)
+
+
+def test_a_gauge_that_shows_less_has_not_begun_anew(lake):
+    found = of_readings(lake, reading(8, 9, since_last=True), reading(9, 2, since_last=True))
+    assert (spans(found), found.restarted) == ([(8, 9, 2)], 0)
+
+
+@pytest.mark.parametrize("differs", ["qmgr", "object_name", "remote_qmgr", "counter"])
+def test_readings_of_different_counters_are_no_neighbours(lake, differs):
+    found = of_readings(lake, reading(8, 1), reading(9, 5, **{differs: "OTHER"}))
+    assert (spans(found), found.alone) == ([], 2)
+
+
+def test_counters_of_one_object_in_the_same_time_are_one_count(lake):
+    second = [reading(hour, value, counter="job 2") for hour, value in ((8, 0), (9, 7), (10, 8))]
+    found = of_readings(lake, reading(8, 10), reading(9, 30), *second)
+    assert spans(found) == [(8, 9, 27), (9, 10, 1)]
+
+
+def test_what_the_lakes_readings_gave_among_themselves_is_not_told_again(lake):
+    earlier = [reading(8, 50, began=7), reading(9, 3), reading(9, 1, object_name="LONE")]
+    loaded_before(lake, "counter_readings", earlier)
+    found = of_readings(lake, reading(10, 5))
+    assert (spans(found), found.alone, found.restarted) == ([(9, 10, 2)], 0, 0)
+
+
+def test_a_reading_of_before_those_of_the_lake_counts_up_to_the_first_of_them(lake):
+    loaded_before(lake, "counter_readings", [reading(9, 30), reading(10, 45)])
+    assert spans(of_readings(lake, reading(8, 10))) == [(8, 9, 20)]
+
+
+def test_counts_of_readings_come_behind_those_that_files_gave(lake):
+    given = {"observed_counts": of_counts(count(3, object_name="OTHER"))}
+    assert with_counts(lake, given)[0] == given
+    readings = table("counter_readings", [reading(8, 1), reading(9, 5)])
+    tables, found = with_counts(lake, {**given, "counter_readings": readings})
+    assert (messages(tables["observed_counts"]), messages(found.rows)) == ([3, 4], [4])
+
+
+def test_accounting_is_added_up_by_object_and_time_and_statistics_are_left_as_they_are():
+    others = [count(4, to_time=at(10)), count(8, object_name="OTHER")]
+    rows = of_counts(count(1), count(90, "a:2"), *others, count(90, "a:3"), count(2), count(None))
+    assert messages(added_up(rows)) == [3, 90, 4, 8, 90]
+
+
+def test_the_sum_of_accounting_is_no_more_than_a_column_holds():
+    assert messages(added_up(of_counts(count(GREATEST), count(1)))) == [GREATEST]
+
+
+@pytest.mark.parametrize(
+    ("rows", "stands"),
+    [
+        ([count(5), count(90, "b:1")], 90),
+        ([count(90, "b:1"), count(5)], 90),
+        ([count(91, "b:1"), count(90, "c:1")], 90),
+        ([count(7), count(5, "b:1 (accounting)")], 5),
+    ],
+)
+def test_statistics_stand_before_accounting_and_of_alike_ones_the_last(lake, rows, stands):
+    assert messages(settled(lake, of_counts(*rows), ())) == [stands]
+
+
+def test_accounting_is_added_to_the_lakes_only_where_the_same_file_grew(lake):
+    loaded_before(lake, "observed_counts", [count(5, "C:/mq/a:1 (accounting)")])
+
+    def stands(file, *grown):
+        return messages(settled(lake, of_counts(count(7, f"{file}:20 (accounting)")), grown))
+
+    assert stands("C:/mq/a", "C:/mq/a") == [12]
+    assert stands("C:/mq/a", "C:/mq/b") == [7]
+    assert stands("C:/mq/b", "C:/mq/a", "C:/mq/b") == [7]
+
+
+def test_of_rows_with_one_key_the_last_stays_in_its_place():
+    rows = of_counts(count(1), count(2, qmgr="QM2"), count(3), count(4, from_time=at(7)))
+    assert messages(last_of_keys(rows, "observed_counts")) == [2, 3, 4]
+    assert last_of_keys(of_counts(), "observed_counts") == of_counts()

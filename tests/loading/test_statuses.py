@@ -1,0 +1,123 @@
+"""Which rows of channel_status an event changes, and what is looked up where it does not tell."""
+
+import pytest
+
+from clwl_spark.studies.load.statuses import Statuses
+from clwl_spark.tables import CHANNEL_STATUS
+
+OWNERS = [("QM1", "TO.QM1"), ("QM2", "TO.QM2"), ("QM2", "TO.ALL"), ("QM3", "TO.ALL")]
+SENDER = ("QM1", "TO.QM2", "CLUSSDR", "QM2")
+FROM_1, FROM_3, NAMELESS = (("QM2", "TO.QM2", "CLUSRCVR", x) for x in ("QM1", "QM3", ""))
+
+
+def row(key, status="RUNNING", **more):
+    named = dict(zip(("qmgr", "channel", "chltype", "remote_qmgr"), key, strict=True))
+    return dict.fromkeys(CHANNEL_STATUS.names) | named | {"status": status, **more}
+
+
+def event(qmgr, channel, status, **more):
+    untold = {"chltype": None, "remote_qmgr": None, "source": "events:7"}
+    return {"qmgr": qmgr, "channel": channel, "status": status, **untold, **more}
+
+
+def after(rows, *events):
+    statuses = Statuses(rows, OWNERS)
+    for one in events:
+        assert statuses.take(one)
+    return {key: x["status"] for key, x in statuses.rows.items()}
+
+
+def changes(rows, *events):
+    statuses = Statuses(rows, OWNERS)
+    before = dict(statuses.rows)
+    for one in events:
+        statuses.take(one)
+    return statuses.changes_since(before)
+
+
+def test_a_new_status_keeps_the_transmission_queue_and_forgets_backlog_and_alteration():
+    known = row(SENDER, snapshot_id="S1", xmitq="XQ", backlog=40, altered="then", source="base:1")
+    (change,) = changes([known], event("QM1", "TO.QM2", "RETRYING"))
+    expected = row(SENDER, "RETRYING", xmitq="XQ", source="events:7")
+    del expected["snapshot_id"]
+    assert (change.table, change.change, change.source) == ("channel_status", "CHANGED", "events:7")
+    assert change.row == expected
+
+
+def test_the_status_that_a_channel_has_already_changes_nothing_not_even_its_backlog():
+    assert changes([row(SENDER, "RETRYING", backlog=40)], event("QM1", "TO.QM2", "RETRYING")) == []
+
+
+def test_a_status_that_is_back_within_a_step_is_a_change_only_where_a_backlog_was_known():
+    there_and_back = [event("QM1", "TO.QM2", x) for x in ("RETRYING", "RUNNING")]
+    assert changes([row(SENDER)], *there_and_back) == []
+    (change,) = changes([row(SENDER, backlog=0)], *there_and_back)
+    assert (change.row["status"], change.row["backlog"]) == ("RUNNING", None)
+
+
+def test_changes_are_in_the_order_of_their_keys_and_say_which_rows_are_new():
+    events = [event(x, "TO.QM2", "STOPPED") for x in ("QM3", "QM1", "QM0")]
+    found = [(x.row["qmgr"], x.change) for x in changes([row(SENDER)], *events)]
+    assert found == [("QM0", "ADDED"), ("QM1", "CHANGED"), ("QM3", "ADDED")]
+
+
+def test_a_name_that_several_own_is_a_sender_to_each_of_them():
+    assert after([], event("QM1", "TO.ALL", "RETRYING")) == {
+        ("QM1", "TO.ALL", "CLUSSDR", "QM2"): "RETRYING",
+        ("QM1", "TO.ALL", "CLUSSDR", "QM3"): "RETRYING",
+    }
+
+
+def test_senders_that_the_snapshot_has_go_before_the_owners_of_the_name():
+    known = ("QM1", "TO.ALL", "CLUSSDR", "QM3")
+    assert after([row(known)], event("QM1", "TO.ALL", "STOPPED")) == {known: "STOPPED"}
+
+
+def test_an_owner_of_the_name_that_says_it_sends_does_not_send_to_itself():
+    told = event("QM2", "TO.ALL", "RUNNING", chltype="CLUSSDR")
+    assert after([], told) == {("QM2", "TO.ALL", "CLUSSDR", "QM3"): "RUNNING"}
+
+
+def test_an_event_that_names_the_other_end_is_of_that_instance_alone():
+    told = event("QM2", "TO.QM2", "STOPPED", remote_qmgr="QM3")
+    assert after([row(FROM_1), row(FROM_3)], told) == {FROM_1: "RUNNING", FROM_3: "STOPPED"}
+
+
+def test_a_receiver_without_the_other_end_is_an_instance_of_its_own_unless_it_was_stopped():
+    ended, stopped = (event("QM2", "TO.QM2", x) for x in ("INACTIVE", "STOPPED"))
+    assert after([row(FROM_1)], ended) == {FROM_1: "RUNNING", NAMELESS: "INACTIVE"}
+    assert after([row(FROM_1)], ended, stopped) == {FROM_1: "STOPPED", NAMELESS: "STOPPED"}
+    assert after([], stopped) == {NAMELESS: "STOPPED"}
+
+
+def test_the_stop_of_a_receiver_leaves_a_sender_of_the_same_name_as_it_is():
+    sends, receives = (("QM2", "TO.ALL", x, "QM3") for x in ("CLUSSDR", "CLUSRCVR"))
+    found = after([row(sends), row(receives)], event("QM2", "TO.ALL", "STOPPED"))
+    assert found == {sends: "RUNNING", receives: "STOPPED"}
+
+
+@pytest.mark.parametrize(
+    "told",
+    [
+        event("QM1", "PARTNER", "STOPPED"),
+        event("QM1", "PARTNER", "STOPPED", chltype="CLUSSDR", remote_qmgr="QM2"),
+        event("QM1", "TO.QM2", "STOPPED", chltype="SDR", remote_qmgr="QM2"),
+    ],
+    ids=["unknown name", "nobody's receiver", "another type"],
+)
+def test_a_channel_of_no_cluster_is_not_taken(told):
+    statuses = Statuses([], OWNERS)
+    assert (statuses.take(told), statuses.rows) == (False, {})
+
+
+def test_a_receiver_that_is_defined_later_counts_from_then_on():
+    statuses, told = Statuses([], OWNERS), event("QM1", "TO.QM9", "RUNNING")
+    assert not statuses.take(told)
+    statuses.know("QM9", "TO.QM9")
+    assert statuses.take(told)
+    assert [*statuses.rows] == [("QM1", "TO.QM9", "CLUSSDR", "QM9")]
+
+
+def test_senders_are_the_cluster_senders_to_other_queue_managers():
+    rows = [row(SENDER), row(FROM_1), row(("QM1", "TO.QM1", "CLUSSDR", "QM1"))]
+    assert Statuses(rows, OWNERS).senders == {("QM1", "QM2", "TO.QM2")}

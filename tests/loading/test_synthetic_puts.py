@@ -1,0 +1,109 @@
+"""Puts made of counts: as many as were counted, evenly within their time, of each count once."""
+
+from collections import Counter
+from datetime import UTC, datetime, timedelta, timezone
+
+import pyarrow as pa
+import pytest
+from worlds import put_rows
+
+from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.derived import made_of_counts
+from clwl_spark.studies.load.known import Known
+from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
+from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
+
+TICK = timedelta(microseconds=1)
+
+
+def at(hour):
+    return datetime(2026, 9, 14, hour, tzinfo=UTC)
+
+
+def count(messages=5, name="ORDERS", **more):
+    of = {"qmgr": "QM1", "object_type": "QUEUE", "object_name": name, "remote_qmgr": ""}
+    return {**of, "from_time": at(8), "to_time": at(9), "messages": messages, **more}
+
+
+def moments(*counts, seed=0):
+    return puts_of(counts, seed)["put_time"].to_pylist()
+
+
+@pytest.mark.parametrize(
+    ("told", "usable"),
+    [
+        (count(1), True),
+        (count(name="SYSTEMS"), True),
+        (count(name="MY.SYSTEM.QUEUE"), True),
+        (count(name="SYSTEM.DEFAULT.LOCAL.QUEUE"), False),
+        (count(object_type="CHANNEL"), False),
+        (count(0), False),
+        (count(None), False),
+        (count(to_time=at(8)), False),
+        (count(to_time=at(7)), False),
+    ],
+)
+def test_a_count_is_of_use_where_applications_put_something_in_some_time(told, usable):
+    assert is_usable(told) is usable
+
+
+def test_a_count_is_known_by_queue_manager_queue_and_time_whatever_it_counts():
+    paris = timezone(timedelta(hours=2))
+    same = [count(), count(9, source="other"), count(from_time=at(8).astimezone(paris))]
+    assert len({identity(x) for x in same}) == 1
+    others = [
+        count(), count(name="STOCK"), count(qmgr="QM2"), count(from_time=at(8) + TICK),
+        count(to_time=at(9) + timedelta(days=1)), count(qmgr="QM1O", name="RDERS"),
+    ]  # fmt: skip
+    assert len({identity(x) for x in others}) == len(others)
+
+
+def test_no_counts_give_a_table_of_messages_without_rows():
+    assert puts_of([], 0) == MESSAGES.arrow(MESSAGES.names).empty_table()
+
+
+def test_each_put_is_of_its_count_and_has_an_identifier_of_its_own_as_long_as_mqs():
+    rows = puts_of([count(300), count(1, "STOCK"), count(2, qmgr="QM2")], 0).to_pylist()
+    assert Counter((x["qmgr"], x["object_name"]) for x in rows) == {
+        ("QM1", "ORDERS"): 300, ("QM1", "STOCK"): 1, ("QM2", "ORDERS"): 2,
+    }  # fmt: skip
+    assert Counter(len(x) for x in {x["message_id"] for x in rows}) == {24: 303}
+    assert {(x["put_seq"], x["bind"], x["open_id"]) for x in rows} == {(None, None, None)}
+
+
+@pytest.mark.parametrize("begin", [at(8), datetime(1969, 12, 31, 23, 59, 59, 999_999, UTC)])
+def test_puts_are_in_order_from_the_first_moment_on_and_before_the_last(begin):
+    found = moments(count(60, from_time=begin, to_time=begin + 2 * TICK))
+    assert found == sorted(found)
+    assert set(found) == {begin, begin + TICK}
+
+
+def test_puts_are_spread_evenly():
+    """A quarter has 1,000 of 4,000, give or take 27; five times that is allowed."""
+    quarters = Counter(x.minute // 15 for x in moments(count(4_000)))
+    assert [quarters[x] for x in range(4)] == pytest.approx([1_000] * 4, abs=135)
+
+
+def test_moments_depend_on_seed_and_count_and_not_on_what_is_made_beside_them():
+    alone, stock = moments(count()), count(name="STOCK")
+    assert moments(stock, count())[5:] == alone
+    assert not set(alone) & set(moments(stock))
+    assert not set(alone) & set(moments(count(), seed=1))
+
+
+def test_another_seed_makes_the_same_messages_at_other_moments():
+    assert puts_of([count()], 0)["message_id"] == puts_of([count()], 1)["message_id"]
+
+
+def test_of_the_lakes_counts_those_are_made_that_are_in_the_bounds_and_were_not_before(lake):
+    made, late = count(1, "MADE"), count(2, "LATE", to_time=at(10))
+    lake.create([OBSERVED_COUNTS])
+    put_rows(lake, "observed_counts", [made, late, count(3, "OLD"), count(4, "AGAIN")])
+    new = pa.Table.from_pylist([count(6, "AGAIN")], OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
+    known = Known({0: frozenset({identity(made)})})
+    options = LoadOptions(bounds=Bounds(until=at(9)), seed=0)
+    found = made_of_counts(lake, {"observed_counts": new}, known, options)
+    assert Counter(found.puts["object_name"].to_pylist()) == {"OLD": 3, "AGAIN": 6}
+    assert found.counts == {identity(count(name="OLD")): 3, identity(count(name="AGAIN")): 6}
+    assert made_of_counts(lake, {"observed_counts": new}, known, LoadOptions()).counts == {}
