@@ -103,6 +103,13 @@ def test_counters_of_one_object_in_the_same_time_are_one_count(lake):
     assert spans(found) == [(8, 9, 27), (9, 10, 1)]
 
 
+def test_a_counter_that_is_loaded_later_is_added_to_the_others_of_its_object(lake):
+    """As where a file was loaded while a scrape was still being written to it."""
+    earlier = [reading(7, 0), reading(8, 10), reading(9, 30), reading(8, 0, counter="job 2")]
+    loaded_before(lake, "counter_readings", earlier)
+    assert spans(of_readings(lake, reading(9, 7, counter="job 2"))) == [(8, 9, 27)]
+
+
 def test_what_the_lakes_readings_gave_among_themselves_is_not_told_again(lake):
     earlier = [reading(8, 50, began=7), reading(9, 3), reading(9, 1, object_name="LONE")]
     loaded_before(lake, "counter_readings", earlier)

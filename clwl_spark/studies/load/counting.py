@@ -142,12 +142,17 @@ def counted(lake: Lake, fresh: pa.Table) -> Counted:
     ordered = [readings[x] for x in sorted(readings)]
     alone = restarted = 0
     rows: list[dict[str, Any]] = []
-    for _, group in groupby(ordered, _counter):
-        own = list(group)
+    counters = [list(group) for _, group in groupby(ordered, _counter)]
+    for own in counters:
         found, breaks = _differences(own, new)
         rows += found
         restarted += breaks
         alone += len(own) == 1 and not found and _key(own[0]) in new
+    # A count takes the place of the lake's, so it is of all counters, whenever these were loaded.
+    changed = {_count_of(x) for x in rows}
+    rows = [
+        x for own in counters for x in _differences(own, readings)[0] if _count_of(x) in changed
+    ]
     kept = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names)
     return Counted(pa.Table.from_pylist(list(_summed(rows)), kept), alone, restarted)
 
