@@ -110,6 +110,11 @@ def test_a_counter_that_is_loaded_later_is_added_to_the_others_of_its_object(lak
     assert spans(of_readings(lake, reading(9, 7, counter="job 2"))) == [(8, 9, 27)]
 
 
+def test_the_sum_of_counters_is_no_more_than_a_column_holds(lake):
+    both = [reading(9, GREATEST, began=8, counter=x) for x in ("job 1", "job 2")]
+    assert spans(of_readings(lake, *both)) == [(8, 9, GREATEST)]
+
+
 def test_what_the_lakes_readings_gave_among_themselves_is_not_told_again(lake):
     earlier = [reading(8, 50, began=7), reading(9, 3), reading(9, 1, object_name="LONE")]
     loaded_before(lake, "counter_readings", earlier)

@@ -209,7 +209,7 @@ def _summed(rows: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     for row in rows:
         key = tuple(row[x] for x in (*_OBJECT, FROM, TO))
         if key in found:
-            found[key][COUNT] += row[COUNT]
+            found[key][COUNT] = min(found[key][COUNT] + row[COUNT], MOST)
         else:
             found[key] = row
     yield from found.values()
