@@ -5,6 +5,9 @@ channels that were not used since, that is said of the numbers they began with; 
 of the factors, less what was added since. Such differences have a least solution, if any: counters
 grow from 0 until all is fulfilled.
 
+Factors may have been equal, as after a reset, so that the numbers decided. Where factors alone fit
+fewer choices, the numbers are taken to be in the order in which the channels were first used.
+
 Source: SEMANTICS 5 (rule 15, the choice).
 """
 
@@ -28,7 +31,15 @@ def least_start(sender: Sender) -> Start | None:
     Args:
         sender: with what was seen of its messages.
     """
-    numbers, factors = _said(sender)
+    left, best = _furthest(sender, *_said(sender, has_ties=False))
+    if left:
+        left_with_ties, with_ties = _furthest(sender, *_said(sender, has_ties=True))
+        best = with_ties if left_with_ties < left else best
+    return best if best is not None and best.counters else None
+
+
+def _furthest(sender: Sender, numbers: Said, factors: Said) -> tuple[int, Start | None]:
+    """How many choices are left behind those that a start fits, and the least such start."""
     messages = sorted({x[0] for x in (*numbers, *factors)})
     low, high = 0, len(messages)
     best: Start | None = None
@@ -39,7 +50,7 @@ def least_start(sender: Sender) -> Start | None:
             high = middle - 1
         else:
             low, best = middle, found
-    return best if best is not None and best.counters else None
+    return len(messages) - low, best
 
 
 def _fitting(sender: Sender, numbers: Said, factors: Said, last: int) -> Start | None:
@@ -64,9 +75,9 @@ def _least(said: Said, channels: int) -> NDArray[np.int64] | None:
     return None
 
 
-def _said(sender: Sender) -> tuple[Said, Said]:
+def _said(sender: Sender, *, has_ties: bool) -> tuple[Said, Said]:
     """What choices say of numbers and of factors at the start, up to the first reset."""
-    found = _Compared(sender)
+    found = _Compared(sender, has_ties=has_ties)
     for message in range(sender.resets_before(min(len(sender.plan), _LOOKED_AT))):
         if not sender.is_bound[message]:
             routes = sender.routes_of(message)
@@ -79,7 +90,8 @@ def _said(sender: Sender) -> tuple[Said, Said]:
 class _Compared:
     """What the choices up to a message say of the channels' counters at the start."""
 
-    def __init__(self, sender: Sender) -> None:
+    def __init__(self, sender: Sender, *, has_ties: bool) -> None:
+        self._has_ties = has_ties
         self.numbers: Said = []
         self.factors: Said = []
         self._choices = sender.choices
@@ -103,6 +115,9 @@ class _Compared:
 
     def _factor(self, message: int, one: int, other: int, behind: int) -> None:
         ahead = _is_ahead(self._used, one, other, behind)
+        if self._has_ties and one not in self._used and other not in self._used:
+            self.numbers.append((message, one, other, behind))
+            ahead = 0
         more = self._added.get(one, 0) - self._added.get(other, 0) + ahead
         self.factors.append((message, one, other, more))
 
