@@ -176,6 +176,7 @@ def test_what_a_queue_manager_cannot_do_is_refused_with_what_to_do(events, said)
     [
         ({}, "no other full repository is known, so between QM1 and QM2"),
         ({"B": None, "A": None}, "what A and B know is not told: display their own views"),
+        ({"A": None}, "what A knows is not told: display its own view"),
         ({"A": None, "B": False}, "between QM1 and the full repositories: B does not have it"),
         ({"A": None, "B": True}, "between the full repositories and QM2: B has it"),
         (dict.fromkeys("CAB", True), "between the full repositories and QM2: A, B and C have it"),

@@ -20,7 +20,7 @@ def where_stopped(owner: str, path: Mapping[str, bool | None], viewer: str) -> s
     know = sorted(name for name, knows in path.items() if knows)
     not_know = sorted(name for name, knows in path.items() if knows is False)
     if not know and not not_know:
-        return f"what {_listed(sorted(path))} know is not told: display their own views"
+        return _not_told(sorted(path))
     if not know:
         return f"between {owner} and the full repositories: {_listed(not_know)} {_lacks(not_know)}"
     if not_know:
@@ -29,6 +29,12 @@ def where_stopped(owner: str, path: Mapping[str, bool | None], viewer: str) -> s
             f"{_lacks(not_know)}"
         )
     return f"between the full repositories and {viewer}: {_listed(know)} {_has(know)} it"
+
+
+def _not_told(names: list[str]) -> str:
+    if len(names) == 1:
+        return f"what {names[0]} knows is not told: display its own view"
+    return f"what {_listed(names)} know is not told: display their own views"
 
 
 def _listed(names: list[str]) -> str:
