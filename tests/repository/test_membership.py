@@ -1,11 +1,17 @@
 """Queue managers that come, go, are cut off or restored: what each then holds of the others."""
 
+from contextlib import suppress
+from datetime import timedelta
+
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 from repository.stories import event, started, story
 
 from clwl_spark.studies.repository.path import where_stopped
+from clwl_spark.studies.repository.renewal import let_pass
 from clwl_spark.studies.repository.state import RepositoryError
-from clwl_spark.studies.repository.transitions import play
+from clwl_spark.studies.repository.transitions import happen, play
 from clwl_spark.studies.repository.words import Why
 
 USED = [
@@ -151,6 +157,27 @@ def test_who_turned_to_demoted_full_repositories_subscribes_with_the_new_one(is_
     moved = [("join", "FR3", {"full": True}), ("demote", "FR1"), ("demote", "FR2")]
     events = [("stop", "QM2"), *moved, ("start", "QM2")] if is_stopped else moved
     assert ranks(after(*events, rank(4)), "FR3", "QM2") == [4, 4]
+
+
+QMGRS = ("QM1", "QM2", "FR1", "FR2")
+CHANGES = ("promote", "demote", "leave", "join", "stop", "start", "refresh", "define", "delete")
+
+
+@settings(derandomize=True, deadline=None, max_examples=60)
+@given(
+    st.lists(st.tuples(st.sampled_from(CHANGES), st.sampled_from(QMGRS)), min_size=6, max_size=20)
+)
+def test_however_roles_and_members_change_full_repositories_come_to_know_what_there_is(changes):
+    """What cannot happen is left out. After 90 days all is renewed or has expired."""
+    cluster = after()
+    for do, qmgr in [*changes, *(("start", x) for x in QMGRS)]:
+        let_pass(cluster, cluster.now + timedelta(days=1))
+        with suppress(RepositoryError):
+            happen(cluster, story(event("0d", do, qmgr, queue="Q")).events[0])
+    let_pass(cluster, cluster.now + timedelta(days=91))
+    defined = {key: x.version for node in cluster.alive() for key, x in node.own.items()}
+    for full in cluster.full_repositories():
+        assert {x.key: x.version for x in full.all_known()} == defined
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,156 @@
+"""A trace as a reader gets it: each share beside its way, each end in words, names as they are."""
+
+import io
+
+import pytest
+from rich.console import Console
+
+from clwl_spark.studies.trace.chances import chances
+from clwl_spark.studies.trace.places import Ending, Hop, Place
+from clwl_spark.studies.trace.rendering import headline, hops_table, render
+from clwl_spark.studies.trace.subscriptions import Subscription
+from clwl_spark.studies.trace.trace import Trace, TraceRequest
+from clwl_spark.tables.journeys import End
+
+START, AT_B, AT_C = Place("A", "Q"), Place("B", "Q", via="CLUSTER"), Place("C", "Q", "FAR")
+PUBLISHED = Place("A", "/news", object_type="TOPIC")
+CHOSEN = {"kind": "QUEUE", "xmitq": None}
+
+
+def route(to, channel, *, is_local=False):
+    return {"dest_qmgr": to, "channel": channel, "is_local": is_local}
+
+
+def queue(qmgr, name="Q"):
+    return Ending(End.QUEUE, qmgr, name)
+
+
+def traced(*hops, subscriptions=()):
+    """Each hop is one further than the one before."""
+    places = [x.place for x in hops]
+    found = chances([{places.index(to): share for to, share in x.onward} for x in hops])
+    ends = {
+        ending: share * visits
+        for hop, visits in zip(hops, found.visits, strict=True)
+        for ending, share in hop.endings
+    }
+    levels = range(1, len(hops) + 1)
+    return Trace(TraceRequest(places[0]), "S1", hops, levels, found, ends, subscriptions)
+
+
+def ending_in(*endings, place=START, routes=(), **more):
+    """One hop, whose messages end in equal shares."""
+    shares = [(x, 1 / len(endings)) for x in endings]
+    return traced(Hop(place, CHOSEN, routes, endings=shares), **more)
+
+
+def lines(shown):
+    console = Console(file=io.StringIO(), width=200, color_system=None)
+    console.print(shown)
+    return [" ".join(x.split()) for x in console.file.getvalue().splitlines() if x.strip()]
+
+
+def test_a_queue_counts_once_for_each_queue_manager_however_it_was_asked_for():
+    ends = [queue("B"), Ending(End.QUEUE, "B", "Q", "ALIAS"), queue("B", "R"), queue("C")]
+    assert headline(ending_in(*ends)) == "A puts to Q: 3 final queues in snapshot S1"
+
+
+def test_the_headline_adds_up_the_puts_that_fail():
+    failed = [Ending(End.DEAD_END, x, "Q", reason=2085) for x in "BCD"]
+    assert headline(ending_in(queue("E"), *failed, place=AT_C)) == (
+        "C puts to Q on FAR: 1 final queue in snapshot S1; 75.0% never come to a queue"
+    )
+    assert "no final queues in snapshot S1; 100.0% never" in headline(ending_in(failed[0]))
+
+
+def test_a_put_to_a_queue_that_is_published_has_both_kinds_of_ends():
+    found = headline(ending_in(queue("B"), *(Ending(End.TOPIC, x, "/news") for x in "CD")))
+    assert "1 final queue and subscriptions on 2 queue managers in" in found
+
+
+def test_each_way_on_has_its_share_of_the_hop_and_each_end_its_share_of_all():
+    routes = [route("A", "TO.A", is_local=True), route("B", "TO.B")]
+    by_definition = {"kind": "XMITQ", "xmitq": "XQ"}
+    found = traced(
+        Hop(START, CHOSEN, routes, [(AT_B, 0.75)], [(queue("A"), 0.25)]),
+        Hop(AT_B, by_definition, onward=[(AT_C, 1.0)]),
+        Hop(AT_C, CHOSEN, endings=[(queue("C"), 0.8), (queue("C", "R"), 0.2)]),
+    )
+    assert lines(render(found))[2:] == [
+        "1 A Q 100.0% 75.0% B TO.B",
+        "25.0% queue Q on A",
+        "2 B Q (by cluster) 75.0% 100.0% C transmission queue XQ",
+        "3 C Q on FAR 75.0% 80.0% queue Q on C",
+        "20.0% queue R on C",
+        "share end",
+        "60.0% queue Q on C",
+        "25.0% queue Q on A",
+        "15.0% queue R on C",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("ending", "said"),
+    [
+        (Ending(End.DEAD_END, "B", "Q", reason=2085), "B: ends with 2085 MQRC_UNKNOWN_OBJECT_NAME"),
+        (Ending(End.LEAVES, "B", "Q", "FAR", xmitq="XQ"), "B: Q on FAR by XQ, whose other end is"),
+        (Ending(End.MORE_HOPS, "B", "Q"), "B, not followed any further"),
+    ],
+)
+def test_an_end_that_is_no_queue_says_where_and_why(ending, said):
+    assert lines(render(ending_in(ending)))[-1].startswith(f"100.0% {said}")
+
+
+def test_messages_that_go_round_for_ever_are_among_the_ends_with_their_share():
+    found = traced(
+        Hop(START, CHOSEN, onward=[(AT_B, 0.25)], endings=[(queue("A"), 0.75)]),
+        Hop(AT_B, CHOSEN, onward=[(AT_C, 1.0)]),
+        Hop(AT_C, CHOSEN, onward=[(AT_B, 1.0)]),
+    )
+    assert lines(render(found))[-6:] == [
+        "2 B Q (by cluster) for ever 100.0% C",
+        "3 C Q on FAR for ever 100.0% B",
+        "loop: B > C > B, never ends (25.0% come in)",
+        "share end",
+        "75.0% queue Q on A",
+        "25.0% for ever in a loop",
+    ]
+
+
+def test_a_loop_that_can_be_left_is_come_to_more_than_once_and_is_no_end():
+    found = traced(
+        Hop(START, CHOSEN, onward=[(AT_B, 0.5)], endings=[(queue("A"), 0.5)]),
+        Hop(AT_B, CHOSEN, onward=[(START, 1.0)]),
+    )
+    shown = lines(render(found))
+    assert shown[2] == "1 A Q 200.0% 50.0% B"
+    assert shown[-2:] == ["share end", "100.0% queue Q on A"]
+
+
+def test_a_copy_of_a_publication_has_its_channel_and_what_stays_has_none():
+    ends = [Ending(End.TOPIC, x, "/news") for x in "AB"]
+    shown = lines(render(ending_in(*ends, place=PUBLISHED, routes=[route("B", "TO.B")])))
+    assert shown[2].endswith("subscriptions of A")
+    assert shown[3].endswith("subscriptions of B TO.B")
+    assert shown[-1].startswith("No subscription in the snapshot matches")
+
+
+def test_a_subscriptions_destination_names_a_queue_manager_only_where_it_is_another():
+    told = [("Q", "B"), ("Q", ""), ("Q", "FAR"), (None, None)]
+    each = [Subscription("B", "SUB", "/#", *x) for x in told]
+    found = ending_in(Ending(End.TOPIC, "B", "/news"), place=PUBLISHED, subscriptions=each)
+    destinations = [x.removeprefix("SUB B /# ") for x in lines(render(found))[-4:]]
+    assert destinations == ["Q", "Q", "Q on FAR", "not known"]
+
+
+def test_a_topic_string_that_looks_like_markup_is_shown_as_it_is():
+    string = "[/bold]/[red]ü"
+    one = Subscription("B", "SUB", string, None, None)
+    place = Place("A", string, object_type="TOPIC")
+    found = ending_in(queue("B", string), place=place, subscriptions=[one])
+    assert [x.count(string) for x in lines(render(found))] == [1, 0, 2, 0, 1, 0, 1]
+
+
+def test_the_hops_of_a_lake_are_a_row_each_with_how_ways_end_there():
+    figures = [{"hop": 2, "messages": 12_000, "ends": {"QUEUE": 11_000, "LOOP": 1}}]
+    assert "│ 2 │ 12,000 │ QUEUE 11,000, LOOP 1 │" in lines(hops_table(figures))
