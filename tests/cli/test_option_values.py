@@ -1,0 +1,138 @@
+"""What the options of `load`, `where` and `share-queue` come to, before any lake is opened."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from clwl_spark.cli.commands.share_queue import ShareQueueWords
+from clwl_spark.cli.load import bounds_of, timeline_of, zone_named
+from clwl_spark.cli.share_queue import entries_of
+from clwl_spark.cli.where import wanted_of
+from clwl_spark.errors import ClwlError, UsageError
+
+NOON = "2026-09-14T12:00:00Z"
+GROUP = """
+queue = "ORDERS"
+seed = 7
+runs = 30
+[[queue_managers]]
+name = "A"
+getters = 2
+service_ms = 5.0
+[[queue_managers]]
+name = "B"
+getters = 3
+[[putters]]
+queue_manager = "A"
+rate = 100.0
+persistent = 0.5
+"""
+
+
+def test_bounds_are_compared_as_moments_whatever_their_zones():
+    bounds = bounds_of("2026-09-14T13:00:00+02:00", datetime(2026, 9, 14, 12, tzinfo=UTC))
+    assert bounds.until - bounds.since == timedelta(hours=1)
+    assert bounds_of(NOON, None).until is bounds_of(None, NOON).since is None
+
+
+@pytest.mark.parametrize("until", [NOON, "2026-09-14T13:00:00+02:00"])
+def test_bounds_with_nothing_between_them_are_refused(until):
+    with pytest.raises(UsageError, match="--until is not after --since"):
+        bounds_of(NOON, until)
+
+
+@pytest.mark.parametrize(("step", "seconds"), [("1000ms", 1), ("1h30m", 5400), ("2d", 172_800)])
+def test_a_step_is_whole_seconds_in_any_unit(step, seconds):
+    found = timeline_of("S1", step)
+    assert (found.base, found.step) == ("S1", seconds)
+    assert timeline_of(None, step) is None
+
+
+@pytest.mark.parametrize("step", ["0s", "999ms", "1s500ms"])
+def test_a_step_of_nothing_or_with_a_fraction_is_refused(step):
+    with pytest.raises(UsageError, match=f"--step {step}: give whole seconds"):
+        timeline_of("S1", step)
+
+
+@pytest.mark.parametrize("name", ["", "+02:00", "../UTC", "zone.tab"])
+def test_what_is_no_time_zone_is_refused_with_one_that_is(name):
+    with pytest.raises(UsageError, match="no such zone; give UTC, or one like Europe/Paris"):
+        zone_named(name)
+
+
+def test_a_message_is_asked_for_with_who_waits_and_moments_in_microseconds():
+    found = wanted_of("QM1:17", None, "1970-01-01T01:00:02+01:00", "1970-01-01T00:00:01Z", None)
+    assert (found.qmgr, found.put_seq, found.at, found.since) == ("QM1", 17, 2_000_000, 1_000_000)
+    found = wanted_of("00FF", "QM2", NOON, None, 0)
+    assert (found.qmgr, found.message_id, found.backlog) == ("QM2", b"\0\xff", 0)
+
+
+def test_since_excludes_even_a_backlog_of_nothing():
+    with pytest.raises(UsageError, match="exclude each other"):
+        wanted_of("QM1:17", None, NOON, NOON, 0)
+
+
+@pytest.fixture
+def scenario(tmp_path):
+    path = tmp_path / "group.toml"
+    path.write_text(GROUP, "utf-8")
+    return path
+
+
+def test_whoever_gets_or_puts_is_a_member_once():
+    entries = entries_of(ShareQueueWords(get=["A=2", "B=1"], put=["B=10", "C=0.5", "C=2"]))
+    members = [{"name": "A", "getters": 2}, {"name": "B", "getters": 1}, {"name": "C"}]
+    assert entries["queue_managers"] == members
+    putters = [(x["queue_manager"], x["rate"]) for x in entries["putters"]]
+    assert putters == [("B", 10), ("C", 0.5), ("C", 2)]
+
+
+def test_an_option_goes_before_the_file_even_where_it_is_0(scenario):
+    entries = entries_of(ShareQueueWords(scenario, group="G", get=["A=0"], seed=0, persistent=0))
+    assert [entries[x] for x in ("name", "queue", "seed", "runs")] == ["G", "ORDERS", 0, 30]
+    assert entries["queue_managers"] == [
+        {"name": "A", "getters": 0, "service_ms": 5},
+        {"name": "B", "getters": 3},
+    ]
+    assert entries["putters"] == [{"queue_manager": "A", "rate": 100, "persistent": 0}]
+
+
+def test_putters_of_the_options_replace_those_of_the_file(scenario):
+    entries = entries_of(ShareQueueWords(scenario, put=["B=7"]))
+    assert entries["putters"] == [{"queue_manager": "B", "rate": 7}]
+
+
+def test_a_time_of_service_is_for_all_members_and_being_busy_for_one(scenario):
+    entries = entries_of(ShareQueueWords(scenario, busy=["B=0.25"], service_ms=9))
+    found = [(x["service_ms"], x.get("busy")) for x in entries["queue_managers"]]
+    assert found == [(9, None), (9, 0.25)]
+
+
+def test_a_member_that_the_file_has_twice_stays_twice_so_that_it_is_refused_later(scenario):
+    scenario.write_text(GROUP.replace('name = "B"', 'name = "A"'), "utf-8")
+    entries = entries_of(ShareQueueWords(scenario))
+    assert [x["name"] for x in entries["queue_managers"]] == ["A", "A"]
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ({"get": []}, "who gets and who puts"),
+        ({"put": []}, "who gets and who puts"),
+        ({"get": ["A=1.5"]}, "--get A=1.5: give QM=a whole number"),
+        ({"get": ["3"]}, "--get 3: give QM=a whole number"),
+        ({"put": ["=3"]}, "--put =3: give QM=a number"),
+        ({"put": ["A="]}, "--put A=: give QM=a number"),
+        ({"busy": ["a=0.5"]}, "--busy a=0.5: nobody gets or puts on a"),
+    ],
+)
+def test_an_option_of_a_group_that_cannot_be_used_is_named(words, said):
+    with pytest.raises(UsageError, match=said):
+        entries_of(ShareQueueWords(**{"get": ["A=1"], "put": ["A=1"], **words}))
+
+
+@pytest.mark.parametrize("text", ['[putters]\nqueue_manager = "A"', 'putters = ["A"]'])
+def test_putters_that_are_no_list_of_tables_are_refused_with_how_to_write_them(scenario, text):
+    scenario.write_text(text, "utf-8")
+    with pytest.raises(ClwlError, match=r"write each as a table \[\[putters\]\]"):
+        entries_of(ShareQueueWords(scenario))
