@@ -62,6 +62,6 @@ def micros_before(option: str, given: Moment, last: int) -> int:
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
         return micros_of(option, given)
     zone = "" if given[-1] == "Z" or given[5:].strip("0123456789:") else "Z"
-    days = [moment_at(last) + timedelta(days=x) for x in (1, 0, -1)]
+    days = [moment_at(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
     found = (micros_of(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
     return next(x for x in found if x <= last)

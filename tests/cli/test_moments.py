@@ -32,3 +32,9 @@ def test_a_time_of_day_is_the_last_one_up_to_a_moment(text, moment):
 def test_what_is_none_is_refused_with_the_option(text):
     with pytest.raises(UsageError, match="--since "):
         micros_before("--since", text, LAST)
+
+
+def test_a_time_of_day_in_the_west_may_be_of_the_day_before_yesterday_in_utc():
+    last = micros(datetime(2026, 9, 14, 1, tzinfo=UTC))
+    found = micros_before("--since", "22:00-05:00", last)
+    assert found == micros_of("--since", "2026-09-12T22:00:00-05:00")
