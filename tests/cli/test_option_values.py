@@ -54,7 +54,9 @@ def test_a_step_of_nothing_or_with_a_fraction_is_refused(step):
         timeline_of("S1", step)
 
 
-@pytest.mark.parametrize("name", ["", "+02:00", "../UTC", "zone.tab"])
+@pytest.mark.parametrize(
+    "name", ["", "+02:00", "../UTC", "zone.tab", "Europe", "x" * 300], ids=lambda x: x[:9]
+)
 def test_what_is_no_time_zone_is_refused_with_one_that_is(name):
     with pytest.raises(UsageError, match="no such zone; give UTC, or one like Europe/Paris"):
         zone_named(name)
