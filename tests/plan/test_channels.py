@@ -72,6 +72,7 @@ RESETTING = {
     "a new channel": ((L,), (L, A)),
     "a channel is back": ((L, A, DOWN), (L, A)),
     "the viewer joins": ((A,), (L, A)),
+    "the viewer joins with its receiver down": ((A,), (L, A, receiver("L", "A", "STOPPED"))),
     "the own view learns": (
         (L, A, rcvr("B"), *seen_by("L", A)),
         (L, A, rcvr("B"), *seen_by("L", A, rcvr("B"))),
