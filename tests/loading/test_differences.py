@@ -173,3 +173,10 @@ def test_of_rows_with_one_key_the_last_stays_in_its_place():
     rows = of_counts(count(1), count(2, qmgr="QM2"), count(3), count(4, from_time=at(7)))
     assert messages(last_of_keys(rows, "observed_counts")) == [2, 3, 4]
     assert last_of_keys(of_counts(), "observed_counts") == of_counts()
+
+
+def test_a_count_that_is_split_for_one_counter_keeps_what_another_gave(lake):
+    other = [reading(8, 0, counter="job 2"), reading(10, 7, counter="job 2")]
+    loaded_before(lake, "counter_readings", [reading(8, 10), reading(10, 40), *other])
+    found = of_readings(lake, reading(9, 30))
+    assert (sorted(spans(found)), found.split) == ([(8, 9, 20), (8, 10, 7), (9, 10, 10)], ())

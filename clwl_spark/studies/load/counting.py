@@ -37,11 +37,13 @@ class Counted:
         rows: columns of `observed_counts`.
         alone: counters of which there is one reading, and no beginning.
         restarted: pairs of readings between which a counter began anew.
+        split: counts of the lake's that go, as a new reading is in the midst of their time.
     """
 
     rows: pa.Table
     alone: int = 0
     restarted: int = 0
+    split: tuple[Row, ...] = ()
 
 
 def added_up(rows: pa.Table) -> pa.Table:
@@ -138,23 +140,31 @@ def counted(lake: Lake, fresh: pa.Table) -> Counted:
     new = {_key(x): x for x in fresh.to_pylist()}
     qmgrs = sorted({x[c.QMGR] for x in new.values()})
     old = lake.in_memory(COUNTER_READINGS.name, c.QMGR, qmgrs) if qmgrs else fresh
-    readings = {_key(x): x for x in old.to_pylist()} | new
-    ordered = [readings[x] for x in sorted(readings)]
+    readings = {_key(x): x for x in old.to_pylist()}
     alone = restarted = 0
-    rows: list[dict[str, Any]] = []
-    counters = [list(group) for _, group in groupby(ordered, _counter)]
-    for own in counters:
+    changed = set()
+    for own in _by_counter(readings | new):
         found, breaks = _differences(own, new)
-        rows += found
+        changed |= {_count_of(x) for x in found}
         restarted += breaks
         alone += len(own) == 1 and not found and _key(own[0]) in new
     # A count takes the place of the lake's, so it is of all counters, whenever these were loaded.
-    changed = {_count_of(x) for x in rows}
-    rows = [
-        x for own in counters for x in _differences(own, readings)[0] if _count_of(x) in changed
-    ]
+    before, after = _counts(readings), _counts(readings | new)
+    rows = [y for x, y in after.items() if x in changed or before.get(x) != y]
+    split = tuple(y for x, y in before.items() if x not in after)
     kept = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names)
-    return Counted(pa.Table.from_pylist(list(_summed(rows)), kept), alone, restarted)
+    return Counted(pa.Table.from_pylist(rows, kept), alone, restarted, split)
+
+
+def _by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
+    """The readings of each counter, in the order of time."""
+    return [list(x) for _, x in groupby((readings[x] for x in sorted(readings)), _counter)]
+
+
+def _counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]]:
+    """All that readings give, by key."""
+    rows = (x for own in _by_counter(readings) for x in _differences(own, readings)[0])
+    return {_count_of(x): x for x in _summed(rows)}
 
 
 def _counter(of: Row) -> tuple[str, ...]:

@@ -1,6 +1,7 @@
 """What a load makes of the rows that files gave: counts of readings, and puts of counts."""
 
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -9,11 +10,12 @@ import pyarrow as pa
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.spark.embedded import machine_memory_mib
-from clwl_spark.studies.load.counting import Counted, counted
+from clwl_spark.studies.load.counting import FROM, TO, Counted, Row, counted
 from clwl_spark.studies.load.known import Known
 from clwl_spark.studies.load.load_file import LoadOptions
 from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
 from clwl_spark.tables import COUNTER_READINGS, MESSAGES, OBSERVED_COUNTS, TABLES
+from clwl_spark.tables import columns as c
 
 _PUTS_OF_A_MEBIBYTE: Final = 4_000
 """Messages that are made with a mebibyte of memory (4,900 were), written and sorted."""
@@ -44,7 +46,11 @@ def with_counts(lake: Lake, tables: Mapping[str, pa.Table]) -> tuple[dict[str, p
 
 
 def made_of_counts(
-    lake: Lake, tables: Mapping[str, pa.Table], known: Known, options: LoadOptions
+    lake: Lake,
+    tables: Mapping[str, pa.Table],
+    known: Known,
+    options: LoadOptions,
+    split: Sequence[Row] = (),
 ) -> Made:
     """Puts of the counts of a load and of the lake, of each once.
 
@@ -53,21 +59,34 @@ def made_of_counts(
         tables: the rows of the load.
         known: what the lake has made puts of.
         options: whether any are made (`seed`), and of counts between which moments.
+        split: counts of the lake's that go; where one has its puts, so have those of its parts.
 
     Raises:
         UsageError: more than this machine has memory for.
     """
+    rows = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
+    done = {identity(x): 0 for x in _within([x for x in split if known.has(identity(x), 0)], rows)}
     if options.seed is None:
-        return Made(MESSAGES.arrow(MESSAGES.names).empty_table(), {})
+        return Made(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
     there = lake.in_memory(OBSERVED_COUNTS.name)
-    rows = options.bounds.within(OBSERVED_COUNTS.name, there).to_pylist()
-    if OBSERVED_COUNTS.name in tables:
-        rows += tables[OBSERVED_COUNTS.name].to_pylist()
+    rows = [*options.bounds.within(OBSERVED_COUNTS.name, there).to_pylist(), *rows]
+    left_out = {*done, *map(identity, split)}
     usable = {identity(x): x for x in rows if is_usable(x)}
-    fresh = {name: x for name, x in usable.items() if not known.has(name, 0)}
+    fresh = {x: y for x, y in usable.items() if x not in left_out and not known.has(x, 0)}
     counts = {name: x["messages"] for name, x in fresh.items()}
     _refuse_too_many(sum(counts.values()))
-    return Made(puts_of(fresh.values(), options.seed), counts)
+    return Made(puts_of(fresh.values(), options.seed), done | counts)
+
+
+def _within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
+    """The counts whose time is a part of that of one of these, of the same object."""
+    spans = defaultdict(list)
+    for whole in wholes:
+        spans[whole[c.QMGR], whole[c.OBJECT_NAME]].append((whole[FROM], whole[TO]))
+    for row in rows:
+        own = spans.get((row[c.QMGR], row[c.OBJECT_NAME]), ())
+        if any(begin <= row[FROM] and row[TO] <= end for begin, end in own):
+            yield row
 
 
 def _refuse_too_many(puts: int) -> None:

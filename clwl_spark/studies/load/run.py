@@ -152,7 +152,7 @@ def _worked_out(
     if OBSERVED_COUNTS.name in tables:
         longer = {x.name for x in files if x.part.start and not x.part.earlier}
         tables[OBSERVED_COUNTS.name] = settled(lake, tables[OBSERVED_COUNTS.name], longer)
-    made = made_of_counts(lake, tables, known, options)
+    made = made_of_counts(lake, tables, known, options, from_counters.split)
     ready = _numbered(lake, [tables.get(MESSAGES.name, _none()), made.puts])
     tables[MESSAGES.name] = ready.rows
     _link(files, tables, ready)
@@ -170,7 +170,7 @@ def _save(
     """Write the rows, then the snapshots that are made of them."""
     tell("writing", 0, 1)
     if new.has_rows:
-        write_contents(lake, new.files, new.tables, rejects, new.made)
+        write_contents(lake, new.files, new.tables, rejects, new.made, new.from_counters.split)
     if line is not None:
         line.write()
     tell("writing", 1, 1)

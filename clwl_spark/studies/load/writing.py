@@ -6,8 +6,11 @@ from datetime import UTC, datetime
 from typing import Final
 
 import pyarrow as pa
+from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.studies.load.counting import Row
 from clwl_spark.studies.load.derived import Made, last_of_keys
 from clwl_spark.studies.load.known import once
 from clwl_spark.studies.load.load_file import LoadFile, LoadReject
@@ -22,12 +25,14 @@ from clwl_spark.tables import (
     STATUS_EVENTS,
     TABLES,
 )
+from clwl_spark.tables import columns as c
 
 WRITTEN: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
     CONFIG_EVENTS.name, MESSAGES.name,
 )  # fmt: skip
 """In the order that they are written in: counts before the readings that they are made of."""
+_GONE: Final = "_gone"
 _KEYED: Final = frozenset(
     {OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name, CONFIG_EVENTS.name}
 )
@@ -40,8 +45,12 @@ def write_contents(
     tables: Mapping[str, pa.Table],
     rejects: Sequence[LoadReject],
     made: Made,
+    split: Sequence[Row],
 ) -> None:
-    """Write which contents are loaded, then the rows: a content is whole when all tables are."""
+    """Write which contents are loaded, then the rows: a content is whole when all tables are.
+
+    The counts that are `split` go first: while the readings are not written, they are found again.
+    """
     there = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
     lake.create([*(TABLES[x] for x in there), LOADS, LOAD_REJECTS])
     load_id, now = uuid.uuid4().hex, datetime.now(UTC)
@@ -52,8 +61,9 @@ def write_contents(
         for name, rows in ({y: z.num_rows for y, z in x.rows.items()} or {"": 0}).items()
     ]
     none = (None, None, None)
-    loads += [
-        (x, MESSAGES.name, 0, "", rows, now, load_id, *none) for x, rows in made.counts.items()
+    loads += [  # a count that gives no messages is done with when it is written itself
+        (x, MESSAGES.name if rows else OBSERVED_COUNTS.name, 0, "", rows, now, load_id, *none)
+        for x, rows in made.counts.items()
     ]
     transaction = once(load_id)
     if loads:
@@ -61,11 +71,19 @@ def write_contents(
     told = [(x.file, x.line, x.text, x.reason) for x in rejects]
     if told:
         lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, told), transaction)
+    if split and lake.exists(OBSERVED_COUNTS.name):
+        _delete_counts(lake, split)
     for name in there:
         if name in _KEYED:
             lake.merge(name, last_of_keys(tables[name], name), transaction)
         else:
             lake.append(name, tables[name], transaction)
+
+
+def _delete_counts(lake: Lake, counts: Sequence[Row]) -> None:
+    rows = pa.Table.from_pylist([*counts], lake.arrow_schema(OBSERVED_COUNTS.name))
+    frame = frame_from_arrow(lake.spark, rows).withColumn(_GONE, F.lit(True))
+    lake.change(OBSERVED_COUNTS.name, frame, _GONE, c.QMGR, {x[c.QMGR] for x in counts})
 
 
 def _bounds_of(file: LoadFile) -> tuple[str | None, datetime | None, datetime | None]:
