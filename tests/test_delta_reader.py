@@ -1,0 +1,150 @@
+"""A lake as it is read: some rows, some columns, an earlier version, tables that others made."""
+
+from pathlib import Path
+
+import pyarrow as pa
+import pytest
+from deltalake import write_deltalake
+from lakes import lake_with
+
+from clwl_spark.delta.protocol import NO_TRANSACTION, Transaction
+from clwl_spark.delta.reader import LakeReader
+from clwl_spark.errors import EngineError, MissingColumnsError, MissingLakeError
+from clwl_spark.tables import BALANCE_HISTORY
+
+HISTORY = "balance_history"
+COLUMNS = ["qmgr", "dest_qmgr", "channel", "dest_seq_number", "dest_seq_factor"]
+FIRST = [("QM1", "A", "TO.A", 1, 20), ("qm1", "A", "TO.A", 7, None)]
+SECOND = [("Q'Ü", "B", "TO.B", 7, 40), ("", "B", "TO.B", None, 0)]
+MANY = 30_000
+"""More rows than a frame's plan holds."""
+
+
+def tuples(rows: pa.Table) -> list[tuple]:
+    return sorted(tuple(x.values()) for x in rows.to_pylist())
+
+
+def history(rows: list[tuple]) -> pa.Table:
+    return pa.Table.from_pylist([dict(zip(COLUMNS, x, strict=True)) for x in rows])
+
+
+def of_others(spark, folder: Path, rows: pa.Table) -> LakeReader:
+    """A lake whose history is a table that another program has made."""
+    write_deltalake(folder / HISTORY, rows)
+    return LakeReader(spark, str(folder))
+
+
+@pytest.fixture(scope="module")
+def reader(spark, tmp_path_factory) -> LakeReader:
+    """Version 1 of its history brings FIRST, 2 brings SECOND, and 3 deletes QM1."""
+    lake = lake_with(spark, tmp_path_factory.mktemp("lake"), [HISTORY, "runs"])
+    lake.append(HISTORY, lake.arrow_rows(HISTORY, FIRST), Transaction("ours", 4))
+    lake.append(HISTORY, lake.arrow_rows(HISTORY, SECOND), Transaction("ours", 5))
+    lake.delete(HISTORY, "qmgr", "QM1")
+    return LakeReader(spark, lake.root)
+
+
+@pytest.fixture(scope="module")
+def large(spark, tmp_path_factory) -> LakeReader:
+    rows = history([("QM", "A", f"C{x}", x, x % 3) for x in range(MANY)])
+    return of_others(spark, tmp_path_factory.mktemp("large"), rows)
+
+
+@pytest.mark.parametrize(
+    ("column", "values", "wanted"),
+    [
+        ("", [], [FIRST[1], *SECOND]),
+        ("qmgr", [], []),
+        ("qmgr", ["QM1"], []),
+        ("qmgr", ["qm1", "qm1", "nobody"], [FIRST[1]]),
+        ("qmgr", ["", "Q'Ü"], SECOND),
+        ("dest_seq_factor", [0], [SECOND[1]]),
+    ],
+)
+def test_a_row_is_read_once_where_it_has_one_of_the_values(reader, column, values, wanted):
+    assert tuples(reader.read(HISTORY, column, values).toArrow()) == sorted(wanted)
+    assert tuples(reader.in_memory(HISTORY, column, values)) == sorted(wanted)
+
+
+@pytest.mark.parametrize("count", [0, 1_000, 1_001])
+def test_so_it_is_of_a_large_table_however_many_values_there_are(large, count):
+    values = [x // 2 for x in range(count)]
+    found = large.read(HISTORY, "dest_seq_number", values).select(*COLUMNS).toArrow()
+    assert tuples(found) == sorted(("QM", "A", f"C{x}", x, x % 3) for x in set(values))
+
+
+def test_rows_may_be_told_by_a_column_that_is_not_wanted(reader):
+    found = reader.in_memory(HISTORY, "dest_qmgr", ["A"], names=["dest_seq_number", "qmgr"])
+    assert found.to_pylist() == [{"qmgr": "qm1", "dest_seq_number": 7}]
+
+
+def test_as_many_rows_as_are_allowed_are_few_and_one_more_is_not(large):
+    third = (HISTORY, "dest_seq_factor", [1])
+    assert large.few_in_memory(*third, most=MANY // 3).num_rows == MANY // 3
+    assert large.few_in_memory(*third, most=MANY // 3 - 1) is None
+
+
+def test_each_version_has_the_rows_that_it_had(reader):
+    assert reader.version(HISTORY) == 3
+    found = [tuples(reader.rows_as_of(HISTORY, x)) for x in range(4)]
+    assert found == [[], FIRST, sorted(FIRST + SECOND), sorted([FIRST[1], *SECOND])]
+    assert tuples(reader.dataset(HISTORY, version=1).to_table()) == FIRST
+
+
+def test_a_version_that_never_was_is_not_taken_for_the_newest(reader):
+    assert reader.dataset(HISTORY, version=4) is None
+    with pytest.raises(EngineError):
+        reader.rows_as_of(HISTORY, 4)
+
+
+@pytest.mark.parametrize(
+    ("without", "wanted"),
+    [
+        (Transaction("ours", 5), FIRST),
+        (Transaction("ours", 4), SECOND),
+        (Transaction("ours", 6), FIRST + SECOND),
+        (Transaction("theirs", 5), FIRST + SECOND),
+    ],
+)
+def test_the_rows_of_one_transaction_can_be_left_out(reader, without, wanted):
+    assert tuples(reader.dataset(HISTORY, version=2, without=without).to_table()) == sorted(wanted)
+
+
+def test_a_table_has_every_transaction_up_to_the_newest_of_its_application(reader):
+    has = [reader.has_transaction(HISTORY, Transaction("ours", x)) for x in (0, 5, 6)]
+    assert has == [True, True, False]
+    assert reader.newest_transaction(HISTORY, "ours") == 5
+    assert reader.newest_transaction(HISTORY, "theirs") == NO_TRANSACTION
+    assert reader.newest_transaction("outcomes", "ours") == NO_TRANSACTION
+
+
+def test_all_rows_with_the_greatest_number_are_found_in_the_contracts_columns(spark, tmp_path):
+    rows = history(FIRST + SECOND).append_column("note", pa.array(list("abcd")))
+    found = of_others(spark, tmp_path, rows).greatest(HISTORY, "dest_seq_number")
+    assert sorted(tuple(x.values()) for x in found) == [SECOND[0], FIRST[1]]
+
+
+def test_a_table_is_expected_without_opening_its_files(spark, tmp_path):
+    reader = of_others(spark, tmp_path, history(FIRST))
+    for file in (tmp_path / HISTORY).glob("*.parquet"):
+        file.write_bytes(b"no Parquet")
+    reader.expect(HISTORY)
+    assert reader.exists(HISTORY)
+
+
+def test_one_that_is_not_there_or_lacks_a_column_is_named(spark, tmp_path):
+    reader = of_others(spark, tmp_path, history(FIRST).drop_columns("channel"))
+    with pytest.raises(MissingColumnsError, match="channel"):
+        reader.expect(HISTORY)
+    (tmp_path / "runs").mkdir()
+    for name in ("runs", "outcomes"):
+        assert not reader.exists(name)
+        with pytest.raises(MissingLakeError, match=name):
+            reader.expect(name)
+
+
+def test_a_table_of_another_name_is_read_like_one_of_the_contract(spark, tmp_path):
+    rows = history(FIRST).select(COLUMNS[::-1])
+    write_deltalake(tmp_path / "copy", rows)
+    found = LakeReader(spark, str(tmp_path)).read("copy", "qmgr", ["QM1"], like=BALANCE_HISTORY)
+    assert [tuple(x) for x in found.collect()] == [FIRST[0]]
