@@ -91,6 +91,11 @@ def test_each_version_has_the_rows_that_it_had(reader):
     assert tuples(reader.dataset(HISTORY, version=1).to_table()) == FIRST
 
 
+def test_a_version_is_read_without_the_columns_that_others_have_added(spark, tmp_path):
+    rows = history(FIRST).select(COLUMNS[::-1]).append_column("note", pa.array(["a", "b"]))
+    assert tuples(of_others(spark, tmp_path, rows).rows_as_of(HISTORY, 0)) == FIRST
+
+
 def test_a_version_that_never_was_is_not_taken_for_the_newest(reader):
     assert reader.dataset(HISTORY, version=4) is None
     with pytest.raises(EngineError):

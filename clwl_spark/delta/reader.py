@@ -290,7 +290,8 @@ class LakeReader(LakePlace):
         """The rows that a version of the table has; in memory where delta-rs reads the table."""
         here = as_of(self.path(table), version, _plain_rows) if self.is_here else None
         if here is not None:
-            return here.to_table().cast(self.arrow_schema(table))
+            wanted = self.arrow_schema(table)
+            return here.to_table(wanted.names).cast(wanted)
         return self.frame_as_of(table, version)
 
     def frame_as_of(self, table: str, version: int) -> DataFrame:
