@@ -17,11 +17,17 @@ def refuse_silent_server(address: str) -> None:
         address: as SPARK_REMOTE has it; one that is no `sc://` starts its server itself.
 
     Raises:
-        SetupError: nobody answers.
+        SetupError: the address is none, or nobody answers.
     """
     if not address.startswith("sc://"):
         return
-    builder = DefaultChannelBuilder(address)
+    try:
+        builder = DefaultChannelBuilder(address)
+    except ValueError:  # its words may repeat a token
+        raise SetupError(
+            "SPARK_REMOTE is no address of a Spark Connect server: write it as sc://HOST:PORT or "
+            "sc://HOST:PORT/;KEY=VALUE, or unset it"
+        ) from None
     try:
         with builder.toChannel() as channel:
             grpc.channel_ready_future(channel).result(timeout=_SECONDS)

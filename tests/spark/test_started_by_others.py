@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from traceback import format_exception
 
 import grpc
 import pytest
@@ -52,6 +53,15 @@ def test_a_port_where_no_server_answers_is_named_without_the_token(monkeypatch, 
         with pytest.raises(SetupError, match=f"answers at {end}: start it there, or unset") as told:
             refuse_silent_server(f"sc://{end}/;token=SECRET")
     assert "SECRET" not in str(told.value)
+
+
+@pytest.mark.parametrize(
+    "address", ["sc://", "sc://host:port", "sc://host:99999", "sc://host/path", "sc://host/;SECRET"]
+)
+def test_an_address_that_is_none_is_told_with_its_form_and_not_repeated(address):
+    with pytest.raises(SetupError, match=r"SPARK_REMOTE .* sc://HOST:PORT") as told:
+        refuse_silent_server(address)
+    assert "SECRET" not in "".join(format_exception(told.value))
 
 
 @pytest.mark.parametrize("address", ["local", "local[2]"])
