@@ -4,6 +4,7 @@ from collections.abc import Callable
 from itertools import count
 
 import numpy as np
+import pyarrow as pa
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -11,6 +12,7 @@ from hypothesis import strategies as st
 from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.routing.state.asking import AT_ONCE, Balancing, Standing, choose_asking
+from clwl_spark.routing.state.message_exit import MessageExit
 
 CHANNEL, WEIGHT = [0, 1, 2, 0, 0, 1, 2], [20, 50, 99, 20, 20, 50, 99]
 PLANS = [[[0, 1, 2]], [[3, 4], [5, 6]], [[]]]
@@ -112,3 +114,34 @@ def test_answers_that_change_from_one_time_to_the_next_are_refused():
     turns = count()
     with pytest.raises(ExitFunctionError, match="may depend on nothing but the rows"):
         at_once([(0, 0, NO_KEY)], lambda rows: rows[next(turns) % 2], [])
+
+
+DESTINATIONS = pa.table({"choice": [0, 0, 1, 1], "is_default": [True, False, True, False]})
+
+
+@pytest.mark.parametrize(
+    "said",
+    [
+        [False, True, True, False],
+        [None, True, True, None],
+        np.array([False, True, True, False]),
+        pa.chunked_array([[False], [True, True, None]]),
+    ],
+)
+def test_an_exit_may_give_its_flags_in_any_form_and_a_null_takes_nothing(said):
+    taken = MessageExit("ours:pick", lambda _: said).answer(DESTINATIONS)
+    assert taken.tolist() == [False, True, True, False]
+
+
+@pytest.mark.parametrize(
+    ("said", "told"),
+    [
+        ([True, False, False, False], "takes 0 destinations for choice 1"),
+        ([False, False, True, True], "takes 0 destinations for choice 0"),
+        (True, "returned bool"),
+        (DESTINATIONS, "returned Table"),
+    ],
+)
+def test_an_answer_that_leaves_a_message_without_a_way_is_refused_with_the_remedy(said, told):
+    with pytest.raises(ExitFunctionError, match=f"'ours:pick' {told}: return a flag for each row"):
+        MessageExit("ours:pick", lambda _: said).answer(DESTINATIONS)

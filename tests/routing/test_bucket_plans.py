@@ -1,15 +1,29 @@
-"""Facts as arrays, and a queue manager that chooses by them and by what it remembers."""
+"""Facts as arrays: a queue manager chooses by them, answers are said, outcomes replayed."""
 
 import json
 
 import numpy as np
+import pyarrow as pa
 import pytest
 
 from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
+from clwl_spark.routing.intake.blocks import from_ipc
+from clwl_spark.routing.ledger.replayed import (
+    ANSWER,
+    NOT_KNOWN,
+    ORDER,
+    Made,
+    Replayed,
+    Resets,
+    outcomes_of,
+    replayed,
+)
+from clwl_spark.routing.state.answers import Answers
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
 from clwl_spark.routing.state.history import Memory
 from clwl_spark.routing.state.sender import Sender
+from clwl_spark.tables import OUTCOMES
 
 SNAPSHOTS = ["S0", "S1", "S2"]
 PLAN = {"snapshot_id": "S0", "object_type": "QUEUE", "kind": "QUEUE", "reason": 0, "choices": 1}
@@ -170,3 +184,89 @@ def test_a_put_seq_that_is_not_above_the_highest_is_late_in_whichever_window():
     assert sender.late(np.array([5, 6, 6, 7])).tolist() == [True, False, True, False]
     assert sender.late(np.array([7, 8])).tolist() == [True, False]
     assert memory.highest_put_seq == 8
+
+
+def said(answers: Answers, *outcomes: tuple[int, int, int, bool]) -> list[tuple]:
+    """Of (place of the plan, copy, route, bound) each: qmgr, reason, and where the message goes."""
+    plans, copy, chosen, bound = map(np.array, zip(*outcomes, strict=True))
+    coded = answers.said(answers.codes(plans.astype(np.int32), copy, chosen, bound))
+    rows = [tuple(x.values()) for x in from_ipc(coded.answers).take(coded.row).to_pylist()]
+    assert coded.reason[coded.row].tolist() == [x[6] for x in rows]
+    return [(x[0], *x[6:]) for x in rows]
+
+
+def test_where_no_route_is_chosen_the_plan_says_the_end_or_the_reason():
+    sent = {"kind": "XMITQ", "resolved_qmgr": "FAR", "xmitq": "XQ"}
+    asked = [plan(1, kind="LOCAL"), plan(2, **sent), plan(3, reason=2051, **sent), plan(4)]
+    answers = Answers(read_facts({"L": facts(asked, [])}, SNAPSHOTS))
+    assert said(answers, *((x, 0, NOT_CHOSEN, False) for x in range(4))) == [
+        ("L", 0, "L", "Q", None, None, None, True, False),
+        ("L", 0, "FAR", "Q", None, None, "XQ", False, False),
+        ("L", 2051, None, None, None, None, None, False, False),
+        ("L", 2270, None, None, None, None, None, False, False),
+    ]
+
+
+def test_a_bound_route_has_the_transmission_queue_of_the_messages_own_snapshot():
+    senders = [
+        {"snapshot_id": x, "clwlmruc": 9, "defclxq": y}
+        for x, y in (("S0", "SCTQ"), ("S1", "CHANNEL"))
+    ]
+    asked = [plan(1), plan(2, snapshot_id="S1", reason=2085)]
+    document = facts(asked, [route(1, "A"), route(1, "L", is_local=True)], senders=senders)
+    answers = Answers(read_facts({"L": document}, SNAPSHOTS))
+    assert said(answers, (0, 0, 0, False), (1, 0, 0, True), (0, 0, 1, False)) == [
+        ("L", 0, "A", "Q", "TO.A", "K", "SYSTEM.CLUSTER.TRANSMIT.QUEUE", False, False),
+        ("L", 0, "A", "Q", "TO.A", "K", "SYSTEM.CLUSTER.TRANSMIT.TO.A", False, True),
+        ("L", 0, "L", "Q", None, None, None, True, False),
+    ]
+
+
+def test_an_answer_is_the_same_whichever_were_asked_for_before_and_beside_it(bucket):
+    ends = {(0, 0, 0): "LA", (0, 0, 1): "LB", (1, 0, 2): "LB", (2, 0, 0): "NB", (2, 1, 1): "NC"}
+    wanted = {(*x, y): (*end, y) for x, end in ends.items() for y in (False, True)}
+    wanted[2, 0, 2, True] = ("N", "OLD.N", True)
+    every, answers = [*wanted], Answers(bucket)
+    for asked in (every[4:6], every[:1], every[2:], every[3:4], every):
+        assert [(x[0], x[2], x[-1]) for x in said(answers, *asked)] == [wanted[x] for x in asked]
+
+
+def replay_of(*batches: tuple[int, list[dict]]) -> Replayed:
+    """Of L, whose plan has A at weight 20, B, and L itself; batches 0 and 1 know that S1 resets."""
+    routes = [route(1, "A", clwlwght=20), route(1, "B"), route(1, "L", is_local=True)]
+    plans = read_facts({"L": facts([plan(1)], routes)}, SNAPSHOTS)
+    schema = OUTCOMES.arrow((*ANSWER, *ORDER))
+    outcomes = outcomes_of([(at, pa.Table.from_pylist(rows, schema)) for at, rows in batches])
+    known = dict.fromkeys((0, 1), Resets(tuple(SNAPSHOTS), {"L": ["S1"]}))
+    return replayed(outcomes, Made(outcomes.answers, plans, SNAPSHOTS), {}, known)
+
+
+def went(put_seq: int, to: str, **cells) -> dict:
+    way = {"channel": None, "is_local": True} if to == "L" else {"cluster": "K"}
+    put = {"qmgr": "L", "put_seq": put_seq, "put_time": 0, "bound": False, "out_of_order": False}
+    return {**plan(1), **route(1, to), **put, **way, **cells}
+
+
+def test_outcomes_are_replayed_by_put_seq_and_those_that_chose_nothing_move_nothing():
+    rows = [went(5, "A", bound=True), went(3, "A"), went(2, "L"), went(1, "A")]
+    (memory,) = replay_of((NOT_KNOWN, [*rows, went(4, "B", reason=2051)])).memories.values()
+    assert memory == Memory(3, 5, {"S0"}, {("A", "TO.A"): (3, 100), ("L", "TO.L"): (2, 20)})
+
+
+def test_a_late_outcome_is_replayed_in_its_batch_and_takes_no_reset_back():
+    first, late = [went(5, "A"), went(6, "B", snapshot_id="S2")], went(1, "B", out_of_order=True)
+    (memory,) = replay_of((1, [late]), (0, first)).memories.values()
+    assert memory == Memory(3, 6, {*SNAPSHOTS}, {("A", "TO.A"): (1, 0), ("B", "TO.B"): (3, 40)})
+
+
+@pytest.mark.parametrize(
+    ("odd", "why"),
+    [
+        (went(2, "A", plan_id=7), "gone from route_plans"),
+        (went(2, "A", cluster="OTHER"), "routes that their plans have not"),
+        (went(0, "A", out_of_order=True), "hides in which batch"),
+    ],
+)
+def test_a_memory_that_cannot_be_told_is_not_guessed(odd, why):
+    found = replay_of((0, [went(1, "A")]), (NOT_KNOWN, [odd]))
+    assert (found.memories, why in found.untold["L"]) == ({}, True)

@@ -15,12 +15,14 @@ from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
+from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.duplicates import ASKED, KEY, Duplicates, by_qmgr, set_aside_of
 from clwl_spark.routing.intake.routed_before import routed_before
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.output.routed import KIND_ASKED
 from clwl_spark.routing.state.spool import Spool
 from clwl_spark.routing.state.window import Payloads, Window
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 
 Key = tuple[str, int, bytes | None]
 QMGRS = ("A", "B")
@@ -133,3 +135,15 @@ def test_outcomes_that_cannot_be_read_matter_only_where_something_is_looked_for(
     assert routed_before(lake, run_after(1), asking(twice=(("A", 1, b""),))).num_rows == 0
     with pytest.raises(LakeStateError, match=r"before batch 7 says version 1 .* --duplicates keep"):
         routed_before(lake, run_after(1), asking(("A", 1, b"")))
+
+
+def test_a_batch_that_is_tried_again_tells_those_who_asked_and_nobody_else(lake):
+    notes = DuplicateNotes(lake, run_after(1))
+    facts = frame_from_rows(lake.spark, [["A"], ["B"], ["C"]], "qmgr string")
+    assert [x["told"] for x in notes.with_told(facts).collect()] == [None] * 3
+    asked = asking(("A", 2, b"x"), ("A", 4, b"x"), ("B", 1, b""), twice=(("B", 8, b"y"),))
+    notes.note.write(frame_from_arrow(lake.spark, asked))
+    notes.look_up()
+    told = {x: y and tuples(from_ipc(y)) for x, y in notes.with_told(facts).collect()}
+    assert told == {"A": [(2, b"x")], "B": [], "C": None}
+    assert tuples(notes.set_aside.toArrow()) == [("A", 2, b"x"), ("B", 8, b"y")]

@@ -10,9 +10,13 @@ from hypothesis import strategies as st
 from lakes import lake_with
 
 from clwl_spark.algorithm.request import Request
+from clwl_spark.planning.plans import Unjudged
 from clwl_spark.routing.plans.lines import Line, Lines
+from clwl_spark.routing.plans.variants import varied
 from clwl_spark.routing.state.plan_steps import in_force, plan_steps
 from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import as_it_is
 
 LINE = (Pin("H", 0), *(Pin(f"H{x}", 10 * x, continues=True) for x in (1, 2, 3, 4)))
 PINS = (*LINE, Pin("ALONE", 50), Pin("K", 60), Pin("K1", 70, continues=True))
@@ -140,3 +144,23 @@ def test_a_snapshot_is_in_force_from_its_very_microsecond_and_the_later_of_two_w
     assert in_force(pins).words(times).to_pylist() == [*"DACADC"]
     assert in_force(pins).places(times).tolist() == [3, 0, 2, 0, 3, 2]
     assert in_force(pins[2:]) is None
+
+
+def test_a_variant_has_all_candidates_of_its_head_with_the_statuses_of_its_own_time(spark):
+    head = "plan_id bigint, snapshot_id string"
+    ways = f"{head}, dest_qmgr string, channel string, status string, status_tier int"
+    rows = [(x, "H", *end, "BINDING", 2) for x in (1, 2) for end in (A, B, ("B", "TO.A"))]
+    plans = frame_from_rows(spark, [(1, "H"), (2, "H")], head)
+    found = Unjudged(plans, frame_from_rows(spark, rows, ways), plans, None)
+    line = Line(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
+    first, second = steps = [*line.steps(1, REQUEST, [A, B])]
+    made = varied(found, steps, as_it_is)
+    names = {x["snapshot_id"]: x["plan_id"] for x in made.plans.collect()}
+    assert names == {"H1": first.to, "H3": second.to}
+    assert first.to != second.to
+    unchanged = [("B", "TO.A", "BINDING", 2), (*B, "BINDING", 2)]
+    assert sorted(map(tuple, made.candidates.select(found.candidates.columns).collect())) == sorted(
+        (names[name], name, *x)
+        for name, now in (("H1", ("STOPPED", 4)), ("H3", ("RUNNING", 1)))
+        for x in ((*A, *now), *unchanged)
+    )
