@@ -145,3 +145,11 @@ def test_an_exit_may_give_its_flags_in_any_form_and_a_null_takes_nothing(said):
 def test_an_answer_that_leaves_a_message_without_a_way_is_refused_with_the_remedy(said, told):
     with pytest.raises(ExitFunctionError, match=f"'ours:pick' {told}: return a flag for each row"):
         MessageExit("ours:pick", lambda _: said).answer(DESTINATIONS)
+
+
+def test_a_key_error_that_names_nothing_is_the_exits_error_like_any_other():
+    def fails(_: pa.Table) -> None:
+        raise KeyError
+
+    with pytest.raises(ExitFunctionError, match="'ours:fails' raised KeyError"):
+        MessageExit("ours:fails", fails).answer(DESTINATIONS)

@@ -122,16 +122,14 @@ class MessageExit:
         """
         try:
             said = self._function(destinations)
-        except KeyError as error:
-            named = re.fullmatch(r"Field \"(.*)\" does not exist in schema", str(error.args[0]))
-            raise ExitFunctionError(
-                f"message exit '{self._reference}' asks for column "
-                f"'{named[1] if named else error.args[0]}': there are {destinations.column_names}"
-            ) from error
         except Exception as error:
-            raise ExitFunctionError(
-                f"message exit '{self._reference}' raised {type(error).__name__}: {error}"
-            ) from error
+            what = f"raised {type(error).__name__}: {error}"
+            if isinstance(error, KeyError) and error.args:
+                key = str(error.args[0])
+                named = re.fullmatch(r"Field \"(.*)\" does not exist in schema", key)
+                column = named[1] if named else key
+                what = f"asks for column '{column}': there are {destinations.column_names}"
+            raise ExitFunctionError(f"message exit '{self._reference}' {what}") from error
         if said is None:
             return np.array(destinations[IS_DEFAULT], dtype=np.bool_)
         return self._checked(said, destinations)
