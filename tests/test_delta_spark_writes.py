@@ -34,7 +34,7 @@ def frame(lake: Lake, *rows: tuple):
 
 
 def stored(lake: Lake) -> list[tuple]:
-    rows = DeltaTable(lake.path(HISTORY.name)).to_pyarrow_table()
+    rows = DeltaTable(lake.path(HISTORY.name)).to_pyarrow_dataset().to_table()
     return sorted(tuple(x.values()) for x in rows.to_pylist())
 
 

@@ -53,18 +53,8 @@ def write_contents(
     """
     there = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
     lake.create([*(TABLES[x] for x in there), LOADS, LOAD_REJECTS])
-    load_id, now = uuid.uuid4().hex, datetime.now(UTC)
-    loads = [
-        (x.part.content, name, x.size, x.name, rows, now, load_id, *_bounds_of(x))
-        for x in files
-        if x.is_of_use
-        for name, rows in ({y: z.num_rows for y, z in x.rows.items()} or {"": 0}).items()
-    ]
-    none = (None, None, None)
-    loads += [  # a count that gives no messages is done with when it is written itself
-        (x, MESSAGES.name if rows else OBSERVED_COUNTS.name, 0, "", rows, now, load_id, *none)
-        for x, rows in made.counts.items()
-    ]
+    load_id = uuid.uuid4().hex
+    loads = _loads(files, made, load_id)
     transaction = once(load_id)
     if loads:
         lake.merge(LOADS.name, lake.arrow_rows(LOADS.name, loads))
@@ -78,6 +68,22 @@ def write_contents(
             lake.merge(name, last_of_keys(tables[name], name), transaction)
         else:
             lake.append(name, tables[name], transaction)
+
+
+def _loads(files: Sequence[LoadFile], made: Made, load_id: str) -> Sequence[tuple[object, ...]]:
+    """The rows of `loads`: one a content and table."""
+    now = datetime.now(UTC)
+    loads = [
+        (x.part.content, name, x.size, x.name, rows, now, load_id, *_bounds_of(x))
+        for x in files
+        if x.is_of_use
+        for name, rows in ({y: z.num_rows for y, z in x.rows.items()} or {"": 0}).items()
+    ]
+    none = (None, None, None)
+    return loads + [  # a count that gives no messages is done with when it is written itself
+        (x, MESSAGES.name if rows else OBSERVED_COUNTS.name, 0, "", rows, now, load_id, *none)
+        for x, rows in made.counts.items()
+    ]
 
 
 def _delete_counts(lake: Lake, counts: Sequence[Row]) -> None:
