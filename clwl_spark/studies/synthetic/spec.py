@@ -203,7 +203,7 @@ def _check_traffic(spec: GenerateSpec) -> None:
     )
     _refuse(
         f"rate is {spec.rate}: give more than 0 messages a second",
-        when=spec.rate is not None and spec.rate <= 0,
+        when=spec.rate is not None and not spec.rate > 0,  # nan as well
     )
     _refuse(
         f"start is {spec.start.isoformat()}: give a time zone, like 2026-01-01T00:00:00Z",
