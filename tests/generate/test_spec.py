@@ -27,6 +27,7 @@ from clwl_spark.studies.synthetic import GenerateSpec
         ({"on_open": 0.7, "on_group": 0.5}, "add up to 1.2"),
         ({"publications": 0.1}, "there are no topics"),
         ({"rate": 0.0}, "more than 0 messages a second"),
+        ({"rate": float("nan")}, "more than 0 messages a second"),
         ({"start": datetime(2026, 1, 1)}, "give a time zone"),  # noqa: DTZ001
     ],
 )
