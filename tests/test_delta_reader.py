@@ -3,8 +3,9 @@
 from pathlib import Path
 
 import pyarrow as pa
+import pyarrow.compute as pc
 import pytest
-from deltalake import write_deltalake
+from deltalake import ColumnProperties, WriterProperties, write_deltalake
 from lakes import lake_with
 
 from clwl_spark.delta.protocol import NO_TRANSACTION, Transaction
@@ -153,3 +154,23 @@ def test_a_table_of_another_name_is_read_like_one_of_the_contract(spark, tmp_pat
     write_deltalake(tmp_path / "copy", rows)
     found = LakeReader(spark, str(tmp_path)).read("copy", "qmgr", ["QM1"], like=BALANCE_HISTORY)
     assert [tuple(x) for x in found.collect()] == [FIRST[0]]
+
+
+@pytest.mark.parametrize(("column", "value"), [("channel", "C7"), ("dest_seq_number", 7)])
+def test_rows_are_found_in_a_file_whose_statistics_lack_their_column(
+    spark, tmp_path, column, value
+):
+    rows = history([("QM", "A", f"C{x}", x, x % 3) for x in range(MANY)])
+    without = WriterProperties(
+        column_properties={column: ColumnProperties(statistics_enabled="NONE")}
+    )
+    write_deltalake(tmp_path / HISTORY, rows, writer_properties=without)
+    found = LakeReader(spark, str(tmp_path)).in_memory(HISTORY, column, [value])
+    assert tuples(found) == [("QM", "A", "C7", 7, 1)]
+
+
+def test_files_are_still_passed_over_where_a_column_has_nothing_but_nulls(spark, tmp_path):
+    lake = lake_with(spark, tmp_path, [HISTORY])
+    for qmgr in ("QM1", "QM2"):
+        lake.append(HISTORY, lake.arrow_rows(HISTORY, [(qmgr, "A", "TO.A", None, None)]))
+    assert len([*lake.dataset(HISTORY).get_fragments(pc.field("qmgr") == "QM2")]) == 1

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import FileSystemDataset
@@ -195,10 +196,40 @@ def rows_of(table: DeltaTable) -> FileSystemDataset:
     """A table's rows, of which nothing is read yet; by Arrow's own file systems."""
     place = table.table_uri
     if not is_plain_uri(place):
-        return table.to_pyarrow_dataset()
+        return _without_false_bounds(table, table.to_pyarrow_dataset())
     here = (LocalFileSystem(), place.removeprefix("file://"))
     store, path = access.within(place) if is_store(place) else here
-    return table.to_pyarrow_dataset(filesystem=SubTreeFileSystem(path, store))
+    rows = table.to_pyarrow_dataset(filesystem=SubTreeFileSystem(path, store))
+    return _without_false_bounds(table, rows)
+
+
+def _without_false_bounds(table: DeltaTable, rows: FileSystemDataset) -> FileSystemDataset:
+    """The same rows; a file whose statistics lack a column is not passed over for it.
+
+    delta-rs says of such a file that the column is `>= null`: a filter on it finds no row there.
+    It says the values of partitions in the same place, so files of such tables stay as they are.
+    """
+    false = _without_bounds(add_actions(table))
+    if not false or table.metadata().partition_columns:
+        return rows
+    mended = [
+        rows.format.make_fragment(x.path, rows.filesystem) if x.path in false else x
+        for x in rows.get_fragments()
+    ]
+    return FileSystemDataset(mended, rows.schema, rows.format, rows.filesystem)
+
+
+def _without_bounds(files: pa.Table) -> set[str]:
+    """Of `add_actions`, the files that may have a text or whole number, and no bound of it."""
+    found: set[str] = set()
+    for name, cells in zip(files.column_names, files.columns, strict=True):
+        bound, _, column = name.partition(".")
+        is_looked_for = pa.types.is_integer(cells.type) or pa.types.is_string(cells.type)
+        if bound in ("min", "max") and is_looked_for and cells.null_count:
+            all_null = pc.equal(files[f"null_count.{column}"], files["num_records"])
+            lacks = pc.and_not(cells.is_null(), all_null.fill_null(False))
+            found.update(files["path"].filter(lacks).to_pylist())
+    return found
 
 
 @once_a_version
