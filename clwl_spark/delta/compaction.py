@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 from deltalake import CommitProperties, DeltaTable, WriterProperties, write_deltalake
 from deltalake.exceptions import DeltaError
 from deltalake.transaction import AddAction, RemoveAction
@@ -25,8 +26,16 @@ from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions, unread_features, unwritten_features
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.storage.files import delete_file, parquet_file, parquet_sink
-from clwl_spark.storage.places import joined
+from clwl_spark.storage.access import object_store
+from clwl_spark.storage.files import (
+    answers,
+    delete_file,
+    parquet_sink,
+    parquet_source,
+    size_of,
+    store_error,
+)
+from clwl_spark.storage.places import is_store, joined, parts_of
 
 COMPACTION: Final = "clwl maintain: compaction"
 """The commit's userMetadata; its operation is WRITE, of files that change no data."""
@@ -110,11 +119,13 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
     schema, metadata = pa.schema(table.schema().to_arrow()), table.metadata()
     skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
     failures: list[str] = []
+    # What reads Azure's and Google's stores cannot run while delta-rs waits for rows.
+    sources = [_at_hand(joined(folder, x["path"])) for x in group]
 
     def batches() -> Iterator[pa.RecordBatch]:
-        for file in group:
+        for file, source in zip(group, sources, strict=True):
             try:
-                yield from _batches(folder, file, schema)
+                yield from _batches(source, file, schema)
             except (OSError, pa.ArrowException) as error:
                 # Raised, it would come back from delta-rs with a traceback in its text.
                 failures.append(f"{file['path']}: {error}")
@@ -135,10 +146,18 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
         return [_brought(Path(scratch), folder, x) for x in made]
 
 
-def _batches(folder: str, file: File, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
+def _at_hand(file: str) -> str | pa.Buffer:
+    """A file of this machine as it is; of a store its bytes, which a group has few enough of."""
+    if not is_store(file):
+        return file
+    with answers(file), parquet_source(file) as source:
+        return pa.py_buffer(source.read())
+
+
+def _batches(source: str | pa.Buffer, file: File, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
     """A file's rows in the table's columns; those that it lacks are its partition's, or null."""
     # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
-    with parquet_file(joined(folder, file["path"]), coerce_int96_timestamp_unit="us") as found:
+    with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as found:
         there = set(found.schema_arrow.names)
         if unknown := there - set(schema.names):
             raise pa.ArrowInvalid(f"it has a column {min(unknown)} that the table has not")
@@ -156,11 +175,15 @@ def _batches(folder: str, file: File, schema: pa.Schema) -> Iterator[pa.RecordBa
 def _brought(scratch: Path, folder: str, add: File) -> AddAction:
     """Copy a file that a temporary table has got into a table's folder."""
     name = add["path"].rpartition("/")[2]
-    with (
-        next(scratch.rglob(name)).open("rb") as source,
-        parquet_sink(folder, name) as sink,
-        pa.output_stream(sink, compression=None) as stream,
-    ):
-        stream.upload(source)
+    source, file = next(scratch.rglob(name)), joined(folder, name)
+    if is_store(folder):
+        root, below = parts_of(file)
+        with answers(file):
+            object_store(root).put(below, source)
+    else:
+        with parquet_sink(folder, name) as sink:
+            sink.write_bytes(source.read_bytes())
+    if size_of(file) != add["size"]:
+        raise store_error(file, OSError(f"{name} has not arrived whole"))
     when = add["modificationTime"]
     return AddAction(name, add["size"], add["partitionValues"], when, False, add["stats"])
