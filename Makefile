@@ -36,7 +36,7 @@ demo: $(PACKAGE) ## a small cluster and its traffic, from texts to report
 quick: $(PACKAGE) $(STORES) ## the tests that need no Java; 15 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m "not spark and not java and not platforms"
 
-test: $(SPARK) $(STORES) ## all tests but those of platforms, in JOBS processes of up to 6 GB; 25 to 70 minutes
+test: $(SPARK) $(STORES) ## all tests but those of platforms, in JOBS processes of up to 6 GB; 25 to 80 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 
 platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; an hour or more
