@@ -2,7 +2,6 @@
 
 import json
 import re
-import socket
 import subprocess
 import sys
 import time
@@ -12,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from ports import free_port
 from prometheus_client.parser import text_string_to_metric_families
 from small_worlds import message, qmgr, queue, rcvr, tables
 from waiting_worlds import routed_lake
@@ -99,9 +99,7 @@ def test_a_file_is_written_whole(lake, tmp_path, capsys):
 
 
 def test_scrapes_are_answered_from_this_machine_until_it_is_told_to_end(lake):
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
+    port = free_port()
     words = [sys.executable, "-m", "clwl_spark", "metrics", "--lake", lake.root, "--serve"]
     with subprocess.Popen([*words, str(port)], stderr=subprocess.PIPE, text=True) as server:
         try:

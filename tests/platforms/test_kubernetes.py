@@ -1,6 +1,5 @@
 """The manifests of conf/platforms are taken by a real API server of Kubernetes; it has no node."""
 
-import socket
 import subprocess
 import time
 from contextlib import ExitStack
@@ -11,14 +10,10 @@ import yaml
 from cryptography.hazmat.primitives import serialization as pem
 from cryptography.hazmat.primitives.asymmetric import rsa
 from platform_home import system_program
+from ports import free_port
 
 FOLDER = Path(__file__).parents[2] / "conf" / "platforms"
 MANIFESTS = ["kubernetes.yml", "kubernetes-spark.yml"]
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
 
 
 def servers(folder, port):

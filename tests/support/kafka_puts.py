@@ -13,6 +13,7 @@ import sys
 import time
 from pathlib import Path
 
+from ports import free_port
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.avro.functions import to_avro
@@ -31,13 +32,6 @@ num.partitions=2
 IDENTIFIER = "AAAAAAAAAAAAAAAAAAAAAQ"
 WAIT_SECONDS = 60
 FORMS = ("json", "avro")
-
-
-def free_port() -> int:
-    """A port that nobody listens at."""
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
 
 
 def begun(jars: list[str], folder: Path, port: int) -> subprocess.Popen[bytes]:

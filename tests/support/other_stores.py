@@ -5,7 +5,6 @@ import hmac
 import json
 import os
 import re
-import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +16,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from object_stores import BUCKET, HOST, s3_server
+from ports import free_port
 from store_faults import Handler, proxy_before
 
 from clwl_spark.spark.runtime import cache_folder
@@ -109,8 +109,7 @@ def fake_gcs(folder: Path) -> Iterator[str]:
     if not (home / "fake-gcs-server").exists():
         subprocess.run(["go", "install", FAKE_GCS], env=os.environ | {"GOBIN": home}, check=True)
     (folder / "buckets" / BUCKET).mkdir(parents=True)
-    with socket.create_server((HOST, 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     address = f"http://{HOST}:{port}"
     words = f"-scheme http -host {HOST} -port {port} -external-url {address} -backend memory"
     program = [home / "fake-gcs-server", *words.split(), "-data", "buckets", "-log-level", "error"]
