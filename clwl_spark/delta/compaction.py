@@ -26,16 +26,8 @@ from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions, unread_features, unwritten_features
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.storage.access import object_store
-from clwl_spark.storage.files import (
-    answers,
-    delete_file,
-    parquet_sink,
-    parquet_source,
-    size_of,
-    store_error,
-)
-from clwl_spark.storage.places import is_store, joined, parts_of
+from clwl_spark.storage.files import answers, copy_into, delete_file, parquet_source
+from clwl_spark.storage.places import is_store, joined
 
 COMPACTION: Final = "clwl maintain: compaction"
 """The commit's userMetadata; its operation is WRITE, of files that change no data."""
@@ -175,15 +167,6 @@ def _batches(source: str | pa.Buffer, file: File, schema: pa.Schema) -> Iterator
 def _brought(scratch: Path, folder: str, add: File) -> AddAction:
     """Copy a file that a temporary table has got into a table's folder."""
     name = add["path"].rpartition("/")[2]
-    source, file = next(scratch.rglob(name)), joined(folder, name)
-    if is_store(folder):
-        root, below = parts_of(file)
-        with answers(file):
-            object_store(root).put(below, source)
-    else:
-        with parquet_sink(folder, name) as sink:
-            sink.write_bytes(source.read_bytes())
-    if size_of(file) != add["size"]:
-        raise store_error(file, OSError(f"{name} has not arrived whole"))
+    copy_into(folder, next(scratch.rglob(name)))
     when = add["modificationTime"]
     return AddAction(name, add["size"], add["partitionValues"], when, False, add["stats"])

@@ -202,6 +202,24 @@ def write_over(file: str, text: str) -> None:
         _obstore().put(*_at(file), text.encode())
 
 
+def copy_into(folder: str, source: Path) -> None:
+    """Copy a file of this machine into a folder, under its name.
+
+    Raises:
+        OSError: it cannot be written.
+        StorageError: the store does not answer, refuses, or has got another number of bytes.
+    """
+    file = joined(folder, source.name)
+    if not is_store(folder):
+        with parquet_sink(folder, source.name) as sink:
+            shutil.copyfile(source, sink)
+        return
+    with answers(file):
+        _obstore().put(*_at(file), source)
+    if size_of(file) != source.stat().st_size:
+        raise store_error(file, OSError(f"{source.name} has not arrived whole"))
+
+
 def _put_new(file: str, data: bytes, retries: int) -> bool:
     from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415
 
