@@ -15,12 +15,21 @@ Loop = TypeVar("Loop", bound=Callable[..., Any])
 
 def compiled(loop: Loop) -> Loop:
     """As `njit`, and what was compiled is kept for other processes."""
-    return _compiled(loop)
+    return _compiled(loop, _nrt=True)
+
+
+def borrowing(loop: Loop) -> Loop:
+    """As `compiled`, of a loop that makes no array, is given none by a call, and returns none.
+
+    It counts no references to the arrays that it is called with. Of tuples of arrays that counting
+    is most of a short call's time. numba refuses to compile it where it makes an array.
+    """
+    return _compiled(loop, _nrt=False)
 
 
 def internal(loop: Loop) -> Loop:
     """A part of compiled loops, and kept with them. Called by Python, it is plain Python."""
-    made: Loop = register_jitable(no_cfunc_wrapper=True)(loop)
+    made: Loop = register_jitable(no_cfunc_wrapper=True, _nrt=True)(loop)
     return made
 
 

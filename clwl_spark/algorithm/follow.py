@@ -19,7 +19,7 @@ from clwl_spark.algorithm.choose import (
     Puts,
     bring_resets,
 )
-from clwl_spark.algorithm.compiled import compiled, internal
+from clwl_spark.algorithm.compiled import borrowing, compiled, internal
 from clwl_spark.algorithm.replay import best_route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
@@ -54,7 +54,7 @@ class Verdicts(NamedTuple):
     extra: Longs
 
 
-@compiled
+@borrowing
 def follow(
     puts: Puts,
     choices: Choices,
@@ -196,7 +196,7 @@ def _copied(history: History) -> History:
     )
 
 
-@internal
+@borrowing
 def _bring(snapshot: int, history: History) -> None:
     """Bring the resets of a snapshot, where it is newer than all before."""
     if snapshot > history.brought[0]:
@@ -204,7 +204,7 @@ def _bring(snapshot: int, history: History) -> None:
         history.brought[0] = snapshot
 
 
-@internal
+@borrowing
 def _foretold(plan: int, choices: Choices, history: History) -> int:
     """Take what the algorithm does for a message's choices; the last route, or NOT_CHOSEN."""
     route = NOT_CHOSEN
@@ -214,7 +214,7 @@ def _foretold(plan: int, choices: Choices, history: History) -> int:
     return route
 
 
-@internal
+@borrowing
 def _held(
     plan: int, pattern: int, choices: Choices, history: History, seen: Seen, most: int
 ) -> tuple[int, int, int]:
@@ -223,20 +223,33 @@ def _held(
     route = best_route(choice, mruc, choices, history.balance, False)
     if _fits(pattern, plan, route, seen):
         return route, AGREES, 0
+    if most:
+        route, supposed = _after_others(plan, route, seen.fits[pattern], choices, history, most)
+        if supposed:
+            return route, AGREES, supposed
+    return _meant(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
+
+
+@internal
+def _after_others(
+    plan: int, route: int, fits: Flags, choices: Choices, history: History, most: int
+) -> tuple[int, int]:
+    """The route that fits after choices of others, and how many; 0 = none, and none is taken."""
+    choice, mruc = choices.choice_start[plan], choices.mruc[plan]
     before, counter, supposed = history.balance.copy(), history.counter[0], 0
     while route != NOT_CHOSEN and supposed < most:
         _take(route, choices, history)
         supposed += 1
         route = best_route(choice, mruc, choices, history.balance, False)
-        if seen.fits[pattern, route]:
-            return route, AGREES, supposed
+        if fits[route]:
+            return route, supposed
     for at in range(before.shape[0]):
         history.balance[at, 0], history.balance[at, 1] = before[at, 0], before[at, 1]
     history.counter[0] = counter
-    return _meant(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
+    return NOT_CHOSEN, 0
 
 
-@internal
+@borrowing
 def _fits(pattern: int, plan: int, route: int, seen: Seen) -> bool:
     """Whether a record may mean a route, or the plan's end where there is none."""
     if route == NOT_CHOSEN:
@@ -244,7 +257,7 @@ def _fits(pattern: int, plan: int, route: int, seen: Seen) -> bool:
     return bool(seen.fits[pattern, route])
 
 
-@internal
+@borrowing
 def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
     """Whether the key is bound still; if so its time goes on, else it is forgotten."""
     if history.key_route[key] == NOT_CHOSEN:
@@ -256,7 +269,7 @@ def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
     return True
 
 
-@internal
+@borrowing
 def _meant(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     """The route that a record means: of its choice, else of any; NOT_CHOSEN = none."""
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
@@ -272,7 +285,7 @@ def _meant(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     return best
 
 
-@internal
+@borrowing
 def _take(route: int, choices: Choices, history: History) -> None:
     """Count a choice."""
     if route == NOT_CHOSEN:

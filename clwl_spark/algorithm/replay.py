@@ -3,7 +3,7 @@
 import numpy as np
 
 from clwl_spark.algorithm.choose import Choices, Flags, Longs, recent_routes
-from clwl_spark.algorithm.compiled import compiled, inlined
+from clwl_spark.algorithm.compiled import borrowing, compiled, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NONE_MADE = -1
@@ -54,7 +54,7 @@ def _best_local(choice: int, choices: Choices, balance: Longs) -> int:
     return best_route(choice, choices.mruc[choice], choices, balance, True)
 
 
-@compiled
+@borrowing
 def best_route(choice: int, mruc: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
     """The route that a choice takes by the history as it stands, or -1 if there is none.
 
@@ -68,9 +68,34 @@ def best_route(choice: int, mruc: int, choices: Choices, balance: Longs, local: 
     Source: SEMANTICS 5 (rule 15, the choice), R3.
     """
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
-    is_cut, kept = end - begin > mruc, choices.is_local[begin:end]
-    if is_cut:
-        kept = recent_routes(begin, end, choices, mruc, balance[:, 0].copy(), -1)
+    if end - begin > mruc:
+        return _best_recent((begin, end), mruc, choices, balance, local)
+    return _best((begin, end), (False, choices.is_local), choices, balance, local)
+
+
+@internal
+def _best_recent(
+    routes: tuple[int, int],
+    mruc: int,
+    choices: Choices,
+    balance: Longs,
+    local: bool,  # noqa: FBT001
+) -> int:
+    """`_best` of the routes that rule 15 keeps."""
+    kept = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
+    return _best(routes, (True, kept), choices, balance, local)
+
+
+@inlined
+def _best(
+    routes: tuple[int, int],
+    cut: tuple[bool, Flags],
+    choices: Choices,
+    balance: Longs,
+    local: bool,  # noqa: FBT001
+) -> int:
+    """The route of the least factor and number; `cut` says whether only some count, and which."""
+    (begin, end), (is_cut, kept) = routes, cut
     is_weighted = choices.by_factor or _has_weights(begin, end, choices, is_cut, kept)
     best, least = -1, (_GREATEST, _GREATEST)
     for route in range(begin, end):
