@@ -99,6 +99,15 @@ def test_whatever_is_put_to_has_the_plan_that_it_would_have_by_itself(random_lak
     assert ends == {"QUEUE", "QMGR", "TOPIC"}
 
 
+def test_a_put_that_was_not_foreseen_is_planned_for_all_queue_managers_at_once(routed, plannings):
+    plan_cache = PlanCache()
+    explain_by(plan_cache, routed, ExplainRequest("GATE", "Q"))
+    for qmgr in ("GATE", "QM1", "QM2"):
+        request = ExplainRequest(qmgr, "news/sport", object_type="TOPIC", scope="QMGR")
+        assert explain_by(plan_cache, routed, request) == explain(routed, request)
+    assert len(plannings) == 2
+
+
 def test_the_second_question_plans_nothing_and_a_changed_lake_is_planned_anew(
     spark, plannings, tmp_path
 ):

@@ -159,7 +159,8 @@ def puts_of(snapshot_id: str, viewpoint: Viewpoint) -> Iterator[Request]:
     """Puts of a queue manager that have all the ends there are, those of topic strings in part.
 
     A topic string may match any set of subscriptions: these are the strings that are defined or
-    subscribed to, and one level below them.
+    subscribed to, and one level below them. Left out are publications that stay on the queue
+    manager, and names that lead nowhere.
     """
     know = viewpoint.knowledge
     own = (snapshot_id, know.qmgr)

@@ -238,11 +238,15 @@ def found_on(page: Page, asked: Request, number: int) -> Planned:
 
 
 def _plan(page: Page, asked: Request, viewpoint: Viewpoint) -> None:
-    """Plan the end of a put; the first time, as many other ends as there are, own ones first."""
+    """Plan the end of a put; the first time, as many other ends as there are, own ones first.
+
+    The same put of the other queue managers is planned with it: it is often the next question.
+    """
     senders = [viewpoint] if page.is_begun else [viewpoint, *page.viewpoints.values()]
     others = chain.from_iterable(puts_of(page.snapshot_id, x) for x in senders)
+    alike = (asked._replace(qmgr=qmgr) for qmgr in page.viewpoints)
     missing: dict[tuple[str, End], Request] = {}
-    for put in chain([asked], others):
+    for put in chain([asked], others, alike):
         qmgr = put.qmgr
         end = end_of(put, page.viewpoints.get(qmgr, viewpoint))
         if end is not None and (qmgr, end) not in page.plans:
