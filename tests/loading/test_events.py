@@ -1,9 +1,11 @@
 """Events and statistics, of amqsevt and of amqsmon, with fields left out, padded or wrong."""
 
+import json
 from datetime import UTC, datetime
 
 import pytest
 
+from clwl_spark.mq.traffic import records_of
 from clwl_spark.mq.traffic.events import event_records
 from clwl_spark.mq.traffic.monitoring import monitoring_items
 from clwl_spark.mq.traffic.records import Needless, RecordRefusedError, Unusable
@@ -25,6 +27,11 @@ def rows(kind, reason, data, **outer):
         "eventData": data,
     }
     return [x.values for x in event_records(document | outer)]
+
+
+def counted(kind, group, entries, **times):
+    data = {"queueMgrName": "QM1", **TIMES, **times, group: entries}
+    return records_of(json.dumps({"eventType": {"value": kind}, "eventData": data}))
 
 
 def test_a_channel_event_tells_type_and_other_end_without_padding():
@@ -111,8 +118,24 @@ def test_an_interval_may_pass_midnight():
 def test_statistics_that_count_nothing_that_can_be_are_refused(channel, times, why):
     one = {"channelName": "C", "channelType": "Clussdr", "msgs": 2**63 - 1}
     assert rows(166, 0, {**TIMES, "chlStatisticsData": [one]})[0]["messages"] == 2**63 - 1
-    with pytest.raises(RecordRefusedError, match=why):
-        rows(166, 0, {**TIMES, **times, "chlStatisticsData": [one | channel]})
+    (refused,) = counted(166, "chlStatisticsData", [one | channel], **times).refused
+    assert why in refused.reason
+
+
+@pytest.mark.parametrize(
+    ("kind", "group"),
+    [(165, "qStatisticsData"), (166, "chlStatisticsData"), (168, "qAccountingData")],
+)
+def test_a_bad_entry_of_statistics_costs_itself_alone_and_a_bad_interval_is_told_once(kind, group):
+    entries = [
+        {"qName": name, "channelName": name, "channelType": "Clussdr", "puts": n, "msgs": n}
+        for name, n in [("A", 1), ("B", "many"), ("C", 3), ("", 4), ("E", 5)]
+    ]
+    found = counted(kind, group, entries)
+    assert [x.values["object_name"] for _, x in found.records] == ["A", "C", "E"]
+    assert [x.reason[:9] for x in found.refused] == ["'many' is", "it has no"]
+    found = counted(kind, group, entries, endTime="late")
+    assert (len(found.records), len(found.refused)) == (0, 1)
 
 
 def report(kind, *lines):
@@ -143,3 +166,11 @@ def test_a_report_of_amqsmon_that_gives_no_row_says_why_and_the_next_is_read():
         (14, Unusable("ChannelStatistics", "'many' is no count")),
     ]
     assert (line, last.values["remote_qmgr"], last.values["messages"]) == (24, "QM2", 3)
+
+
+def test_a_bad_group_of_amqsmon_costs_itself_alone():
+    first = ["QueueStatistics: 0", "QueueName: 'A'", "PutCount: many"]
+    second = ["QueueStatistics: 1", "QueueName: 'B'", "PutCount: 5"]
+    (_, bad), (_, good) = monitoring_items(report("QueueStatistics", *first, *second))
+    assert bad == Unusable("QueueStatistics", "'many' is no count")
+    assert (good.values["object_name"], good.values["messages"]) == ("B", 5)

@@ -41,17 +41,20 @@ _STATUSES: Final[Mapping[str, str]] = {
 }
 """ReasonQualifier -> the status that the channel has then."""
 
+Rows = Iterator[Record | RecordRefusedError]
+"""Rows, and in the place of an entry that cannot be used, why."""
+
 
 def is_event(document: Document) -> bool:
     """Whether a document is one of amqsevt's."""
     return "eventData" in document and "eventType" in document
 
 
-def event_records(document: Document) -> Iterator[Record]:
+def event_records(document: Document) -> Rows:
     """The rows of an event or of statistics; none where it is about something else.
 
     Raises:
-        RecordRefusedError: something that the rows need is not there.
+        RecordRefusedError: something that all its rows need is not there.
     """
     kind = document["eventType"]
     number = kind.get("value") if isinstance(kind, dict) else None
@@ -102,47 +105,57 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
     )
 
 
-def _channel_statistics(document: Document, data: Document) -> Iterator[Record]:
-    for one in _list(data, "chlStatisticsData"):
-        if text(one, "channelType").upper() == "CLUSSDR":
-            yield Record(
-                "observed_counts",
-                {
-                    **_interval(document, data),
-                    "object_type": "CHANNEL",
-                    "object_name": _required(one, "channelName"),
-                    "remote_qmgr": text(one, "remoteQueueMgrName"),
-                    "messages": count(one.get("msgs")),
-                },
-            )
+def _channel_statistics(document: Document, data: Document) -> Rows:
+    channels = _list(data, "chlStatisticsData")
+    senders = [x for x in channels if text(x, "channelType").upper() == "CLUSSDR"]
+    return _counts(document, data, senders, _sent)
 
 
-def _queue_statistics(document: Document, data: Document) -> Iterator[Record]:
-    for one in _list(data, "queueStatisticsData", "qStatisticsData"):
-        yield _puts(document, data, one)
+def _queue_statistics(document: Document, data: Document) -> Rows:
+    return _counts(document, data, _list(data, "queueStatisticsData", "qStatisticsData"), _puts)
 
 
-def _queue_accounting(document: Document, data: Document) -> Iterator[Record]:
+def _queue_accounting(document: Document, data: Document) -> Rows:
     """Puts of one connection, by queue; of queues that it put nothing to there is no row."""
-    for one in _list(data, "queueAccountingData", "qAccountingData"):
-        found = _puts(document, data, one, ACCOUNTING)
-        if found.values["messages"]:
-            yield found
+    queues = _list(data, "queueAccountingData", "qAccountingData")
+    found = _counts(document, data, queues, _puts, ACCOUNTING)
+    return (x for x in found if isinstance(x, RecordRefusedError) or x.values["messages"])
 
 
-def _puts(document: Document, data: Document, one: Document, kind: str = "") -> Record:
+def _counts(
+    document: Document,
+    data: Document,
+    groups: list[Document],
+    read: Callable[[Document], Document],
+    kind: str = "",
+) -> Rows:
+    """A count of each group, or why it gives none; without an interval all are refused as one."""
+    for one in groups:
+        interval = _interval(document, data)
+        try:
+            yield Record("observed_counts", interval | read(one), kind)
+        except RecordRefusedError as error:
+            yield error
+
+
+def _sent(one: Document) -> Document:
+    """Messages of a channel."""
+    return {
+        "object_type": "CHANNEL",
+        "object_name": _required(one, "channelName"),
+        "remote_qmgr": text(one, "remoteQueueMgrName"),
+        "messages": count(one.get("msgs")),
+    }
+
+
+def _puts(one: Document) -> Document:
     """Puts to a queue, persistent or not."""
-    return Record(
-        "observed_counts",
-        {
-            **_interval(document, data),
-            "object_type": "QUEUE",
-            "object_name": _required(one, "queueName", "qName"),
-            "remote_qmgr": "",
-            "messages": count(one.get("puts")) + count(one.get("put1s")),
-        },
-        kind,
-    )
+    return {
+        "object_type": "QUEUE",
+        "object_name": _required(one, "queueName", "qName"),
+        "remote_qmgr": "",
+        "messages": count(one.get("puts")) + count(one.get("put1s")),
+    }
 
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
@@ -157,7 +170,7 @@ def _config_event(document: Document, data: Document) -> Iterator[Record]:
         yield Record("config_events", values)
 
 
-_READERS: Final[Mapping[int, Callable[[Document, Document], Iterator[Record]]]] = {
+_READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
     _CONFIG_EVENT: _config_event,
     _QMGR_EVENT: _qmgr_event,
     _CHANNEL_EVENT: _channel_event,

@@ -59,9 +59,9 @@ def monitoring_items(text: str) -> Items:
         document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
         given = 0
         try:
-            for record in event_records(document):
+            for one in event_records(document):
                 given += 1
-                yield line, record
+                yield line, Unusable(kind, str(one)) if isinstance(one, RecordRefusedError) else one
         except RecordRefusedError as error:
             given += 1
             yield line, Unusable(kind, str(error))
