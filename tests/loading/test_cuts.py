@@ -90,7 +90,19 @@ def test_the_rest_of_a_file_gets_the_names_of_its_fields_only_where_it_needs_the
     head, first, second, _ = SMF_WQ.split("\n")
     assert text_of(SMF_WQ.encode()) == SMF_WQ
     assert text_of(SMF_WQ.encode(), len(head + first) + 2) == f"{head}\n{second}\n"
-    assert text_of((scrape(0, 1) + scrape(1, 2)).encode(), len(scrape(0, 1))) == scrape(1, 2)
+    assert text_of((activity(0) + activity(1)).encode(), len(activity(0))) == activity(1)
+
+
+@pytest.mark.parametrize("zone", ["Z", "+02:00", ""])
+def test_metrics_that_grew_by_any_lines_have_the_type_and_the_moment_that_stand_above(zone):
+    typeless, gauge = scrape(1, 25).replace(TYPE, ""), scrape(2, 3).replace("counter", "gauge")
+    text = scrape(0, 10) + typeless + gauge + scrape(3, 4).replace(TYPE, "")
+    data = text.replace("Z", zone).encode()
+    whole = records_of(data.decode()).records
+    for line, start in enumerate(accumulate(map(len, data.splitlines(keepends=True))), 1):
+        rest = records_of(text_of(data, start))
+        assert [x for _, x in rest.records] == [x for at, x in whole if at > line]
+    assert [x.values["since_last"] for _, x in whole] == [False, False, True, True]
 
 
 @pytest.mark.parametrize(
@@ -153,3 +165,12 @@ def test_a_reject_in_a_file_that_grew_has_its_line_in_the_file(load, tmp_path, t
     load(file, "--time-zone", "UTC")
     file.write_text(text + more)
     assert [x["line"] for x in load(file, "--time-zone", "UTC")["rejects"]] == [line]
+
+
+def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, load, tmp_path):
+    file = tmp_path / "grows.txt"
+    file.write_text(scrape(0, 70))
+    load(file)
+    file.write_text(scrape(0, 70) + scrape(5, 100).replace(TYPE, ""))
+    load(file)
+    assert lake.in_memory("observed_counts")["messages"].to_pylist() == [30]

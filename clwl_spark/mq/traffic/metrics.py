@@ -15,6 +15,7 @@ from clwl_spark.mq.traffic.records import (
     MOST,
     Item,
     Items,
+    LocalMoment,
     Needless,
     Record,
     RecordRefusedError,
@@ -43,21 +44,29 @@ OTHERS: Final = Needless("metric, none of a cluster sender's messages or of puts
 def metric_items(text: str) -> Items:
     """A reading of each counter of messages, at its own moment or that of the heading above."""
     headings = Headings(text)
-    counters: set[str] = set()
+    counters: dict[str, bool] = {}
     others = False
     for line, words in enumerate(text.split("\n"), 1):
-        kind = _TYPE.match(words)
-        if kind and kind[2] == "counter":
-            counters |= {kind[1], f"{kind[1]}_total"}
+        if kind := _TYPE.match(words):
+            counters |= dict.fromkeys((kind[1], f"{kind[1]}_total"), kind[2] == "counter")
         if not words.strip() or words.startswith("#"):
             continue
         name = " ".join(words.partition("{")[0].split(maxsplit=1)[:1])
         if not _NAME.fullmatch(name):
             others = True
             continue
-        yield line, _item(words, headings.before(line), is_counter=name in counters)
+        yield line, _item(words, headings.before(line), is_counter=counters.get(name, False))
     if others:
         yield 1, OTHERS
+
+
+def in_force(text: str) -> str:
+    """The lines of a text that samples behind it need: the last moment, and each last type."""
+    types = {x[1]: x[0] for x in _TYPE.finditer(text) if _NAME.fullmatch(x[1])}
+    moment = Headings(text).before(text.count("\n") + 1)
+    when = moment.when if isinstance(moment, LocalMoment) else moment
+    heading = [f"# {when.isoformat()}"] if when else []
+    return "".join(f"{x}\n" for x in (*heading, *types.values()))
 
 
 def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:

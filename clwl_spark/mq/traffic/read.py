@@ -68,11 +68,13 @@ def is_recorded(data: bytes) -> bool:
 
 
 def text_of(data: bytes, start: int = 0) -> str:
-    """The text of records from some byte on; a line that names fields stands before all others."""
+    """The text of records from some byte on; the earlier lines that it needs stand before it."""
     rest = decode(data[start:])
     head = decode(data[:_LOOKED_AT])
     if start and smf.SIGN.search(head):
-        rest = head.partition("\n")[0] + "\n" + rest
+        return head.partition("\n")[0] + "\n" + rest
+    if start and metrics.SIGN.search(head):
+        return metrics.in_force(decode(data[:start])) + rest
     return rest
 
 

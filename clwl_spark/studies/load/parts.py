@@ -86,7 +86,7 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
     pattern = beginnings(data)
     if pattern is None:
         text = text_of(data[: file.stop], file.start)
-        # Counted from the end: a line that names fields may have been put before the new ones.
+        # Counted from the end: earlier lines may have been put before the new ones.
         first = max(1, 1 + lines_of(data, 0, file.stop) - text.count("\n"))
         yield replace(file, line=first, data=text.encode(errors="replace"))
         return
