@@ -114,3 +114,8 @@ def test_rows_have_the_line_that_they_begin_in_behind_whatever_stands_before():
 
 def test_names_of_fields_alone_give_nothing():
     assert list(smf_items("")) == list(smf_items(",".join(SESSION))) == []
+
+
+def test_blank_lines_and_names_of_fields_that_come_again_are_passed_over():
+    both = text(SESSION) + "\r\n  \n" + text(SESSION) + "\n"
+    assert [(line, type(x)) for line, x in smf_items(both)] == [(2, Record), (6, Record)]

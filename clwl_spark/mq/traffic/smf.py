@@ -52,9 +52,13 @@ def smf_records(document: Document) -> Iterator[Record]:
 
 
 def smf_items(text: str) -> Items:
-    """The rows of a CSV of one kind of structure; lines may end in a comma."""
+    """The rows of a CSV of one kind of structure; lines may end in a comma.
+
+    Blank lines are passed over, and the first where it comes again, as in files put together.
+    """
     lines = csv.reader(io.StringIO(text, newline=""))
-    names = [_plain(x) for x in next(lines, [])]
+    head = next(lines, [])
+    names = [_plain(x) for x in head]
     structure = next((x for x, its in _SIGNS.items() if its in names), "another structure")
     begins = lines.line_num + 1
     while True:
@@ -67,6 +71,8 @@ def smf_items(text: str) -> Items:
             begins = lines.line_num + 1
             continue
         line, begins = begins, lines.line_num + 1
+        if row == head or not any(map(str.strip, row)):
+            continue
         if len(row) != len(names):
             why = f"it has {len(row)} fields, not {len(names)}"
             yield line, Unusable(",".join(row)[:_SHOWN], why)
