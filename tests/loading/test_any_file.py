@@ -203,6 +203,18 @@ def test_a_text_may_be_in_any_unicode(name, encoding):
     assert records_of(decode(data)) == records_of(ALL[name])
 
 
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
+@pytest.mark.parametrize("text", [CSV, ALL["SMF WQ"]], ids=["table", "records"])
+def test_a_file_with_a_byte_order_mark_is_read_like_any_other_also_as_it_grows(text, encoding):
+    def grown(codec, mark):
+        first, tables = read(f"{mark}{text}cut".encode(codec))
+        known = Known({first.size: frozenset([first.part.content])})
+        more = text.splitlines(keepends=True)[1]
+        return tables, read(f"{mark}{text}{more}".encode(codec), known)[1]
+
+    assert grown(encoding, "\ufeff") == grown("utf-8", "")
+
+
 PAGES = {"cp037": "cp037", "cp500": "cp500", "cp1047": "cp037"}
 
 

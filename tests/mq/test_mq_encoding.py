@@ -85,7 +85,7 @@ def test_a_named_encoding_goes_before_what_the_bytes_look_like():
 @given(
     st.lists(st.text("AZ (')\u00e4\u20ac\U0001f600", min_size=1), min_size=1),
     st.sampled_from(["\n", "\r\n", "\r"]),
-    st.sampled_from(["utf-8", "utf-16-le", "utf-16-be"]),
+    st.sampled_from(["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"]),
 )
 def test_a_text_with_a_byte_order_mark_comes_back_with_line_feeds(lines, end, encoding):
     data = ("\ufeff" + end.join(lines)).encode(encoding)

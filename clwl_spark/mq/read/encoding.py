@@ -6,7 +6,8 @@ from typing import Final
 
 from clwl_spark.errors import IngestError
 
-_UTF16_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_WIDE: Final = ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
+"""UTF-32 comes first, for one of its byte order marks begins with one of UTF-16."""
 _SAMPLE: Final = 400
 _MOSTLY: Final = 0.4
 _RECORD_LENGTHS: Final = (80, 121, 133)
@@ -99,6 +100,11 @@ def packed(text: str) -> str:
     return next((by for mark, by in _PACKED.items() if text.startswith(mark)), "")
 
 
+def marked(data: bytes) -> str | None:
+    """UTF-16 or UTF-32, as the byte order mark of a file says; None = it has no such mark."""
+    return next((x for x in _WIDE if data.startswith("\ufeff".encode(x))), None)
+
+
 def unmarked(data: bytes) -> str | None:
     """UTF-16 or EBCDIC without a mark that says so; None = a file is of neither.
 
@@ -115,9 +121,7 @@ def unmarked(data: bytes) -> str | None:
 
 def _guessed(data: bytes) -> str:
     """Decode by what the bytes look like."""
-    if data.startswith(_UTF16_MARKS):
-        return data.decode("utf-16", errors="replace")
-    encoding = "utf-8" if data.startswith(codecs.BOM_UTF8) else unmarked(data)
+    encoding = "utf-8" if data.startswith(codecs.BOM_UTF8) else marked(data) or unmarked(data)
     if encoding:
         return _named(data, encoding)
     try:

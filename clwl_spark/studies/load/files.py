@@ -21,6 +21,7 @@ import pyarrow.json
 import pyarrow.parquet as pq
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.read import marked
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.studies.load.lines import Longs, lines_of_csv, lines_of_json
 from clwl_spark.studies.load.spool import spooled
@@ -33,8 +34,6 @@ _BLOCK: Final = 8 << 20
 _SEPARATORS: Final = ",;\t|"
 _BLANK_LINES: Final = re.compile(rb"\A(?:[ \t\r]*\n)+")
 _LINE_END: Final = re.compile(rb"\r\n?|\n")
-_UTF_16: Final = {b"\xff\xfe": "utf-16-le", b"\xfe\xff": "utf-16-be"}
-_BOMS: Final = {b"\xef\xbb\xbf": "utf-8", b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16"}
 
 
 class UnreadableFileError(InputError):
@@ -110,12 +109,11 @@ def is_text(data: bytes) -> bool:
 
 def whole_lines(data: bytes) -> int:
     """How many bytes the lines have that end; those of a last one without an end come behind."""
-    codec = _UTF_16.get(data[:2])
+    codec = marked(data)
     if codec is None:
         return data.rfind(b"\n") + 1
-    return (
-        2 + len(data[2:].decode(codec, "replace").rpartition("\n")[0].encode(codec, "replace")) + 2
-    )
+    text = data.decode(codec, "replace")
+    return len(text[: text.rfind("\n") + 1].encode(codec))
 
 
 def read_rest(data: bytes, start: int, line: int) -> Found:
@@ -133,7 +131,8 @@ def read_rest(data: bytes, start: int, line: int) -> Found:
         UnreadableFileError: it is none.
     """
     # A mark of the encoding stands at the beginning alone.
-    mark = data[:2] if data[:2] in _BOMS else b""
+    codec = marked(data)
+    mark = "\ufeff".encode(codec) if codec else b""
     rest = plain_text(mark + data[start:])
     loaded = plain_text(data[:start])
     head = _BLANK_LINES.sub(b"", loaded, 1).split(b"\n", 1)[0] + b"\n"
@@ -153,9 +152,10 @@ def read_rest(data: bytes, start: int, line: int) -> Found:
 
 def plain_text(data: bytes) -> bytes:
     """Text of any of the usual encodings as UTF-8."""
-    for mark, encoding in _BOMS.items():
-        if data.startswith(mark):
-            return data[3:] if encoding == "utf-8" else data.decode(encoding, "replace").encode()
+    if data.startswith(codecs.BOM_UTF8):
+        return data[3:]
+    if codec := marked(data):
+        return data.decode(codec, "replace")[1:].encode()
     return data if _is_utf8(data) else data.decode("cp1252", "replace").encode()
 
 

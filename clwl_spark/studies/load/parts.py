@@ -3,6 +3,7 @@
 A part begins where a record does, so that its reader needs none of the others.
 """
 
+import codecs
 import gc
 import mmap
 import re
@@ -12,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.mq.read import decode, unmarked
+from clwl_spark.mq.read import decode, marked, unmarked
 from clwl_spark.mq.traffic import beginnings, text_of
 from clwl_spark.mq.traffic.cuts import Bytes
 from clwl_spark.routing.engines.workers import workers
@@ -29,8 +30,6 @@ HERE_BYTES: Final = 12 << 20
 """Files that together are smaller are read by this process: workers take a second to start."""
 _LOOKED_AT: Final = 1 << 20
 _HANDLES: Final = re.compile(rb'"activityTrace"|^MonitoringType: MQI', re.MULTILINE)
-_MARKS: Final = (b"\xff\xfe", b"\xfe\xff", b"\xef\xbb\xbf")
-"""Of UTF-16, and the one that some programs put before UTF-8."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,8 +68,8 @@ def contents(path: Path) -> Bytes:
 
 
 def as_text(data: Bytes) -> Bytes:
-    """The bytes of a text of UTF-16 or EBCDIC, or with a mark of UTF-8, as those of UTF-8."""
-    if data[:3].startswith(_MARKS):
+    """The bytes of a text of UTF-16 or EBCDIC, or with a byte order mark, as those of UTF-8."""
+    if marked(data[:4]) or data[:3] == codecs.BOM_UTF8:
         return plain_text(data[: len(data)])
     encoding = unmarked(data[:HEAD_BYTES])
     return decode(data[: len(data)], encoding).encode(errors="replace") if encoding else data
