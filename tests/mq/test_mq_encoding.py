@@ -62,6 +62,20 @@ def test_a_data_set_is_cut_into_records_that_keep_their_indentation(length):
     assert decode(data).split("\n") == lines
 
 
+@pytest.mark.parametrize(
+    ("length", "records"), [(121, 80), (133, 80), (133, 121), (80, 121), (80, 133), (121, 133)]
+)
+def test_of_record_lengths_that_fit_the_size_the_one_counts_that_puts_blanks_in_columns(
+    length, records
+):
+    lines = [
+        ("", f"DEFINE QLOCAL(Q{x}) +", f"  DESCR('{'x' * (x % 60)}')")[x % 3]
+        for x in range(records)
+    ]
+    data = "".join(x.ljust(length) for x in lines).encode("cp037")
+    assert decode(data, "ebcdic").split("\n") == lines
+
+
 @pytest.mark.parametrize("text", ["A" * 161, "A" * 100 + "\n" + "B" * 59])
 def test_ebcdic_that_has_line_ends_or_no_whole_records_is_not_cut(text):
     assert decode(text.encode("cp037"), "ebcdic") == text

@@ -2,6 +2,7 @@
 
 import codecs
 import re
+from statistics import pvariance
 from typing import Final
 
 from clwl_spark.errors import IngestError
@@ -151,7 +152,14 @@ def _named(data: bytes, encoding: str) -> str:
 
 def _records(text: str) -> str:
     """Cut a data set without line ends into its records."""
-    length = next((size for size in _RECORD_LENGTHS if text and len(text) % size == 0), 0)
-    if not length:
+    fitting = [size for size in _RECORD_LENGTHS if text and len(text) % size == 0]
+    if not fitting:
         return text
+    length = max(fitting, key=lambda size: _in_columns(text[:_EBCDIC_SAMPLE], size))
     return "\n".join(text[at : at + length].rstrip() for at in range(0, len(text), length))
+
+
+def _in_columns(text: str, length: int) -> float:
+    """How much columns differ in their share of blanks; cut at a wrong length, all are alike."""
+    columns = (text[at::length] for at in range(length))
+    return pvariance([x.count(" ") / len(x) for x in columns])
