@@ -41,6 +41,12 @@ def test_what_the_user_says_goes_before_any_name_and_the_rest_is_still_found():
     assert found == {"qmgr": "qm", "put_time": "Arrived"}
 
 
+def test_a_field_that_the_user_gives_to_a_column_is_not_taken_for_another_by_its_name():
+    assert mapped(["qmgr"], {"object_qmgr": "qmgr"}) == {"object_qmgr": "qmgr"}
+    assert mapped(["qmgr", "QM"], {"object_qmgr": "qmgr"}) == {"qmgr": "QM", "object_qmgr": "qmgr"}
+    assert mapped(["Type"], {"bind": "Type"}) == {"bind": "Type"}
+
+
 def test_the_user_may_take_one_field_for_two_columns():
     given = {"open_id": "Session", "group_id": "Session"}
     assert mapped(["Session"], given) == given

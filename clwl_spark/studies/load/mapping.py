@@ -54,7 +54,7 @@ def mapped(fields: Sequence[str], given: Mapping[str, str]) -> Mapped:
     Args:
         fields: of the file, in their order; the first of several that mean the same counts, and
             one with the column's own name before any other.
-        given: what the user says, column -> field.
+        given: what the user says, column -> field; such a field is not taken by its name.
 
     Raises:
         UsageError: the user names a field that the file does not have.
@@ -63,7 +63,7 @@ def mapped(fields: Sequence[str], given: Mapping[str, str]) -> Mapped:
     for own_names in (True, False):
         for field in fields:
             column = (_COLUMNS if own_names else _KNOWN).get(_plain(field))
-            if column is not None and column not in given:
+            if column is not None and column not in given and field not in given.values():
                 found.setdefault(column, field)
     for column, field in given.items():
         if field not in fields:
