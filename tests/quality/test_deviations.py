@@ -59,6 +59,13 @@ def test_a_message_counts_on_its_channel_its_transmission_queue_and_where_it_arr
     assert found[found.channels > 0].set_index("object_name").channels.to_dict() == {"XMIT": 2}
 
 
+def test_a_transmission_queue_that_no_cluster_channel_takes_has_no_messages_of_the_cluster():
+    found = routed((MIDDLE, "L", 1, "FAR", "Q", "", "XMIT", 500))
+    assert attributed_counts(found.taken).channels.tolist() == [0, 0]
+    bounds = compared(found, ("L", "QUEUE", "XMIT", 500), ("FAR", "QUEUE", "Q", 500)).highest
+    assert bounds["XMIT"] == bounds["Q"]
+
+
 def test_a_put_that_failed_is_counted_nowhere():
     assert attributed_counts(routed((MIDDLE, "L", 1, "", "", "", "", 4)).taken).empty
 

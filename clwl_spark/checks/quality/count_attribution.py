@@ -74,7 +74,7 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
     parts = [sent, sent.assign(**{c.REMOTE_QMGR: ""}), waiting, come]
     rows = pd.concat([x if "owner" in x else x.assign(owner=x[c.QMGR]) for x in parts])
     rows = rows.rename(columns={c.QMGR: PUTTER, "owner": c.QMGR})
-    takes = rows[c.CHANNEL].where(rows[c.OBJECT_NAME] == rows[c.XMITQ])
+    takes = rows[c.CHANNEL].where((rows[c.OBJECT_NAME] == rows[c.XMITQ]) & (rows[c.CHANNEL] != ""))
     grouped = rows.assign(takes=takes).groupby([*_OBJECT, *_PLAN], as_index=False)
     return grouped.agg(outcomes=("outcomes", "sum"), channels=("takes", "nunique"))
 
