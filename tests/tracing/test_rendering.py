@@ -63,6 +63,21 @@ def test_the_headline_adds_up_the_puts_that_fail():
     assert "no final queues in snapshot S1; 100.0% never" in headline(ending_in(failed[0]))
 
 
+def test_the_headline_counts_what_goes_round_for_ever_as_coming_to_no_queue():
+    failed = Ending(End.DEAD_END, "A", "Q", reason=2085)
+    found = traced(
+        Hop(START, CHOSEN, onward=[(AT_B, 0.25)], endings=[(queue("A"), 0.5), (failed, 0.25)]),
+        Hop(AT_B, CHOSEN, onward=[(AT_B, 1.0)]),
+    )
+    assert headline(found).endswith("S1; 50.0% never come to a queue; 1 loop on the way")
+
+
+@pytest.mark.parametrize("end", [End.MORE_HOPS, End.LEAVES])
+def test_the_headline_does_not_say_how_ways_end_that_were_not_followed(end):
+    found = ending_in(queue("A"), Ending(end, "B", "Q"))
+    assert headline(found).endswith("S1; 50.0% are not followed to their end")
+
+
 def test_a_put_to_a_queue_that_is_published_has_both_kinds_of_ends():
     found = headline(ending_in(queue("B"), *(Ending(End.TOPIC, x, "/news") for x in "CD")))
     assert "1 final queue and subscriptions on 2 queue managers in" in found

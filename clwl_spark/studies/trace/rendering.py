@@ -22,11 +22,15 @@ _HEADINGS: Final = ("hop", "at", "put to", "comes to", "share", "goes on to", "o
 def headline(trace: Trace) -> str:
     """One sentence: how many final queues or subscribing queue managers, and whether it circles."""
     what = _ends_told(trace)
-    dead = sum(share for _, share in trace.dead_ends())
+    dead = sum(share for x, share in trace.dead_ends() if x.end == End.DEAD_END)
+    dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
+    unknown = sum(share for x, share in trace.dead_ends() if x.end != End.DEAD_END)
     words = f"{_named(trace.request.place, trace.request.place.qmgr)}: {what} in snapshot "
     words += trace.snapshot_id
     if dead > 0:
         words += f"; {dead:.1%} never come to a queue"
+    if unknown > 0:
+        words += f"; {unknown:.1%} are not followed to their end"
     if trace.chances.loops:
         words += f"; {_counted(len(trace.chances.loops), 'loop')} on the way"
     return words
