@@ -153,3 +153,15 @@ def test_a_key_error_that_names_nothing_is_the_exits_error_like_any_other():
 
     with pytest.raises(ExitFunctionError, match="'ours:fails' raised KeyError"):
         MessageExit("ours:fails", fails).answer(DESTINATIONS)
+
+
+@pytest.mark.parametrize(
+    ("function", "told"),
+    [
+        (lambda rows: rows["expiry"], "asks for column 'expiry': there are .'choice'"),
+        (lambda _: {"gold": "QM1"}["silver"], "raised KeyError: 'silver'$"),
+    ],
+)
+def test_only_a_key_that_the_table_lacks_is_told_as_a_column(function, told):
+    with pytest.raises(ExitFunctionError, match=f"'ours:pick' {told}"):
+        MessageExit("ours:pick", function).answer(DESTINATIONS)

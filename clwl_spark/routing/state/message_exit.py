@@ -65,6 +65,7 @@ _OF_MESSAGE: Final = (c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, c.OPEN_ID, c.GROUP_ID
 _OF_KEYS: Final = (c.BIND, c.OPEN_ID, c.GROUP_ID)
 _OF_PLAN: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID)
 _OF_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
+_NO_COLUMN: Final = re.compile(r'Field "(.*)" does not exist in schema')
 _WORDS: Final = {code: word for word, code in BIND_CODES.items()}
 
 
@@ -124,11 +125,8 @@ class MessageExit:
             said = self._function(destinations)
         except Exception as error:
             what = f"raised {type(error).__name__}: {error}"
-            if isinstance(error, KeyError) and error.args:
-                key = str(error.args[0])
-                named = re.fullmatch(r"Field \"(.*)\" does not exist in schema", key)
-                column = named[1] if named else key
-                what = f"asks for column '{column}': there are {destinations.column_names}"
+            if isinstance(error, KeyError) and (named := _NO_COLUMN.search(str(error))):
+                what = f"asks for column '{named[1]}': there are {destinations.column_names}"
             raise ExitFunctionError(f"message exit '{self._reference}' {what}") from error
         if said is None:
             return np.array(destinations[IS_DEFAULT], dtype=np.bool_)
