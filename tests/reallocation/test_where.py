@@ -239,3 +239,9 @@ def test_what_has_no_outcome_is_told(lake):
     for text in ("GATE:x", "GATE:²", f"GATE:{2**63}", ""):
         with pytest.raises(UsageError, match="names no message"):
             wanted_message(text, 0)
+
+
+def test_a_number_too_long_for_python_to_read_names_no_message_and_zeros_before_one_do_no_harm():
+    with pytest.raises(UsageError, match="names no message"):
+        wanted_message("GATE:" + "9" * 5000, 0)
+    assert wanted_message("GATE:" + "0" * 5000 + "7", 0).put_seq == 7

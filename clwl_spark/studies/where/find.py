@@ -6,6 +6,7 @@ for its channel, as for a re-allocation.
 Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
 """
 
+import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -90,9 +91,9 @@ def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
     Raises:
         UsageError: it is neither.
     """
-    name, colon, number = text.rpartition(":")
-    if colon and number.isdecimal() and int(number) <= _LAST_PUT_SEQ and qmgr in (None, name):
-        return Wanted(at, qmgr=name, put_seq=int(number))
+    named = re.fullmatch(r"(.*):0*(\d{1,19})", text)
+    if named and int(named[2]) <= _LAST_PUT_SEQ and qmgr in (None, named[1]):
+        return Wanted(at, qmgr=named[1], put_seq=int(named[2]))
     try:
         message_id = bytes.fromhex(text)
     except ValueError:
