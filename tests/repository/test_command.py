@@ -123,6 +123,24 @@ def test_stories_that_cannot_be_are_one_sentence(capsys, tmp_path):
     )
 
 
+@pytest.mark.parametrize(
+    ("start", "at", "words"),
+    [
+        ("0001-01-01T00:00:00Z", "0d", []),
+        ("9999-12-30T00:00:00Z", "0d", []),
+        ("2026-01-01T00:00:00Z", "0001-01-01T00:00:00+02:00", []),
+        ("9990-01-01T00:00:00Z", "9999d", []),
+        ("9998-01-01T00:00:00Z", "0d", ["--at", "9999d"]),
+        ("9998-01-01T00:00:00Z", "0d", ["--at", "9999-12-31T00:00:00Z"]),
+    ],
+)
+def test_a_story_at_an_end_of_the_calendar_is_one_sentence(capsys, tmp_path, start, at, words):
+    path = tmp_path / "events.toml"
+    join = f"{{at = '{at}', do = 'join', qmgr = 'FR1', full = true}}"
+    path.write_text(f"cluster = 'K'\nstart = {start}\nevents = [{join}]")
+    assert "give one in the years 2 to 9998" in complaint(capsys, ["--events", str(path), *words])
+
+
 def test_other_wrong_words_are_one_sentence(capsys, tmp_path):
     assert "No such file" in complaint(capsys, ["--events", str(tmp_path / "none.toml")])
     assert "no queue manager QM9" in complaint(capsys, ["--events", LOST, "--qmgr", "QM9"])

@@ -1,6 +1,7 @@
 """What happens in a cluster, and how a TOML file tells it. No Spark."""
 
-from datetime import UTC, datetime, timedelta
+from contextlib import suppress
+from datetime import MAXYEAR, MINYEAR, UTC, datetime, timedelta
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Self
@@ -139,9 +140,20 @@ class Story(BaseModel):
     events: Annotated[tuple[Event, ...], Field(min_length=1)]
 
     def moment_of(self, at: datetime | timedelta) -> datetime:
-        """A time of the story as a moment; a moment without a zone is UTC."""
-        found = self.start + at if isinstance(at, timedelta) else at
-        return found if found.tzinfo else found.replace(tzinfo=UTC)
+        """A time of the story as a moment; a moment without a zone is UTC.
+
+        Raises:
+            RepositoryError: the calendar has no room around it for renewals and expiry.
+        """
+        with suppress(OverflowError):
+            found = self.start + at if isinstance(at, timedelta) else at
+            if MINYEAR < found.year < MAXYEAR:
+                return found if found.tzinfo else found.replace(tzinfo=UTC)
+        named = f"{self.start.isoformat()} + {at}" if isinstance(at, timedelta) else at.isoformat()
+        raise RepositoryError(
+            f"{named} is no moment that a story can have: give one in the years "
+            f"{MINYEAR + 1} to {MAXYEAR - 1}"
+        )
 
     def in_order(self) -> list[tuple[datetime, Event]]:
         """The events with their moments, in the order in which they happen."""

@@ -22,7 +22,7 @@ def play(story: Story, until: datetime | None = None, periods: Periods | None = 
         RepositoryError: an event that cannot happen, or a moment before the first one.
     """
     events = story.in_order()
-    end = events[-1][0] if until is None else until
+    end = events[-1][0] if until is None else story.moment_of(until)
     if end < events[0][0]:
         raise RepositoryError(
             f"{end.isoformat()} is before the first event, {events[0][0].isoformat()}: "
