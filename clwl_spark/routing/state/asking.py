@@ -3,7 +3,9 @@
 Each choice depends on all before it, and an answer may depend on the factors. So a part of the
 messages is chosen for, all of its choices are asked about at once, and it is chosen for anew with
 the answers until they stay as they are: what comes before the first answer that differs is settled
-each time, so it ends. With answers that do not look at numbers or factors, that is the second time.
+each time, so it ends. Who agrees with the algorithm is asked once. Others may be asked more than
+twice, even if they look at no number or factor: an answer that was the algorithm's choice is left
+to it again, and it may choose otherwise then.
 """
 
 from collections.abc import Iterator

@@ -50,7 +50,7 @@ def _stretched(found: dict[str, Any], height: float) -> dict[str, Point]:
 
 
 def curve(start: Point, end: Point, bend: float) -> list[Point]:
-    """A quadratic curve that swings out to the left of its direction."""
+    """A quadratic curve that swings out to the right of its direction; y grows downwards."""
     across = (start[1] - end[1]) * 2 * bend, (end[0] - start[0]) * 2 * bend
     middle = (start[0] + end[0]) / 2 + across[0], (start[1] + end[1]) / 2 + across[1]
     points = []
