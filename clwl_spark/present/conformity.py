@@ -129,7 +129,7 @@ def _cell(name: str, value: Any) -> str:  # noqa: ANN401
         return f'<meter min="0" max="1" value="{value:.4f}"></meter> {_text(percent(value))}'
     if isinstance(value, (list, tuple)):
         return _text("; ".join(map(str, value)))
-    is_count = isinstance(value, int) and not isinstance(value, bool) and name != c.PUT_SEQ
+    is_count = isinstance(value, int) and not isinstance(value, bool) and c.PUT_SEQ not in name
     return _text(f"{value:,}" if is_count else str(value))
 
 

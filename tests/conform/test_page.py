@@ -46,6 +46,12 @@ def test_counts_have_their_thousands_told_apart_and_nothing_else_has():
     assert texts(tree, "td") == ["12,345", "12345", "True", "", "a; 1000", "0"]
 
 
+def test_the_put_seqs_between_which_a_hypothesis_holds_can_be_pasted_into_a_command():
+    tried = [{"fits": 12345, "from_put_seq": 12345, "to_put_seq": 23456}]
+    tree = shown(first_disagreements=[replace(FIRST, hypotheses=tried)])
+    assert texts(tree, "td") == ["12,345", "12345", "23456"]
+
+
 @pytest.mark.parametrize(("rows", "notes"), [(200, []), (1201, ["and 1,001 more"])])
 def test_rows_beyond_two_hundred_are_counted(rows, notes):
     tree = shown(counts=[{"n": n} for n in range(rows)])
