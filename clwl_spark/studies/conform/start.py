@@ -8,6 +8,9 @@ grow from 0 until all is fulfilled.
 Factors may have been equal, as after a reset, so that the numbers decided. Where factors alone fit
 fewer choices, the numbers are taken to be in the order in which the channels were first used.
 
+A choice that was not seen is passed over, though it counted: which way it took depends on the start
+that is looked for. What is found may then not fit, which shows when it is held against the records.
+
 Source: SEMANTICS 5 (rule 15, the choice).
 """
 
