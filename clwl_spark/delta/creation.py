@@ -20,7 +20,9 @@ from clwl_spark.tables import columns as c
 LOG: Final = "_delta_log"
 _PLAIN: Final = re.compile(r"[\w .:+-]*", re.ASCII)
 _FEED: Final = "delta.enableChangeDataFeed"
-_CONSTRAINT: Final = "delta.constraints."
+CONSTRAINT: Final = "delta.constraints."
+MEANWHILE: Final = "_meanwhile"
+"""Ends the name of a CHECK that stands in for one which Spark is renewing."""
 _FIRST: Final = f"{0:020}.json"
 
 
@@ -55,7 +57,7 @@ def declared(column: Column) -> str:
 def properties(table: Table) -> dict[str, str]:
     """The table's properties: a CHECK for each column that has one, and how Delta keeps it."""
     named = {
-        f"{_CONSTRAINT}{x.name}_in_range": x.check for x in table.columns if x.check is not None
+        f"{CONSTRAINT}{x.name}_in_range": x.check for x in table.columns if x.check is not None
     }
     if table.change_feed:
         named[_FEED] = "true"
@@ -67,14 +69,34 @@ def properties(table: Table) -> dict[str, str]:
 def old_checks(found: Mapping[str, str], table: Table) -> dict[str, str]:
     """The contract's CHECKs, by name, of which a table with the properties `found` has others.
 
-    Spark writes one down token by token: only blanks are other ones then.
+    Spark writes one down token by token: only blanks are other ones then. One whose renewal was
+    begun and not ended is among them.
     """
     return {
-        name.removeprefix(_CONSTRAINT): check
+        name.removeprefix(CONSTRAINT): check
         for name, check in properties(table).items()
-        if name.startswith(_CONSTRAINT)
-        and found.get(name, check).replace(" ", "") != check.replace(" ", "")
+        if name.startswith(CONSTRAINT)
+        and (
+            name + MEANWHILE in found
+            or found.get(name, check).replace(" ", "") != check.replace(" ", "")
+        )
     }
+
+
+def renewal_statements(name: str, found: Mapping[str, str], table: Table) -> list[str]:
+    """SQL that gives the table of that name, with the properties `found`, the contract's CHECKs.
+
+    Spark replaces none in one commit. So another stands in for it meanwhile: wherever the process
+    is killed, the table has a CHECK, and the next one sees what is left to do.
+    """
+    steps = []
+    for check, words in old_checks(found, table).items():
+        if CONSTRAINT + check + MEANWHILE not in found:
+            steps.append(f"ADD CONSTRAINT {check}{MEANWHILE} CHECK ({words})")
+        if CONSTRAINT + check in found:
+            steps.append(f"DROP CONSTRAINT {check}")
+        steps += [f"ADD CONSTRAINT {check} CHECK ({words})", f"DROP CONSTRAINT {check}{MEANWHILE}"]
+    return [f"ALTER TABLE {name} {step}" for step in steps]
 
 
 def spark_one_of(column: str, values: Iterable[str | int]) -> str:

@@ -16,6 +16,7 @@ from clwl_spark.delta.creation import (
     create_statement,
     declared,
     old_checks,
+    renewal_statements,
     spark_one_of,
 )
 from clwl_spark.delta.protocol import Transaction, opened
@@ -158,9 +159,8 @@ class Lake(LakeReader):
         if self.is_embedded:
             return
         name = self.sql_name(table.name)
-        for check, words in old_checks(self._properties(table.name), table).items():
-            self.spark.sql(f"ALTER TABLE {name} DROP CONSTRAINT {check}")
-            self.spark.sql(f"ALTER TABLE {name} ADD CONSTRAINT {check} CHECK ({words})")
+        for statement in renewal_statements(name, self._properties(table.name), table):
+            self.spark.sql(statement)
 
     def _columns(self, table: str) -> list[str] | None:
         """Names of the table's columns; None = there is no such table."""

@@ -10,15 +10,16 @@ by delta-rs, and a commit that another writer's commit contradicts is refused.
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 import pyarrow as pa
-from deltalake import DeltaTable, Schema, write_deltalake
+from deltalake import DeltaTable, QueryBuilder, Schema, write_deltalake
 from deltalake.exceptions import DeltaError
 from deltalake.table import TableAlterer
 from pyarrow.dataset import Dataset
 
 from clwl_spark.delta.attempts import CommitOptions, commit
-from clwl_spark.delta.creation import old_checks, properties
+from clwl_spark.delta.creation import CONSTRAINT, MEANWHILE, old_checks, properties
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
     is_odd_place,
@@ -150,17 +151,30 @@ def renew_checks(folder: str, table: Table) -> bool:
     """Give a table that an earlier version made the contract's CHECKs in place of its own.
 
     A new word for a column (an error, say) would be refused by the CHECK of before. The rows that
-    are there must fit the new one.
+    are there must fit the new one. It is set as a property: delta-rs' `add_constraint` replaces
+    none, so that a kill could leave the table without, and writes it down in words of its own.
 
     Returns:
         Whether the CHECKs that it has are the contract's now; False = only Spark can tell.
+
+    Raises:
+        InputError: a row does not fit; the table keeps the CHECK that it has.
     """
     found = opened(folder)
     if found is None or is_odd_place(folder) or unwritten_features(found):
         return False
-    for name, check in old_checks(found.metadata().configuration, table).items():
-        _alter(folder, TableAlterer.drop_constraint, name)
-        _alter(folder, TableAlterer.add_constraint, {name: check})
+    there = found.metadata().configuration
+    set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
+    for name, check in old_checks(there, table).items():
+        unfit = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (the contract's)
+        if QueryBuilder().register("t", found).execute(unfit).read_all().num_rows:
+            raise InputError(
+                f"table '{table.name}': a row breaks this version's rule {check}; correct or "
+                "delete it"
+            )
+        _alter(folder, set_property, {CONSTRAINT + name: check})
+        if CONSTRAINT + name + MEANWHILE in there:
+            _alter(folder, TableAlterer.drop_constraint, name + MEANWHILE)
     return True
 
 

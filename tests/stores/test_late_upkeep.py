@@ -82,8 +82,8 @@ def test_columns_are_added_once(folder, proxy, seconds):
 def test_a_check_that_is_renewed_is_not_lost_on_the_way(folder, proxy, seconds):
     older = [replace(x, check="status = 'VALID'") if x.check else x for x in SNAPSHOTS.columns]
     create_in_folder(folder, replace(SNAPSHOTS, columns=tuple(older)))
-    fault = late_commits(proxy, seconds, times=2)
+    fault = late_commits(proxy, seconds)
     assert renew_checks(folder, SNAPSHOTS)
     found = delta_table(folder).metadata().configuration
-    assert (fault.met, found.keys()) == (2, properties(SNAPSHOTS).keys())
+    assert (fault.met, found.keys()) == (1, properties(SNAPSHOTS).keys())
     assert "QUARANTINED" in found["delta.constraints.status_in_range"]
