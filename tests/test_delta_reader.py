@@ -169,6 +169,20 @@ def test_rows_are_found_in_a_file_whose_statistics_lack_their_column(
     assert tuples(found) == [("QM", "A", "C7", 7, 1)]
 
 
+def test_so_they_are_in_partitions_and_have_the_values_of_theirs(spark, tmp_path):
+    places = [("A", 1), ("B", 1), ("A", None)]
+    rows = history([("QM", y, f"C{x}", x, z) for y, z in places for x in range(MANY // 3)])
+    without = WriterProperties(
+        column_properties={"channel": ColumnProperties(statistics_enabled="NONE")}
+    )
+    by = ["dest_qmgr", "dest_seq_factor"]
+    write_deltalake(tmp_path / HISTORY, rows, writer_properties=without, partition_by=by)
+    found = LakeReader(spark, str(tmp_path)).in_memory(HISTORY, "channel", ["C7"])
+    assert {tuple(x.values()) for x in found.to_pylist()} == {
+        ("QM", y, "C7", 7, z) for y, z in places
+    }
+
+
 def test_files_are_still_passed_over_where_a_column_has_nothing_but_nulls(spark, tmp_path):
     lake = lake_with(spark, tmp_path, [HISTORY])
     for qmgr in ("QM1", "QM2"):

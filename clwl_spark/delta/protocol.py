@@ -6,17 +6,18 @@ Source: "Delta Transaction Log Protocol": table features, reader and writer vers
 import json
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
 from typing import Final, TypeVar
+from urllib.parse import unquote
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
-from pyarrow.dataset import FileSystemDataset
+from pyarrow.dataset import FileSystemDataset, Fragment, get_partition_keys
 from pyarrow.fs import LocalFileSystem, SubTreeFileSystem
 from pyspark.sql.types import StructType
 
@@ -207,16 +208,29 @@ def _without_false_bounds(table: DeltaTable, rows: FileSystemDataset) -> FileSys
     """The same rows; a file whose statistics lack a column is not passed over for it.
 
     delta-rs says of such a file that the column is `>= null`: a filter on it finds no row there.
-    It says the values of partitions in the same place, so files of such tables stay as they are.
+    The values of partitions, which it says in the same place, are all that is left of that.
     """
     false = _without_bounds(add_actions(table))
-    if not false or table.metadata().partition_columns:
+    if not false:
         return rows
+    parts = [rows.schema.field(x) for x in table.metadata().partition_columns]
     mended = [
-        rows.format.make_fragment(x.path, rows.filesystem) if x.path in false else x
+        rows.format.make_fragment(x.path, rows.filesystem, _partition_of(x, parts))
+        if x.path in false
+        else x
         for x in rows.get_fragments()
     ]
     return FileSystemDataset(mended, rows.schema, rows.format, rows.filesystem)
+
+
+def _partition_of(file: Fragment, parts: Sequence[pa.Field]) -> pc.Expression:
+    """What is true of all rows of a file by the partition that it is in."""
+    values = get_partition_keys(file.partition_expression)
+    found = pc.scalar(True)
+    for x in parts:
+        cell, value = pc.field(x.name), values.get(x.name)
+        found &= cell.is_null() if value is None else cell == pa.scalar(value, x.type)
+    return found
 
 
 def _without_bounds(files: pa.Table) -> set[str]:
@@ -228,7 +242,7 @@ def _without_bounds(files: pa.Table) -> set[str]:
         if bound in ("min", "max") and is_looked_for and cells.null_count:
             all_null = pc.equal(files[f"null_count.{column}"], files["num_records"])
             lacks = pc.and_not(cells.is_null(), all_null.fill_null(False))
-            found.update(files["path"].filter(lacks).to_pylist())
+            found.update(map(unquote, files["path"].filter(lacks).to_pylist()))
     return found
 
 
