@@ -66,6 +66,16 @@ def properties(table: Table) -> dict[str, str]:
     return named
 
 
+def has_properties(found: Mapping[str, str], table: Table) -> bool:
+    """Whether the properties `found` are the contract's, blanks aside, and there are no others.
+
+    The CHECK of an optional column may be absent: a table that is given the column gets none.
+    """
+    later = {f"{CONSTRAINT}{x.name}_in_range" for x in table.columns if x.optional} - {*found}
+    wanted = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
+    return {x: y.replace(" ", "") for x, y in found.items()} == wanted
+
+
 def old_checks(found: Mapping[str, str], table: Table) -> dict[str, str]:
     """The contract's CHECKs, by name, of which a table with the properties `found` has others.
 

@@ -19,7 +19,7 @@ from deltalake.table import TableAlterer
 from pyarrow.dataset import Dataset
 
 from clwl_spark.delta.attempts import CommitOptions, commit
-from clwl_spark.delta.creation import CONSTRAINT, MEANWHILE, old_checks, properties
+from clwl_spark.delta.creation import CONSTRAINT, MEANWHILE, has_properties, old_checks
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
     is_odd_place,
@@ -260,14 +260,14 @@ def _known(folder: str, table: Table) -> DeltaTable | None:
     if unread_features(found) or unwritten_features(found):
         return None
     metadata = found.metadata()
-    if metadata.partition_columns or metadata.configuration != properties(table):
+    if metadata.partition_columns or not has_properties(metadata.configuration, table):
         return None
-    fields = json.loads(found.schema().to_json())["fields"]
-    return found if list(map(_bare, fields)) == _declared(table) else None
-
-
-def _declared(table: Table) -> list[tuple[str, ...]]:
-    return [_bare(field) for field in json.loads(table.schema.json())["fields"]]
+    # Columns that a table was given later are its last ones.
+    there, declared = (
+        {*map(_bare, json.loads(x)["fields"])}
+        for x in (found.schema().to_json(), table.schema.json())
+    )
+    return found if there == declared else None
 
 
 def _bare(field: dict[str, object]) -> tuple[str, ...]:

@@ -4,11 +4,14 @@ import json
 import tarfile
 from pathlib import Path
 
+import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
 
 from clwl_spark.cli import main
+from clwl_spark.cli.samples import samples_folder
 from clwl_spark.delta.creation import old_checks
+from clwl_spark.delta.writes import append_rows, merge_rows
 from clwl_spark.tables import TABLES
 
 GOLDEN = Path(__file__).parents[1] / "routing" / "golden"
@@ -57,3 +60,23 @@ def test_lakes_of_releases_get_what_they_lack_and_no_row_changes(lake, capsys):
     assert document(capsys, words)["tables"] == []
     assert main(words) == 0
     assert f"0 of {len(after)} tables changed" in capsys.readouterr().out
+
+
+def test_a_lake_of_a_release_takes_a_snapshot_without_java(lake, capsys):
+    words = ["ingest", str(samples_folder() / "topology"), "--snapshot", "new"]
+    assert document(capsys, [*words, "--lake", str(lake)])["engine"] == "embedded"
+    asked = ["explain", "--from", "SHOP1", "--object", "PARCEL.IN", "--snapshot", "new"]
+    assert document(capsys, [*asked, "--lake", str(lake)])["routes"]
+
+
+def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake, capsys):
+    document(capsys, ["upgrade", "--lake", str(lake)])
+    table, folder = TABLES["runs"], str(lake / "runs")
+    assert [x.name for x in DeltaTable(folder).schema().fields] != [*table.names]
+    schema = table.arrow(table.names)
+    numbers = {x.name: at for at, x in enumerate(schema) if x.type == pa.int64()}
+    rows = pa.Table.from_pylist([numbers | {"run_id": x} for x in ("one", "two", "three")], schema)
+    assert append_rows(folder, table, rows[:2])
+    assert merge_rows(folder, table, rows[1:])
+    found = DeltaTable(folder).to_pyarrow_dataset().to_table([*table.names]).to_pylist()
+    assert [found.count(x) for x in rows.to_pylist()] == [1, 1, 1]
