@@ -45,10 +45,16 @@ def test_a_message_that_follows_its_open_says_nothing_of_the_start():
     assert counters(sender(hosts("ABC"), [bound, bound, "B", "A"])) == ([2, 1, 0], [0, 0, 0])
 
 
-def test_a_record_that_may_mean_either_of_two_channels_says_nothing_of_the_start():
+def test_a_record_that_may_mean_either_of_two_channels_says_that_the_third_stood_behind():
     two = [candidate("A"), candidate("B", channel="B1"), candidate("B", channel="B2")]
-    assert counters(sender(two, "B")) is None
+    assert counters(sender(two, "B")) == ([1, 0, 0], [0, 0, 0])
     assert counters(sender(two, [put(channel="B2")])) == ([1, 1, 0], [0, 0, 0])
+
+
+def test_a_choice_that_was_not_seen_has_counted():
+    assert counters(sender(hosts("ABC"), "A.CABC")) is None
+    assert counters(sender(hosts("ABC"), "C.ACBA")) == ([2, 1, 0], [0, 0, 0])
+    assert wrong_after_all(sender(hosts("AB", A=25), "B.BA")) == 0
 
 
 def test_choices_behind_a_reset_say_nothing_of_the_factors_before_it():
@@ -70,9 +76,11 @@ def test_equal_factors_that_the_numbers_decided_between_are_found():
     st.lists(st.sampled_from([50, 50, 25, 10, 99]), min_size=4, max_size=4),
     st.permutations(range(4)),
     st.lists(st.sampled_from([0, 0, 20, 40, 130]), min_size=4, max_size=4),
+    st.sets(st.integers(0, 39), max_size=6),
 )
 def test_whatever_the_history_was_a_start_is_found_that_fits_every_choice(
-    weights, numbers, factors
+    weights, numbers, factors, unseen
 ):
     by_host = [dict(zip("ABCD", x, strict=True)) for x in (weights, numbers, factors)]
-    assert wrong_after_all(sender(hosts("ABCD", **by_host[0]), chosen(40, *by_host))) == 0
+    seen = "".join("." if at in unseen else x for at, x in enumerate(chosen(40, *by_host)))
+    assert wrong_after_all(sender(hosts("ABCD", **by_host[0]), seen)) == 0

@@ -79,11 +79,6 @@ class Sender:
         own = self.variants[variant].by_factor
         return self.choices.by_factor if own is None else own
 
-    def routes_of(self, message: int, variant: int = 0) -> slice:
-        """The routes that a message chooses from."""
-        choice = self.choices.choice_start[self.plan[message] + variant * self._plans]
-        return slice(*self.choices.route_start[choice : choice + 2])
-
     @property
     def pattern(self) -> NDArray[np.int32]:
         """(messages,) what was seen of each, NOT_SEEN = nothing."""

@@ -8,24 +8,31 @@ grow from 0 until all is fulfilled.
 Factors may have been equal, as after a reset, so that the numbers decided. Where factors alone fit
 fewer choices, the numbers are taken to be in the order in which the channels were first used.
 
-A choice that was not seen is passed over, though it counted: which way it took depends on the start
-that is looked for. What is found may then not fit, which shows when it is held against the records.
+A choice that was not seen counted all the same. Each way that it may have taken is followed on,
+until a later choice does not fit it; of many, those that ask least of the start.
 
 Source: SEMANTICS 5 (rule 15, the choice).
 """
 
-from typing import Final
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
+from clwl_spark.algorithm.choose import Ints
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
-from clwl_spark.studies.conform.held import Sender
+from clwl_spark.studies.conform.held import Longs, Sender
 from clwl_spark.studies.conform.trial import Start
 
 _LOOKED_AT: Final = 5_000
-Said = list[tuple[int, int, int, int]]
-"""(message, channel, other channel, by how much the other's counter is greater at the least)."""
+_PASTS: Final = 32
+"""Ways of the choices that were not seen, which are followed side by side."""
+_TRIED: Final = 20_000
+"""Choices that are tried, of all pasts together; those that come after are not looked at."""
+_FREE: Final = np.iinfo(np.int64).min // 4
+"""A difference that says nothing."""
+_UNUSED: Final = -1
 
 
 def least_start(sender: Sender) -> Start | None:
@@ -34,118 +41,138 @@ def least_start(sender: Sender) -> Start | None:
     Args:
         sender: with what was seen of its messages.
     """
-    left, best = _furthest(sender, *_said(sender, has_ties=False))
+    choices = list(_choices(sender))
+    while choices and not choices[-1].is_seen:
+        choices.pop()
+    left, best = _furthest(choices, len(sender.channels), has_ties=False)
     if left:
-        left_with_ties, with_ties = _furthest(sender, *_said(sender, has_ties=True))
+        left_with_ties, with_ties = _furthest(choices, len(sender.channels), has_ties=True)
         best = with_ties if left_with_ties < left else best
-    return best if best is not None and best.counters else None
+    return best if best.counters else None
 
 
-def _furthest(sender: Sender, numbers: Said, factors: Said) -> tuple[int, Start | None]:
-    """How many choices are left behind those that a start fits, and the least such start."""
-    messages = sorted({x[0] for x in (*numbers, *factors)})
-    low, high = 0, len(messages)
-    best: Start | None = None
-    while low < high:
-        middle = (low + high + 1) // 2
-        found = _fitting(sender, numbers, factors, messages[middle - 1])
-        if found is None:
-            high = middle - 1
-        else:
-            low, best = middle, found
-    return len(messages) - low, best
+class _Choice(NamedTuple):
+    """One choice.
+
+    Attributes:
+        channels: (routes,) those that it chose from, in route order.
+        steps: (routes,) what a factor grows by.
+        by_factor: whether factors count.
+        taken: places of the routes that it may have taken, one for each channel.
+        is_seen: a record tells of it.
+    """
+
+    channels: Ints
+    steps: Ints
+    by_factor: bool
+    taken: list[int]
+    is_seen: bool
 
 
-def _fitting(sender: Sender, numbers: Said, factors: Said, last: int) -> Start | None:
-    size = len(sender.channels)
-    found = [_least([x for x in said if x[0] <= last], size) for said in (numbers, factors)]
-    if found[0] is None or found[1] is None:
-        return None
-    return Start(found[0], found[1])
-
-
-def _least(said: Said, channels: int) -> NDArray[np.int64] | None:
-    """(channels,) the least counters of which all that is said holds; None = there are none."""
-    bound = np.full((channels, channels), np.iinfo(np.int64).min // 4)
-    for _, one, other, more in said:
-        bound[one, other] = max(bound[one, other], more)
-    counters = np.zeros(channels, np.int64)
-    for _ in range(channels + 1):
-        grown = np.maximum(counters, (counters[:, None] + bound).max(axis=0))
-        if (grown == counters).all():
-            return counters
-        counters = grown
-    return None
-
-
-def _said(sender: Sender, *, has_ties: bool) -> tuple[Said, Said]:
-    """What choices say of numbers and of factors at the start, up to the first reset."""
-    found = _Compared(sender, has_ties=has_ties)
+def _choices(sender: Sender) -> Iterator[_Choice]:
+    """The choices up to the first reset, but those that were seen to take none of their routes."""
+    of = sender.choices
     for message in range(sender.resets_before(min(len(sender.plan), _LOOKED_AT))):
-        if not sender.is_bound[message]:
-            routes = sender.routes_of(message)
-            taken = _taken(sender, message, routes)
-            if taken is not None:
-                found.take(message, routes, taken)
-    return found.numbers, found.factors
+        if sender.is_bound[message]:
+            continue
+        plan, pattern = sender.plan[message], sender.pattern[message]
+        for choice in range(of.choice_start[plan], of.choice_start[plan + 1]):
+            routes = slice(*of.route_start[choice : choice + 2])
+            channels, weights = of.channel[routes], of.weight[routes]
+            may = sender.fits[pattern, routes] if pattern >= 0 else np.ones(len(channels), np.bool_)
+            taken = sorted({channels[x]: x for x in np.flatnonzero(may)[::-1].tolist()}.values())
+            by_factor = sender.by_factor_of(0) or bool((weights != DEFAULT_WEIGHT).any())
+            if taken:
+                yield _Choice(channels, LARGEST_STEP // weights, by_factor, taken, pattern >= 0)
 
 
-class _Compared:
-    """What the choices up to a message say of the channels' counters at the start."""
-
-    def __init__(self, sender: Sender, *, has_ties: bool) -> None:
-        self._has_ties = has_ties
-        self.numbers: Said = []
-        self.factors: Said = []
-        self._choices = sender.choices
-        self._by_factor = sender.by_factor_of(0)
-        self._used: dict[int, int] = {}
-        self._added: dict[int, int] = {}
-
-    def take(self, message: int, routes: slice, taken: int) -> None:
-        """Compare the channel that was taken with the others, and count it."""
-        channels = self._choices.channel[routes].tolist()
-        weights = self._choices.weight[routes]
-        one = channels[taken]
-        says = (
-            self._factor if self._by_factor or (weights != DEFAULT_WEIGHT).any() else self._number
-        )
-        for at, other in enumerate(channels):
-            if other != one:
-                says(message, one, other, int(taken >= at))
-        self._used[one] = message
-        self._added[one] = self._added.get(one, 0) + LARGEST_STEP // int(weights[taken])
-
-    def _factor(self, message: int, one: int, other: int, behind: int) -> None:
-        ahead = _is_ahead(self._used, one, other, behind)
-        if self._has_ties and one not in self._used and other not in self._used:
-            self.numbers.append((message, one, other, behind))
-            ahead = 0
-        more = self._added.get(one, 0) - self._added.get(other, 0) + ahead
-        self.factors.append((message, one, other, more))
-
-    def _number(self, message: int, one: int, other: int, behind: int) -> None:
-        """What was used since has a greater number than anything had at the start."""
-        if other in self._used:
-            return
-        held = (other, other, 1) if one in self._used else (one, other, behind)
-        self.numbers.append((message, *held))
+def _furthest(choices: list[_Choice], channels: int, *, has_ties: bool) -> tuple[int, Start]:
+    """How many choices are left behind those that a start fits, and the least such start."""
+    zeros = np.zeros(channels, np.int64)
+    pasts = [_Past(_Counters(zeros, {}), _Counters(zeros, {}), zeros + _UNUSED, zeros, has_ties)]
+    done = tried = 0
+    for at, choice in enumerate(choices):
+        tried += len(pasts) * len(choice.taken)
+        if tried > _TRIED:
+            break
+        each = (x.after(at, choice, taken) for x in pasts for taken in choice.taken)
+        fitting = [x for x in each if x is not None]
+        if not fitting:
+            break
+        pasts, done = sorted(fitting, key=_Past.asked)[:_PASTS], at + 1
+    return len(choices) - done, Start(pasts[0].numbers.least, pasts[0].factors.least)
 
 
-def _is_ahead(used: dict[int, int], one: int, other: int, behind: int) -> int:
-    """1 where equal factors would have led to the other channel, by numbers or route order."""
-    if one in used and other in used:
-        return int(used[one] > used[other])
-    if one not in used and other not in used:
-        return behind
-    return int(one in used)
+@dataclass(frozen=True, slots=True)
+class _Counters:
+    """Numbers, or factors, at the start.
+
+    Attributes:
+        least: (channels,) the least of which all that is said holds.
+        said: by channel, (channels,) by how much each other one's is greater at the least.
+    """
+
+    least: Longs
+    said: Mapping[int, Longs]
+
+    def with_behind(self, one: int, others: Longs, by: Longs) -> "_Counters | None":
+        """These, where others are greater than one by so much at the least; None = never."""
+        before = self.said.get(one)
+        if before is not None and (before[others] >= by).all():
+            return self
+        row = np.full(len(self.least), _FREE) if before is None else before.copy()
+        np.maximum.at(row, others, by)
+        said, least, grown = {**self.said, one: row}, self.least, [one]
+        while grown:
+            asked = np.max([least, *(least[x] + said[x] for x in grown)], axis=0)
+            if asked[one] > least[one]:  # it would have to be greater than itself
+                return None
+            grown = [x for x in np.flatnonzero(asked > least).tolist() if x in said]
+            least = asked
+        return _Counters(least, said)
 
 
-def _taken(sender: Sender, message: int, routes: slice) -> int | None:
-    """Place of the route that was taken, where one record means one channel."""
-    pattern = sender.pattern[message]
-    if pattern < 0:
-        return None
-    fits = np.flatnonzero(sender.fits[pattern, routes])
-    channels = set(sender.choices.channel[routes][fits].tolist())
-    return int(fits[0]) if len(channels) == 1 else None
+@dataclass(frozen=True, slots=True)
+class _Past:
+    """What one way of the choices so far says of the channels' counters at the start.
+
+    Attributes:
+        numbers: at the start.
+        factors: at the start.
+        used: (channels,) the place of each one's last choice, or `_UNUSED`.
+        added: (channels,) what its factor has grown by.
+        has_ties: equal factors are supposed, between which numbers decided.
+    """
+
+    numbers: _Counters
+    factors: _Counters
+    used: Longs
+    added: Longs
+    has_ties: bool
+
+    def asked(self) -> int:
+        """How much it asks of the start."""
+        return int(self.numbers.least.sum() + self.factors.least.sum())
+
+    def after(self, at: int, choice: _Choice, taken: int) -> "_Past | None":
+        """The past after one more choice, which took that route; None = no start leads to it."""
+        one = int(choice.channels[taken])
+        places = np.flatnonzero(choice.channels != one)
+        others, in_order = choice.channels[places], (places < taken).astype(np.int64)
+        # What was used since has a greater number than anything had at the start.
+        is_older = self.used[others] < self.used[one]
+        is_open = self.used[others] == self.used[one]
+        numbers: _Counters | None = self.numbers
+        factors: _Counters | None = self.factors
+        if self.has_ties or not choice.by_factor:
+            numbers = self.numbers.with_behind(one, others[is_open], in_order[is_open])
+        if choice.by_factor:
+            ahead = is_older if self.has_ties else np.where(is_open, in_order, is_older)
+            by = self.added[one] - self.added[others] + ahead
+            factors = self.factors.with_behind(one, others, by)
+        if numbers is None or factors is None or (is_older.any() and not choice.by_factor):
+            return None
+        used, added = self.used.copy(), self.added.copy()
+        used[one] = at
+        added[one] += choice.steps[taken]
+        return _Past(numbers, factors, used, added, self.has_ties)
