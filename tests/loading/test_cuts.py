@@ -58,8 +58,10 @@ def test_a_record_of_amqsact_waits_for_the_blank_line_behind_its_rule():
     assert [x.start() for x in beginnings(first).finditer(first + second)] == [0, len(first)]
 
 
-def test_a_line_of_smf_waits_until_it_has_all_fields():
+@pytest.mark.parametrize("blank", [b"", b"\n \r\n"])
+def test_a_line_of_smf_waits_until_it_has_all_fields(blank):
     head, row, *_ = SMF_WQ.encode().splitlines(keepends=True)
+    head = blank + head
     assert {whole_size(head + row[:x]) for x in range(len(row) - 1)} == {len(head)}
     assert whole_size(head + row[:-1]) == len(head + row) - 1
 
@@ -174,3 +176,10 @@ def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, 
     file.write_text(scrape(0, 70) + scrape(5, 100).replace(TYPE, ""))
     load(file)
     assert lake.in_memory("observed_counts")["messages"].to_pylist() == [30]
+
+
+def test_blank_lines_may_stand_before_the_names_of_the_fields_of_smf():
+    text = "\n \r\n" + SMF_WQ
+    assert records_of(text) == records_of(SMF_WQ, 3)
+    head, _, second, _ = SMF_WQ.split("\n")
+    assert text_of(text.encode(), text.index(second)) == f"{head}\n{second}\n"

@@ -62,9 +62,9 @@ def _whole_lines(data: Bytes) -> int:
     head = decode(data[:_LOOKED_AT])
     if last == len(data):
         return last
-    if smf.SIGN.search(head):
+    if names := smf.SIGN.search(head):
         fields = _fields(decode(data[last : len(data)]))
-        return last if fields < _fields(head.split("\n", 1)[0]) else len(data)
+        return last if fields < _fields(names[1]) else len(data)
     for sign, patterns in ((monitoring.SIGN, _REPORTS), (metrics.SIGN, _SCRAPES)):
         if sign.search(head):
             found = (_last(x, data) for x in patterns)

@@ -71,8 +71,8 @@ def text_of(data: bytes, start: int = 0) -> str:
     """The text of records from some byte on; the earlier lines that it needs stand before it."""
     rest = decode(data[start:])
     head = decode(data[:_LOOKED_AT])
-    if start and smf.SIGN.search(head):
-        return head.partition("\n")[0] + "\n" + rest
+    if start and (names := smf.SIGN.search(head)):
+        return names[1] + "\n" + rest
     if start and metrics.SIGN.search(head):
         return metrics.in_force(decode(data[:start])) + rest
     return rest

@@ -25,7 +25,8 @@ from clwl_spark.mq.traffic.records import (
     local_moment,
 )
 
-SIGN: Final = re.compile(r'\A"?Date"?,"?Time"?,"?LPAR"?,"?QMgr"?,')
+SIGN: Final = re.compile(r'\A(?:[ \t\r]*\n)*("?Date"?,"?Time"?,"?LPAR"?,"?QMgr"?,.*)')
+"""How a CSV begins; its group is the line with the names of the fields."""
 _SHOWN: Final = 200
 _QUOTED: Final = re.compile(r'="([^"]*)"')
 _NO_NAME: Final = frozenset(".")
@@ -54,10 +55,10 @@ def smf_records(document: Document) -> Iterator[Record]:
 def smf_items(text: str) -> Items:
     """The rows of a CSV of one kind of structure; lines may end in a comma.
 
-    Blank lines are passed over, and the first where it comes again, as in files put together.
+    Blank lines are passed over, and the names where they come again, as in files put together.
     """
     lines = csv.reader(io.StringIO(text, newline=""))
-    head = next(lines, [])
+    head = next((x for x in lines if any(map(str.strip, x))), [])
     names = [_plain(x) for x in head]
     structure = next((x for x, its in _SIGNS.items() if its in names), "another structure")
     begins = lines.line_num + 1
