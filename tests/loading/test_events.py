@@ -133,7 +133,8 @@ def test_a_bad_entry_of_statistics_costs_itself_alone_and_a_bad_interval_is_told
     ]
     found = counted(kind, group, entries)
     assert [x.values["object_name"] for _, x in found.records] == ["A", "C", "E"]
-    assert [x.reason[:9] for x in found.refused] == ["'many' is", "it has no"]
+    nameless = "ch" if kind == 166 else "qu"
+    assert [x.reason[:12] for x in found.refused] == ["B: 'many' is", "it has no " + nameless]
     found = counted(kind, group, entries, endTime="late")
     assert (len(found.records), len(found.refused)) == (0, 1)
 
@@ -163,7 +164,7 @@ def test_a_report_of_amqsmon_that_gives_no_row_says_why_and_the_next_is_read():
     assert others == [
         (1, Unusable("MonitoringType: Weather", "it is no MonitoringType that is known")),
         (7, Needless("MQIAccounting")),
-        (14, Unusable("ChannelStatistics", "'many' is no count")),
+        (14, Unusable("ChannelStatistics", "C: 'many' is no count")),
     ]
     assert (line, last.values["remote_qmgr"], last.values["messages"]) == (24, "QM2", 3)
 
@@ -172,5 +173,5 @@ def test_a_bad_group_of_amqsmon_costs_itself_alone():
     first = ["QueueStatistics: 0", "QueueName: 'A'", "PutCount: many"]
     second = ["QueueStatistics: 1", "QueueName: 'B'", "PutCount: 5"]
     (_, bad), (_, good) = monitoring_items(report("QueueStatistics", *first, *second))
-    assert bad == Unusable("QueueStatistics", "'many' is no count")
+    assert bad == Unusable("QueueStatistics", "A: 'many' is no count")
     assert (good.values["object_name"], good.values["messages"]) == ("B", 5)

@@ -135,7 +135,8 @@ def _counts(
         try:
             yield Record("observed_counts", interval | read(one), kind)
         except RecordRefusedError as error:
-            yield error
+            name = text(one, "channelName", "queueName", "qName")
+            yield RecordRefusedError(f"{name}: {error}") if name else error
 
 
 def _sent(one: Document) -> Document:
