@@ -68,7 +68,9 @@ def frame_of(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> pd.Data
 
 def text_of(*parts: RenderableType) -> str:
     """What a command would show of these, as plain text."""
-    console = Console(file=StringIO(), width=PIPED_WIDTH, color_system=None)
+    console = Console(
+        file=StringIO(), width=PIPED_WIDTH, color_system=None, markup=False, emoji=False
+    )
     with console.capture() as shown:
         for part in parts:
             console.print(Printable(part))

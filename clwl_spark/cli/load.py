@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rich.markup import escape
 from rich.table import Table
 
 from clwl_spark.cli.commands.load import LoadWords
@@ -200,7 +199,7 @@ def _mappings(found: Mapping[str, Mapping[str, str]]) -> list[str]:
         named = tuple((column, name) for column, name in fields.items() if column != name)
         by_mapping.setdefault(named, file)
     return [
-        escape(f"{file}: " + ", ".join(f"{column} = {name}" for column, name in pairs))
+        f"{file}: " + ", ".join(f"{column} = {name}" for column, name in pairs)
         for pairs, file in list(by_mapping.items())[:_SHOWN]
         if pairs
     ]

@@ -4,8 +4,6 @@ import time
 from pathlib import Path
 from typing import Final
 
-from rich.markup import escape
-
 from clwl_spark.cli.commands.report import ReportWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import ROUTED, at_work
@@ -40,7 +38,7 @@ def run(common: Common, options: ReportWords) -> int:
             }
         )
         lines = [f"  {at}. {x.sentence}" for at, x in enumerate(found[:_SHOWN], 1)]
-        work.screen.show(*map(escape, [sentence(data, found), *lines, f"Report: {file}"]))
+        work.screen.show(sentence(data, found), *lines, f"Report: {file}")
     return 0
 
 

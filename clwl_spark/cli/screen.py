@@ -104,6 +104,6 @@ def _logged(event: str) -> OnProgress:
 
 def _console(out: TextIO) -> Console:
     """A console as wide as the terminal; wide enough for tables where there is none."""
-    if out.isatty() or "COLUMNS" in os.environ:
-        return Console(file=out)
-    return Console(file=out, width=PIPED_WIDTH)
+    width = None if out.isatty() or "COLUMNS" in os.environ else PIPED_WIDTH
+    # Names may hold brackets and colons, as topic strings do; styles are those of `Text`.
+    return Console(file=out, width=width, markup=False, emoji=False)

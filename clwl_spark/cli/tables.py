@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Sequence
 
-from rich.markup import escape
 from rich.table import Table
 
 
@@ -35,5 +34,5 @@ def listing(
         else:
             table.add_column(heading, overflow="fold")
     for row in rows:
-        table.add_row(*map(escape, row))
+        table.add_row(*row)
     return table

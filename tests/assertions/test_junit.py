@@ -102,7 +102,7 @@ def test_no_assertions_are_a_document_too():
 
 def rendered(*parts):
     out = StringIO()
-    console = Console(width=200, file=out)
+    console = Console(width=200, file=out, markup=False)
     for part in parts:
         console.print(part)
     return out.getvalue()

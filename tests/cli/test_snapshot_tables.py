@@ -13,7 +13,7 @@ from clwl_spark.snapshots.inspection import WRITABLE
 
 def shown(table):
     out = io.StringIO()
-    Console(file=out, width=160).print(table)
+    Console(file=out, width=160, markup=False).print(table)
     return out.getvalue()
 
 

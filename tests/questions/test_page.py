@@ -33,9 +33,7 @@ def _page(answer):
 
 
 def _shown(answer):
-    console = Console(width=120, record=True, file=open("/dev/null", "w"))  # noqa: PTH123, SIM115
-    console.print(*answer_table(answer), sep="\n")
-    return console.export_text()
+    return text_of(*answer_table(answer))
 
 
 def test_a_page_stands_alone_and_names_are_text():
@@ -70,7 +68,7 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     assert "\ufffd[31mQ\ufffd\ufffd\ufffdR" in _page(answer)
     assert answer_document(answer)["rows"][0]["queue"] == evil
     out = StringIO()
-    Screen(out).show(Text(evil), listing(["name"], [[evil]]), "[bold]b[/bold]")
+    Screen(out).show(Text(evil), listing(["name"], [[evil]]), "b")
     assert out.getvalue().splitlines()[:2] == ["\ufffd[31mQ\ufffd", "R"]
     assert out.getvalue().endswith("b\n")
     commands = {"\x1b", "\x07", "\u202e"}
@@ -81,6 +79,15 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     said = capsys.readouterr().err
     assert said.startswith("one\t\ufffd[31mQ\ufffd\ufffd\ufffdR\nclwl: ")
     assert not commands & set(said)
+
+
+@pytest.mark.parametrize("name", ["[/x]", "prices/[eu]/gold", "sport:tennis:live", "a\\"])
+def test_a_name_is_shown_as_it_is_in_titles_cells_and_sentences(name):
+    parts = listing(["the name in its cell"], [[name]], title=name), name
+    out = StringIO()
+    Screen(out).show(*parts)
+    for shown in (out.getvalue(), text_of(*parts)):
+        assert [x.strip() for x in shown.splitlines()] == [name, "the name in its cell", name, name]
 
 
 def test_styles_of_our_own_reach_a_terminal():

@@ -45,7 +45,7 @@ def ending_in(*endings, place=START, routes=(), **more):
 
 
 def lines(shown):
-    console = Console(file=io.StringIO(), width=200, color_system=None)
+    console = Console(file=io.StringIO(), width=200, color_system=None, markup=False)
     console.print(shown)
     return [" ".join(x.split()) for x in console.file.getvalue().splitlines() if x.strip()]
 

@@ -3,7 +3,6 @@
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
@@ -115,7 +114,7 @@ def _candidates_table(explanation: Explanation) -> Table:
             row[c.STATUS],
             verdict_text(row, row["why"]),
         )
-        table.add_row(*(escape(cell) for cell in cells), style="green" if survives else "")
+        table.add_row(*cells, style="green" if survives else "")
     table.caption = "rank, prty: of the channel or queue manager alias / of the queue; net: NETPRTY"
     table.caption_justify = "left"
     return table
@@ -149,7 +148,7 @@ def _routes_table(explanation: Explanation) -> Table:
             route[c.XMITQ] or "-",
             str(route[c.CLWLWGHT]),
         )
-        table.add_row(*(escape(cell) for cell in cells))
+        table.add_row(*cells)
     return table
 
 

@@ -5,7 +5,6 @@ from datetime import timedelta
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -124,7 +123,7 @@ def _titled(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType
     for heading in headings.split(", "):
         table.add_column(heading, overflow="fold")
     for cells in rows[:MOST]:
-        table.add_row(*(escape(cell) for cell in cells))
+        table.add_row(*cells)
     if len(rows) > MOST:
         table.caption = f"and {len(rows) - MOST:,} more: see --json"
         table.caption_justify = "left"

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -54,7 +53,7 @@ def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Table:
         cells = [line[c.QMGR]] if with_qmgr else []
         cells += [_xmitq(line), line[c.CHANNEL] or _NO_CHANNEL, line[c.DEST_QMGR]]
         cells += [f"{line[QUEUES]:,}", f"{line[BESIDE]:,}", _names(line[NAMES], line[QUEUES])]
-        table.add_row(*map(escape, cells))
+        table.add_row(*cells)
     return table
 
 
@@ -71,7 +70,7 @@ def _queues_table(queues: Sequence[dict[str, Any]]) -> Table:
     for row in queues:
         cells = [row[c.QUEUE], ", ".join(row[CHANNELS]) or _NO_CHANNEL, ", ".join(row[XMITQS])]
         cells += [_names(row[f"{where}_{NAMES}"], row[where]) for where in (ON_CHANNEL, ON_XMITQ)]
-        table.add_row(*map(escape, cells))
+        table.add_row(*cells)
     return table
 
 

@@ -3,7 +3,6 @@
 from typing import Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -61,7 +60,7 @@ def _members(result: SharingResult) -> Table:
     for heading in ("getters", "share", "", *HOW, "notifications", "found empty"):
         table.add_column(heading, justify="right", no_wrap=True)
     for member in result.members:
-        table.add_row(*(escape(cell) for cell in _cells(member)))
+        table.add_row(*_cells(member))
     return table
 
 

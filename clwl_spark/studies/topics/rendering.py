@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -71,7 +70,7 @@ def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Table:
     for row in rows:
         said = f"{row[ATTRIBUTE]}({row[VALUE]})"
         cells = (_with_zos_code(row[CODE]), row[c.CLUSTER], row[c.TOPIC], row[c.QMGR], said)
-        table.add_row(*(escape(cell) for cell in cells))
+        table.add_row(*cells)
     return table
 
 
@@ -89,7 +88,7 @@ def _topics_table(topics: Sequence[TopicCost]) -> Table:
         counts += [x[route][0] for route in _ROUTES for x in (topic.proxies, topic.channels)]
         name = f"{topic.topic} {topic.topicstr}"
         cells = (topic.cluster, name, topic.clroute, *(f"{count:,}" for count in counts))
-        table.add_row(*(escape(cell) for cell in cells))
+        table.add_row(*cells)
     return table
 
 
@@ -101,7 +100,7 @@ def _scopes_table(rows: Sequence[dict[str, Any]]) -> Table:
     for row in rows[:SHOWN]:
         counts = (row[x] for x in ("asked", STAYS, "saved_direct", "saved_topichost", "held"))
         names = (row[c.CLUSTER], row[c.TOPIC], row[c.PUB_SCOPE], row[c.SUB_SCOPE])
-        table.add_row(*(escape(cell) for cell in (*names, *(f"{count:,}" for count in counts))))
+        table.add_row(*names, *(f"{count:,}" for count in counts))
     return table
 
 
@@ -113,5 +112,5 @@ def _costs_table(rows: Sequence[dict[str, Any]]) -> Table:
     for row in rows[:SHOWN]:
         qmgr = f"{row[c.QMGR]} (host)" if row[IS_HOST] else row[c.QMGR]
         cells = (row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[count]:,}" for count in counts))
-        table.add_row(*(escape(cell) for cell in cells))
+        table.add_row(*cells)
     return table

@@ -5,7 +5,6 @@ from math import isfinite
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -90,7 +89,7 @@ def _hops_table(trace: Trace) -> Table:
         first = (str(level), hop.place.qmgr, _asked(hop), _shown(visits))
         for at, line in enumerate(lines):
             head = first if at == 0 else ("", "", "", "")
-            table.add_row(*(escape(cell) for cell in (*head, *line)))
+            table.add_row(*head, *line)
     return table
 
 
@@ -153,7 +152,7 @@ def _subscriptions(trace: Trace) -> RenderableType:
     for one in trace.subscriptions:
         on = f" on {one.dest_qmgr}" if one.dest_qmgr not in ("", None, one.qmgr) else ""
         cells = (one.sub_name, one.qmgr, one.topicstr, f"{one.dest or 'not known'}{on}")
-        table.add_row(*map(escape, cells))
+        table.add_row(*cells)
     return table
 
 
@@ -164,7 +163,7 @@ def _ends_table(trace: Trace) -> Table:
     ends = sorted(trace.ends.items(), key=lambda item: (-item[1], item[0].qmgr))
     for ending, share in ends:
         where = "" if ending.end in (End.QUEUE, End.TOPIC, End.MORE_HOPS) else f"{ending.qmgr}: "
-        table.add_row(f"{share:.1%}", escape(where + _ending_text(ending)))
+        table.add_row(f"{share:.1%}", where + _ending_text(ending))
     closed = [loop for loop in trace.chances.loops if loop.is_closed]
     for loop in closed:
         table.add_row(f"{loop.share:.1%}", "for ever in a loop")
