@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import moment
-from clwl_spark.tables.moments import micros, moment_at
+from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at
 
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
@@ -15,15 +15,16 @@ Moment = str | datetime
 
 
 def moment_of(option: str, given: Moment) -> datetime:
-    """The moment that an option gives.
+    """The moment that an option gives; beyond the years 1 to 9999 of UTC the nearer end of them.
 
     Raises:
         UsageError: it is none; the sentence names the option.
     """
     try:
-        return moment(given if isinstance(given, str) else given.isoformat())
+        found = moment(given if isinstance(given, str) else given.isoformat())
     except UsageError as error:
         raise UsageError(f"{option} {error}") from error
+    return found if FIRST <= micros(found) <= LAST else moment_at(micros(found))
 
 
 def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.cli.moments import micros_before, micros_of
+from clwl_spark.cli.moments import micros_before, micros_of, moment_of
 from clwl_spark.errors import UsageError
 from clwl_spark.tables.moments import micros
 
@@ -38,3 +38,11 @@ def test_a_time_of_day_in_the_west_may_be_of_the_day_before_yesterday_in_utc():
     last = micros(datetime(2026, 9, 14, 1, tzinfo=UTC))
     found = micros_before("--since", "22:00-05:00", last)
     assert found == micros_of("--since", "2026-09-12T22:00:00-05:00")
+
+
+@pytest.mark.parametrize(
+    ("text", "moment"),
+    [("0001-01-01T00:00:00+14:00", datetime.min), ("9999-12-31T23:59:59-05:00", datetime.max)],  # noqa: DTZ901
+)
+def test_a_moment_that_its_zone_puts_beyond_the_calendar_is_the_end_of_that(text, moment):
+    assert moment_of("--until", text).astimezone(UTC) == moment.replace(tzinfo=UTC)
