@@ -26,6 +26,13 @@ from clwl_spark.studies.synthetic import GenerateSpec
         ({"senders": 0}, "give 1 to 50"),
         ({"on_open": 0.7, "on_group": 0.5}, "add up to 1.2"),
         ({"publications": 0.1}, "there are no topics"),
+        ({"seed": 2**63}, "give one that 64 bits with a sign hold"),
+        ({"messages_per_open": 2**63}, "give one that 64 bits with a sign hold"),
+        ({"rate": 1e-7}, "leaves the years 1 to 9999"),
+        ({"rate": 1e-320}, "leaves the years 1 to 9999"),
+        ({"rate": 1.0, "snapshots": 10**8}, "leaves the years 1 to 9999"),
+        ({"start": datetime.fromisoformat("9999-12-31T23:30Z")}, "leaves the years 1 to 9999"),
+        ({"start": datetime.fromisoformat("0001-01-01T00:00+01")}, "leaves the years 1 to 9999"),
         ({"rate": 0.0}, "more than 0 messages a second"),
         ({"rate": float("nan")}, "more than 0 messages a second"),
         ({"start": datetime(2026, 1, 1)}, "give a time zone"),  # noqa: DTZ001

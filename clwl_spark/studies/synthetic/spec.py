@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.errors import SettingsError
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.tables.moments import EPOCH
+from clwl_spark.tables.moments import EPOCH, FIRST, LAST
 
 _SHARES: Final = (
     "overlap",
@@ -120,6 +120,10 @@ class GenerateSpec:
         for name in _COUNTS:
             value = getattr(self, name)
             _refuse(f"{name} is {value}: give 1 or more", when=value < 1)
+        for name in (*_COUNTS, "seed"):
+            value = getattr(self, name)
+            told = f"{name} is {value}: give one that 64 bits with a sign hold"
+            _refuse(told, when=not -(2**63) <= value < 2**63)
         for name in _SHARES:
             value = getattr(self, name)
             _refuse(f"{name} is {value}: give a share from 0 to 1", when=not 0 <= value <= 1)
@@ -208,4 +212,10 @@ def _check_traffic(spec: GenerateSpec) -> None:
     _refuse(
         f"start is {spec.start.isoformat()}: give a time zone, like 2026-01-01T00:00:00Z",
         when=spec.start.tzinfo is None,
+    )
+    lasts = max(spec.messages * spec.put_interval_micros, spec.snapshots * spec.interval_micros)
+    _refuse(
+        f"what begins at {spec.start.isoformat()} leaves the years 1 to 9999: give another start, "
+        "a higher rate, or fewer snapshots",
+        when=spec.start_micros < FIRST or lasts > LAST - spec.start_micros,
     )
