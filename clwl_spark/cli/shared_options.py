@@ -42,13 +42,13 @@ Limit = Annotated[
 ]
 
 
-def not_blank(value: str) -> str:
+def not_blank(value: str | None) -> str | None:
     """A name that an option has to give, as a shell's variable that is not set does not.
 
     Raises:
         BadParameter: it is blank.
     """
-    if not value.strip():
+    if value is not None and not value.strip():
         raise typer.BadParameter("it is blank: give a name")
     return value
 

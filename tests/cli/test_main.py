@@ -128,6 +128,7 @@ def test_a_lake_that_is_not_there_is_bad_input(capsys, monkeypatch, tmp_path, wo
         (["explain", "--from", "", "--object", "Q"], "'--from': it is blank"),
         (["explain", "--from", "QM1", "--object", " "], "'--object': it is blank"),
         (["ingest", "no.mqsc", "--snapshot", ""], "'--snapshot': it is blank"),
+        (["advise", *EXPLAIN[1:], "--add-host", ""], "'--add-host': it is blank"),
         (["load"], "give PATH"),
         (["load", "x.csv", "--since", LATER, "--until", LATER], "--until is not after --since"),
         (["advise", *EXPLAIN[1:], "--want", "A=1", "--object-qmgr", "C"], "with --add-host"),

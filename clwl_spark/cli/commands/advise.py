@@ -27,7 +27,10 @@ class AdviseWords:
     add_host: Annotated[
         str | None,
         typer.Option(
-            "--add-host", metavar="QM", help="Instead: what this queue manager needs to be a host."
+            "--add-host",
+            metavar="QM",
+            help="Instead: what this queue manager needs to be a host.",
+            callback=not_blank,
         ),
     ] = None
     object_qmgr: Annotated[
