@@ -13,6 +13,7 @@ from clwl_spark.api.shown import frame_of
 from clwl_spark.cli.incident import question_of
 from clwl_spark.cli.load import bounds_of, timeline_of, zone_named
 from clwl_spark.cli.moments import Moment, micros_if
+from clwl_spark.cli.shared_options import path_of
 from clwl_spark.cli.where import wanted_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
@@ -157,7 +158,7 @@ def loaded(lake: Lake, paths: Sequence[str | Path], options: LoadOptions) -> Loa
     )
     wanted = timeline_of(options.get("timeline"), options.get("step", "1m"))
     line = None if wanted is None else begin_timeline(lake, wanted)
-    return load(lake, [Path(x) for x in paths], how, tell_nobody, line)
+    return load(lake, [path_of(x) for x in paths], how, tell_nobody, line)
 
 
 def conformed(lake: Lake, options: ConformOptions) -> Conformity:

@@ -1,10 +1,12 @@
 """Options that several commands have, as the types of their records' fields."""
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
 
+from clwl_spark.errors import UsageError
 from clwl_spark.mq import vocabulary as v
 
 Snapshot = Annotated[
@@ -51,6 +53,17 @@ def not_blank(value: str | None) -> str | None:
     if value is not None and not value.strip():
         raise typer.BadParameter("it is blank: give a name")
     return value
+
+
+def path_of(word: str | Path) -> Path:
+    """A path to read; an empty text would be the current folder, with all that is below it.
+
+    Raises:
+        UsageError: it is empty, as a shell's variable that is not set.
+    """
+    if word == "":
+        raise UsageError("an empty text names no file: give a path, or . for the current folder")
+    return Path(word)
 
 
 PutQmgr = Annotated[

@@ -130,6 +130,8 @@ def test_a_lake_that_is_not_there_is_bad_input(capsys, monkeypatch, tmp_path, wo
         (["ingest", "no.mqsc", "--snapshot", ""], "'--snapshot': it is blank"),
         (["advise", *EXPLAIN[1:], "--add-host", ""], "'--add-host': it is blank"),
         (["load"], "give PATH"),
+        (["load", ""], "an empty text names no file"),
+        (["ingest", "no.mqsc", "", "--snapshot", "S"], "an empty text names no file"),
         (["load", "x.csv", "--since", LATER, "--until", LATER], "--until is not after --since"),
         (["advise", *EXPLAIN[1:], "--want", "A=1", "--object-qmgr", "C"], "with --add-host"),
     ],

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from clwl_spark.cli.options import Common, run_command
-from clwl_spark.cli.shared_options import not_blank
+from clwl_spark.cli.shared_options import not_blank, path_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +17,9 @@ class IngestWords:
     paths: Annotated[
         list[Path],
         typer.Argument(
-            metavar="PATH", help="Texts that MQ printed, or folders; - = standard input."
+            metavar="PATH",
+            help="Texts that MQ printed, or folders; - = standard input.",
+            parser=path_of,
         ),
     ]
     snapshot: Annotated[

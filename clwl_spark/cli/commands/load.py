@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from clwl_spark.cli.options import Common, run_command
+from clwl_spark.cli.shared_options import path_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,7 +16,9 @@ class LoadWords:
 
     paths: Annotated[
         list[Path],
-        typer.Argument(metavar="PATH", help="Files of puts or of records, or folders of them."),
+        typer.Argument(
+            metavar="PATH", help="Files of puts or of records, or folders of them.", parser=path_of
+        ),
     ] = field(default_factory=list)
     map: Annotated[
         list[str],
