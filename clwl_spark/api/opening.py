@@ -40,7 +40,7 @@ def lake(
         SetupError: Java or the Delta JARs are missing.
     """
     common = Common(
-        lake=str(place) or None,
+        lake=str(place) if place else None,
         catalog=catalog or None,
         config=Path(config) if config is not None else None,
         assignments=[f"{name}={value}" for name, value in (settings or {}).items()],

@@ -25,6 +25,8 @@ def test_settings_are_those_of_the_commands(sessions, tmp_path):
 def test_a_lake_has_one_place():
     with pytest.raises(UsageError, match="where is the lake"):
         cw.lake()
+    with pytest.raises(UsageError, match="where is the lake"):
+        cw.lake(None)
     with pytest.raises(UsageError, match="two lakes"):
         cw.lake("here", catalog="a.b")
 
