@@ -14,6 +14,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import ROUTED, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.studies.reallocate.events import check_backlog
 from clwl_spark.studies.where.find import Wanted, wanted_message, where_is
 from clwl_spark.tables.moments import micros
 
@@ -42,6 +43,7 @@ def wanted_of(
     """
     if since is not None and backlog is not None:
         raise UsageError("--since and --backlog exclude each other: give one of them")
+    check_backlog(backlog)
     asked = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
     found = wanted_message(message, asked, qmgr)
     begin = micros_if("--since", since)

@@ -69,6 +69,11 @@ def test_a_message_is_asked_for_with_who_waits_and_moments_in_microseconds():
     assert (found.qmgr, found.message_id, found.backlog) == ("QM2", b"\0\xff", 0)
 
 
+def test_a_backlog_below_nothing_is_refused():
+    with pytest.raises(UsageError, match="--backlog -1: give how many messages wait"):
+        wanted_of("QM1:17", None, NOON, None, -1)
+
+
 def test_since_excludes_even_a_backlog_of_nothing():
     with pytest.raises(UsageError, match="exclude each other"):
         wanted_of("QM1:17", None, NOON, NOON, 0)

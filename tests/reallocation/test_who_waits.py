@@ -162,6 +162,7 @@ def test_a_backlog_greater_than_what_was_routed_is_told(lake):
         (["--since", moment(7.5)], "--since 2024-05-06T15:45:00Z is not before 2024-05-06T15:45:0"),
         (["--since", "noon"], "--since 'noon' is no moment"),
         (["--backlog", "-1"], "Invalid value for '--backlog'"),
+        (["--backlog", str(2**63)], "give how many messages wait"),
         (["--at", "2020-01-01T00:00:00Z"], "no snapshot is in force at 2020-01-01"),
     ],
 )

@@ -131,7 +131,7 @@ def check_told(
         names: what `since` and `backlog` are called where they were given.
 
     Raises:
-        UsageError: both are given, `since` is not before the moment, or `backlog` is below 0.
+        UsageError: both are given, `since` is not before the moment, or `backlog` is no count.
     """
     if since is not None and backlog is not None:
         raise UsageError(f"{names[0]} and {names[1]} both say who waits: give one of them")
@@ -141,8 +141,17 @@ def check_told(
             f"{names[0]} {then} is not before {now}, so nothing that waits then was put after it: "
             "give an earlier moment"
         )
-    if backlog is not None and backlog < 0:
-        raise UsageError(f"{names[1]} {backlog}: give how many messages wait, 0 or more")
+    check_backlog(backlog, names[1])
+
+
+def check_backlog(backlog: int | None, name: str = "--backlog") -> None:
+    """Refuse a backlog below 0, or one that no bigint holds.
+
+    Raises:
+        UsageError: it is such a one.
+    """
+    if backlog is not None and not 0 <= backlog < 2**63:
+        raise UsageError(f"{name} {backlog}: give how many messages wait, 0 or more, below 2^63")
 
 
 def place_events(lake: Lake, wanted: Iterable[ChannelEvent], edition: Edition) -> list[Event]:
