@@ -27,7 +27,7 @@ from clwl_spark.errors import SettingsError, UsageError, did_you_mean
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.small_files import read_toml
 from clwl_spark.storage.access import Storage
-from clwl_spark.storage.places import has_credentials
+from clwl_spark.storage.places import has_credentials, is_store, parts_of
 
 _UNITS: Final = {
     "ms": timedelta(milliseconds=1),
@@ -271,8 +271,11 @@ def _merged(sources: Iterable[_Source]) -> Settings:
     for name in _EXITS:
         _refuse_module(settings, name, origin[name])
     for name in _URIS:
-        if has_credentials(getattr(settings, name)):
+        place = getattr(settings, name)
+        if has_credentials(place):
             raise SettingsError(f"{origin[name]}: {name} has credentials in its URI: {_ELSEWHERE}")
+        if is_store(place) and parts_of(place)[0].endswith("://"):
+            raise SettingsError(f"{origin[name]}: {place} names no bucket: give it after the ://")
     return settings
 
 

@@ -46,6 +46,12 @@ def test_places_below_a_place():
     assert places.is_plain_uri("abfss://c@a.dfs.core.windows.net/x-1/y=2")
 
 
+@pytest.mark.parametrize("lake", ["s3://", "s3:///lake", "gs:///"])
+def test_a_uri_without_its_bucket_is_refused(lake):
+    with pytest.raises(SettingsError, match="names no bucket"):
+        read_settings(options={"lake": lake})
+
+
 @pytest.mark.parametrize(
     "lake",
     [
