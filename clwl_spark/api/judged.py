@@ -12,6 +12,7 @@ from clwl_spark.checks.assertions.files import load_assertions
 from clwl_spark.checks.assertions.judge import judge
 from clwl_spark.checks.assertions.rendering import headline
 from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.trace.trace import network_of
@@ -33,8 +34,11 @@ def judged(lake: Lake, snapshot_id: str, paths: Paths, ladder: Ladder) -> pd.Dat
 
     Raises:
         AssertionFilesError: a file cannot be used.
+        UsageError: none is named, so that all would seem to hold.
     """
-    several = [paths] if isinstance(paths, str | Path) else paths
+    several = [paths] if isinstance(paths, str | Path) else list(paths)
+    if not several:
+        raise UsageError("no file of assertions is named: give one, or a folder with *.yml")
     asserted = load_assertions([Path(x) for x in several])
     network = network_of(lake, snapshot_id, {}, checkpoint)
     report = judge(asserted, SnapshotAnswers(network, ladder))

@@ -107,6 +107,8 @@ def test_assertions_are_judged(lake, tmp_path):
     found = lake.assertions(facts)
     assert found["verdict"].tolist() == ["PASSED", "FAILED"]
     assert found.attrs["summary"] == "1 of 2 assertions hold, 1 do not"
+    with pytest.raises(UsageError, match="no file of assertions is named"):
+        lake.assertions(tmp_path.glob("*.yaml"))
 
 
 def test_questions_tables_snapshots_and_the_report(lake, tmp_path):
