@@ -13,6 +13,9 @@ from pyspark.sql.types import DataType, StructField, StructType
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
 from clwl_spark.tables.arrow import from_arrow_schema, to_arrow_schema
 
+MOST_ROWS: Final = 2**31 - 1
+"""The greatest limit that a frame takes."""
+
 _KNOWN_TYPES: Final = "_cached_schema"
 """Where Connect's frames keep their types, so that nobody asks the server for them."""
 

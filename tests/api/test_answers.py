@@ -113,7 +113,7 @@ def test_assertions_are_judged(lake, tmp_path):
 
 def test_questions_tables_snapshots_and_the_report(lake, tmp_path):
     assert lake.ask("failures")["object_name"].tolist() == ["NO.SUCH"]
-    assert lake.ask("failures").attrs["more"] is False
+    assert lake.ask("failures", limit=2**63).attrs["more"] is False
     with pytest.raises(UsageError):
         lake.ask("everything")
     assert lake.table("outcomes").count() == 14

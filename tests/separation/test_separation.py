@@ -28,7 +28,7 @@ from clwl_spark.studies.separation.separation import (
 
 
 def lines_of(lake, **question):
-    found = separation_of(lake, SeparationQuestion(limit=1_000, **question), Ladder())
+    found = separation_of(lake, SeparationQuestion(limit=2**63, **question), Ladder())
     assert found.lines_total == len(found.lines)
     return {(x["qmgr"], x["xmitq"], x["channel"]): x for x in found.lines}
 

@@ -17,6 +17,7 @@ from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, defined_qmgrs, names_defined
 from clwl_spark.snapshots.views import VIEWER, Topology
+from clwl_spark.spark.frames import MOST_ROWS
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.separation.alike import asked
 from clwl_spark.studies.separation.sharing import BESIDE, QUEUES, lines, neighbours, with_names
@@ -98,7 +99,8 @@ def separation(
     of = checkpoint(_viewers(topology, question.qmgr))
     found = find_ways(asked(of, topology, ladder.semantics.edition), ladder)
     by_way = checkpoint(lines(found))
-    first = by_way.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *WAY).limit(question.limit)
+    most = min(question.limit, MOST_ROWS)
+    first = by_way.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *WAY).limit(most)
     named = with_names(found, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
     queues = _queues(found, by_way, question) if question.qmgr else []
     return Separation(
@@ -121,7 +123,7 @@ def _viewers(topology: Topology, qmgr: str) -> DataFrame:
 
 def _queues(found: Found, by_way: DataFrame, question: SeparationQuestion) -> list[Row]:
     """The queues of one queue manager, with the others beside them."""
-    rows = _rows(neighbours(found, by_way, question.objects, question.limit))
+    rows = _rows(neighbours(found, by_way, question.objects, min(question.limit, MOST_ROWS)))
     rows.sort(key=lambda x: (-x.pop(QUEUES), x[c.QUEUE]))
     there = {row[c.QUEUE] for row in rows}
     missing = [x for x in question.objects if x not in there]
