@@ -105,7 +105,7 @@ def sources_of(
         places = ", ".join(map(str, paths))
         why = "; ".join(f"{x.file} is {x.why}" for x in passed[:_NAMED])
         raise IngestError(f"no files in {places}: {why or _REMEDY}")
-    named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else str(path) for path in paths)
+    named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else _name(path) for path in paths)
     files = tuple(dict.fromkeys(found))
     return Sources(files, named, observer, encoding, text, tuple(dict.fromkeys(passed)))
 
@@ -123,10 +123,15 @@ def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
             raise IngestError(f"no such file or folder: {path}; {_REMEDY}")
         for file in _files_of(path):
             if why := _why_not(file, path):
-                passed.append(PassedOver(str(file), why))
+                passed.append(PassedOver(_name(file), why))
             else:
                 found.append(file)
     return found, passed
+
+
+def _name(path: Path) -> str:
+    """A path as tables can hold it."""
+    return str(path).encode(errors="surrogateescape").decode(errors="replace")
 
 
 def _standard_input() -> bytes:
@@ -153,6 +158,8 @@ def _is_hidden(file: Path, folder: Path) -> bool:
 
 def _why_not(file: Path, given: Path) -> str:
     """Why a file is passed over; '' = it is read."""
+    if _name(file) != str(file):
+        return "a file whose path is no UTF-8: rename it"
     if file != given and file.is_symlink():
         try:
             inside = file.resolve(strict=True).is_relative_to(given.resolve())

@@ -141,3 +141,16 @@ def test_only_receivers_tell_whose_a_channel_is():
     (state,) = reading.read_states(RECEIVERS, "x", "QM1").states
     assert receivers(state) == ["TO.QM1"]
     assert len(pickle.dumps(state)) < 2000
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems have no such names")
+def test_a_file_whose_name_is_no_utf_8_is_passed_over_and_the_others_are_read(tmp_path):
+    good, bad = tmp_path / "gr\u00fcn.mqsc", tmp_path / "gr\udcfcn.mqsc"
+    for file in (good, bad):
+        file.write_text(QUEUE)
+    found = sources_of([good, bad])
+    (passed,) = found.passed
+    assert found.files == (good,)
+    assert passed.file == str(tmp_path / "gr\ufffdn.mqsc")
+    assert "rename it" in passed.why
+    assert found.named == f"{good}; {passed.file}"
