@@ -120,9 +120,17 @@ def failure(error: Exception) -> tuple[str, int]:
         return f"Spark's Java process ended: is there enough memory? {MORE}", ANYTHING_ELSE
     if isinstance(error, ImportError):
         return _of_import(error), ANYTHING_ELSE
-    if advised := _advised(str(error)) or _of_disk(error):
+    if advised := _of_name(error) or _advised(str(error)) or _of_disk(error):
         return advised
     return f"{type(error).__name__}: {_first_line(str(error))}; {MORE}", ANYTHING_ELSE
+
+
+def _of_name(error: Exception) -> tuple[str, int] | None:
+    """What a word in another encoding is told by; None = another error."""
+    if not isinstance(error, UnicodeEncodeError) or error.encoding != "utf-8":
+        return None
+    near = error.object[max(error.start - 24, 0) : error.end + 24]
+    return f"'{near}' has bytes that are no UTF-8: give it in UTF-8", BAD_INPUT
 
 
 def _of_disk(error: Exception) -> tuple[str, int] | None:

@@ -170,3 +170,11 @@ def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):
     assert "a row breaks a rule of the table" in said
     assert said.endswith("; correct it")
     assert code == 2
+
+
+def test_a_name_that_was_typed_in_another_encoding_is_bad_input():
+    with pytest.raises(UnicodeEncodeError) as raised:
+        "gr\udcfcn".encode()
+    sentence, code = failure(raised.value)
+    assert code == 2
+    assert "has bytes that are no UTF-8: give it in UTF-8" in sentence
