@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from rich.table import Table
-from rich.text import Text
 
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.diff import DiffWords
@@ -49,8 +48,7 @@ def changes_table(found: d.Difference) -> Table:
         table.add_column(name, overflow="fold")
     for change in found.changes[:_SHOWN]:
         cells = (change[d.CHANGE], change[d.ATTRIBUTE], change[d.OLD], change[d.NEW])
-        # Names may hold brackets, which are no markup here.
-        table.add_row(change[d.TABLE], Text(_key(change)), *(Text(_cell(x)) for x in cells))
+        table.add_row(change[d.TABLE], _key(change), *map(_cell, cells))
     return table
 
 

@@ -63,7 +63,7 @@ class _Choice(NamedTuple):
     """
 
     channels: Ints
-    steps: Ints
+    steps: Longs
     by_factor: bool
     taken: list[int]
     is_seen: bool
@@ -115,7 +115,7 @@ class _Counters:
     least: Longs
     said: Mapping[int, Longs]
 
-    def with_behind(self, one: int, others: Longs, by: Longs) -> "_Counters | None":
+    def with_behind(self, one: int, others: Ints, by: Longs) -> "_Counters | None":
         """These, where others are greater than one by so much at the least; None = never."""
         before = self.said.get(one)
         if before is not None and (before[others] >= by).all():
