@@ -10,9 +10,10 @@ from clwl_spark.cli.commands.load import LoadWords
 from clwl_spark.cli.moments import Moment, moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Writes, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
+from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.studies.load.bounds import Bounds
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.load_file import LoadOptions
@@ -21,6 +22,8 @@ from clwl_spark.studies.load.run import load
 from clwl_spark.studies.load.summary import LoadSummary
 from clwl_spark.studies.load.timeline import TimelineOptions, TimelineSummary, begin_timeline
 from clwl_spark.studies.load.traced_files import TraceNotes
+from clwl_spark.studies.load.writing import WRITTEN
+from clwl_spark.tables import LOAD_REJECTS, LOADS
 
 _SHOWN: Final = 20
 
@@ -38,7 +41,8 @@ def run(common: Common, options: LoadWords) -> int:
     )
     if not options.paths and options.timeline is None and not options.synthesize:
         raise UsageError("load what? give PATH: files of puts or of records, or folders of them")
-    with at_work("load", common) as work:
+    written = (*WRITTEN, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
+    with at_work("load", common, writes=None if options.dry_run else Writes(written)) as work:
         with work.screen.progress("loading") as tell:
             wanted = timeline_of(options.timeline, options.step)
             line = None if wanted is None else begin_timeline(work.lake, wanted)

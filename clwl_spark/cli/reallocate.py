@@ -8,14 +8,14 @@ from clwl_spark.cli.commands.reallocate import ReallocateWords
 from clwl_spark.cli.moments import micros_if, micros_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Work, at_work
+from clwl_spark.cli.work import ROUTED, Work, Writes, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_told, read_events
-from clwl_spark.studies.reallocate.run import ReallocationSummary, reallocate
+from clwl_spark.studies.reallocate.run import WRITTEN, ReallocationSummary, reallocate
 from clwl_spark.tables.moments import moment_at, moment_text
 
 _SHOWN = 20
@@ -25,7 +25,8 @@ def run(common: Common, options: ReallocateWords) -> int:
     """Run the event, or the history of events, show the counts, and return the exit code."""
     single = _single(options)
     own = {"exit": options.exit}
-    with at_work("reallocate", common, own, needs=schemas.OUTCOMES.name, reads=ROUTED) as work:
+    needs, writes = schemas.OUTCOMES.name, Writes([x.name for x in WRITTEN])
+    with at_work("reallocate", common, own, needs=needs, reads=ROUTED, writes=writes) as work:
         events = [single] if single else read_events(work.lake, str(options.events))
         summary = reallocate(work.lake, events, _ladder(work))
         structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)

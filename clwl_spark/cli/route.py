@@ -17,6 +17,7 @@ from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import (
     TOPOLOGY_TABLES,
     Work,
+    Writes,
     at_work,
     is_on_this_machine,
     settings_of,
@@ -27,16 +28,17 @@ from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.hops.journeys import check_hops, follow_messages, hop_figures
 from clwl_spark.routing.ledger.own_opens import own_opens_told
 from clwl_spark.routing.ledger.run_record import RunSummary
-from clwl_spark.routing.run import RouteOptions, follow, route
+from clwl_spark.routing.run import BESIDE_OUTCOMES, RouteOptions, follow, route
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA
 from clwl_spark.studies.trace.rendering import hops_table
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
+from clwl_spark.tables import HOP_BATCHES, HOPS, MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
 
 _ROWS_TO_COMPILE_FOR: Final = 70_000_000
 """Of more messages Java's second compiler pays all the same."""
 _COUNTS: Final = ("messages", "outcomes", "rejected", "out_of_order")
+_OF_HOPS: Final = (HOPS.name, HOP_BATCHES.name)
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
 
 
@@ -61,7 +63,7 @@ def run(common: Common, options: RouteWords) -> int:
         own,
         needs=MESSAGES.name,
         reads=TOPOLOGY_TABLES,
-        routes=_suiting(common, options),
+        writes=Writes((*BESIDE_OUTCOMES, *(_OF_HOPS if hops else ())), _suiting(common, options)),
     ) as work:
         return _follow(work, hops) if options.follow else _once(work, hops)
 

@@ -11,10 +11,11 @@ from clwl_spark.cli.commands.state import StateAction, StateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import Work, at_work
+from clwl_spark.cli.work import Work, Writes, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
+from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.routing.state.memory_file import Moved, export_memory, import_memory
 from clwl_spark.routing.state.remembered import Remembered, list_memories
 from clwl_spark.tables import MESSAGES
@@ -29,13 +30,15 @@ _NUMBERS: Final = (
     "Batch",
 )
 _WITH_FILE: Final = (StateAction.EXPORT, StateAction.IMPORT)
+_WRITING: Final = (StateAction.REPAIR, StateAction.IMPORT)
 
 
 def run(common: Common, options: StateWords) -> int:
     """Do what is asked for, and return the exit code."""
     _refuse_misfits(options)
     own = {"exit": options.exit}
-    with at_work("state", common, own, needs=MESSAGES.name, reads=()) as work:
+    writes = Writes(BESIDE_OUTCOMES) if options.action in _WRITING else None
+    with at_work("state", common, own, needs=MESSAGES.name, reads=(), writes=writes) as work:
         return _ACTIONS[options.action](work, options)
 
 

@@ -12,16 +12,28 @@ from clwl_spark.checks.quality.validate import ValidateOptions, validate_outcome
 from clwl_spark.cli.commands.validate import ValidateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Work, at_work
+from clwl_spark.cli.work import Work, Writes, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.errors import UsageError
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, TOPOLOGY
+from clwl_spark.tables import (
+    GATE_FAILURES,
+    GATE_RESULTS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    OUTCOMES,
+    SNAPSHOTS,
+    TOPOLOGY,
+)
 
 
 def run(common: Common, options: ValidateWords) -> int:
     """Judge, tell, and return the exit code."""
     _check(options)
-    with at_work("validate", common, needs=SNAPSHOTS.name, reads=_read(options)) as work:
+    heads = () if options.outcomes or options.observed else (SNAPSHOTS.name,)
+    writes = Writes((GATE_RESULTS.name, GATE_FAILURES.name, *heads))
+    with at_work(
+        "validate", common, needs=SNAPSHOTS.name, reads=_read(options), writes=writes
+    ) as work:
         with work.screen.progress("validating") as tell:
             tell("gates", 0, 1)
             report = _judged(work, options)

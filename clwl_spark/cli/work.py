@@ -2,7 +2,7 @@
 
 import shlex
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -67,6 +67,20 @@ class Work:
         return shlex.join(["clwl", name, option, place, *words])
 
 
+@dataclass(frozen=True, slots=True)
+class Writes:
+    """What a command may write, which has a say in its engine.
+
+    Attributes:
+        tables: their names.
+        routes: Spark's settings for routing the lake's messages, which Spark alone may have to
+            do, where a session is started for it; the settings win. None = it routes none.
+    """
+
+    tables: Sequence[str] = ()
+    routes: Mapping[str, str] | None = None
+
+
 class AsksForSnapshot(Protocol):
     """Options that name a snapshot, or a moment."""
 
@@ -102,7 +116,7 @@ def at_work(
     *,
     needs: str | None = None,
     reads: Iterable[str] | None = TOPOLOGY_TABLES,
-    routes: Mapping[str, str] | None = None,
+    writes: Writes | None = None,
 ) -> Iterator[Work]:
     """Give a command its settings, screen and lake, and end the session if it was started here.
 
@@ -113,8 +127,7 @@ def at_work(
         needs: a table without which the command has nothing to do; None = it makes what it
             needs, a catalog's schema among it.
         reads: names of the tables whose rows it reads; None = nobody knows how many come.
-        routes: Spark's settings for routing the lake's messages, which Spark alone may have to
-            do, where a session is started for it; the settings win. None = it routes none.
+        writes: what it may write; None = nothing.
 
     Raises:
         SettingsError: a setting is unknown or unusable.
@@ -126,15 +139,16 @@ def at_work(
     """
     settings = settings_of(common, options)
     check_place(settings, needs)
-    waiting = waiting_messages(settings) if routes is not None else Waiting()
-    choice = choose_engine(settings, reads, waiting.only_spark)
+    writes = writes or Writes()
+    waiting = waiting_messages(settings) if writes.routes is not None else Waiting()
+    choice = choose_engine(settings, reads, waiting.only_spark, writes.tables)
     is_embedded = choice.engine is Engine.EMBEDDED
     if is_embedded and waiting.is_for_workers:
         start_soon()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(screen_of(common, settings, command), engine=str(choice.engine))
         _tell(choice)
-        suited = SMALL_WORK if reads_little(choice) else routes or {}
+        suited = SMALL_WORK if reads_little(choice) else writes.routes or {}
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,

@@ -10,7 +10,7 @@ from clwl_spark.cli.commands.xmitq import XmitqWords
 from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Work, at_work
+from clwl_spark.cli.work import ROUTED, Work, Writes, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.rules.exit import load_exit
@@ -21,7 +21,7 @@ from clwl_spark.studies.reallocate.events import check_told
 from clwl_spark.studies.switch.associations import Association, associations
 from clwl_spark.studies.switch.beside import beside_told
 from clwl_spark.studies.switch.playing import SwitchRequest
-from clwl_spark.studies.switch.simulate import SwitchSummary, simulate
+from clwl_spark.studies.switch.simulate import WRITTEN, SwitchSummary, simulate
 from clwl_spark.studies.switch.steps import Pace
 from clwl_spark.studies.switch.telling import steps_told
 from clwl_spark.tables.moments import micros
@@ -30,7 +30,10 @@ from clwl_spark.tables.moments import micros
 def run(common: Common, options: XmitqWords) -> int:
     """Show the channels, or play the switch of one, and return the exit code."""
     _check(options)
-    with at_work("xmitq", common, needs=schemas.SNAPSHOTS.name, reads=ROUTED) as work:
+    writes = None if options.start_at is None else Writes([x.name for x in WRITTEN])
+    with at_work(
+        "xmitq", common, needs=schemas.SNAPSHOTS.name, reads=ROUTED, writes=writes
+    ) as work:
         snapshot_id = chosen_snapshot(work.lake, options.snapshot)
         found = associations(work.lake, options.qmgr, snapshot_id)
         if options.channel is not None:

@@ -13,11 +13,13 @@ from pyspark.sql import SparkSession
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.opening import has_log
 from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, unread_features
+from clwl_spark.delta.writes import takes_spark
 from clwl_spark.errors import EngineError
 from clwl_spark.settings import Settings
 from clwl_spark.spark.embedded import embedded_session, is_embedded, why_not_here
 from clwl_spark.storage.hadoop import spark_settings
 from clwl_spark.storage.places import is_store, is_uri, joined, name_of
+from clwl_spark.tables import TABLES
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
 """Set where spark-submit, or a Connect server, has prepared a session."""
@@ -74,7 +76,10 @@ def is_left_to_spark(settings: Settings) -> bool:
 
 
 def choose_engine(
-    settings: Settings, tables: Iterable[str] | None, only_spark: str = ""
+    settings: Settings,
+    tables: Iterable[str] | None,
+    only_spark: str = "",
+    writes: Iterable[str] = (),
 ) -> EngineChoice:
     """The engine for work on a lake.
 
@@ -82,6 +87,8 @@ def choose_engine(
         settings: say where the lake is, and `engine` and `embedded_rows`.
         tables: names of those whose rows the work reads; None = nobody knows how many come.
         only_spark: why Apache Spark alone can do the work; '' = it need not.
+        writes: names of the tables that the work may write. Whoever asks for `embedded` is not
+            refused for one that it turns out to leave alone.
 
     Raises:
         EngineError: `embedded` is asked for and cannot do it.
@@ -94,6 +101,8 @@ def choose_engine(
     if asked == "auto" and is_given():
         return EngineChoice(Engine.SPARK, "a session is given")
     embedded = _embedded(settings, tables, only_spark)
+    if not embedded.why and asked != _EMBEDDED:
+        embedded = replace(embedded, why=_unwritten(settings, writes))
     if not embedded.why:
         return embedded
     if asked == _EMBEDDED:
@@ -116,6 +125,12 @@ def _embedded(settings: Settings, tables: Iterable[str] | None, only_spark: str)
             f"{settings.embedded_rows:,}"
         )
     return EngineChoice(Engine.EMBEDDED, reason, seen.rows)
+
+
+def _unwritten(settings: Settings, tables: Iterable[str]) -> str:
+    """Why the engine embedded cannot write the tables; '' = it can."""
+    name = next((x for x in tables if takes_spark(joined(settings.lake, x), TABLES[x])), "")
+    return name and f"table '{name}' has columns, properties or features that only Spark writes"
 
 
 @contextmanager

@@ -8,7 +8,7 @@ by delta-rs, and a commit that another writer's commit contradicts is refused.
 """
 
 import json
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 
@@ -257,17 +257,35 @@ def _known(folder: str, table: Table) -> DeltaTable | None:
     found = opened_to_write(folder)
     if found is None or is_odd_place(folder):
         return None
+    return found if _is_as_declared(found, table, found.metadata().configuration) else None
+
+
+def takes_spark(folder: str, table: Table) -> bool:
+    """Whether only Spark writes a table, also once it has this version's columns and CHECKs."""
+    found = opened(folder)
+    if found is None:
+        return False
+    there = found.metadata().configuration
+    renewed = {x: y for x, y in there.items() if not x.endswith(MEANWHILE)}
+    renewed |= {CONSTRAINT + x: y for x, y in old_checks(there, table).items()}
+    later = {x.name for x in table.columns if x.optional} - {x.name for x in found.schema().fields}
+    return not _is_as_declared(found, table, renewed, later)
+
+
+def _is_as_declared(
+    found: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
+) -> bool:
+    """Whether a table with these properties is the contract's, but for columns that it lacks."""
     if unread_features(found) or unwritten_features(found):
-        return None
-    metadata = found.metadata()
-    if metadata.partition_columns or not has_properties(metadata.configuration, table):
-        return None
+        return False
+    if found.metadata().partition_columns or not has_properties(properties, table):
+        return False
     # Columns that a table was given later are its last ones.
     there, declared = (
-        {*map(_bare, json.loads(x)["fields"])}
+        {_bare(y) for y in json.loads(x)["fields"] if y["name"] not in but_for}
         for x in (found.schema().to_json(), table.schema.json())
     )
-    return found if there == declared else None
+    return there == declared
 
 
 def _bare(field: dict[str, object]) -> tuple[str, ...]:

@@ -64,7 +64,7 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
 )
 
-__all__ = ["WRITTEN", "RouteOptions", "RunSummary", "follow", "route"]
+__all__ = ["BESIDE_OUTCOMES", "WRITTEN", "RouteOptions", "RunSummary", "follow", "route"]
 
 WRITTEN: Final = (
     OUTCOMES,
@@ -76,6 +76,8 @@ WRITTEN: Final = (
     SNAPSHOT_RESETS,
     RUNS,
 )
+BESIDE_OUTCOMES: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
+"""Those that are written row by row; `outcomes` gets whole files, which asks less of it."""
 
 
 @dataclass(frozen=True, slots=True)

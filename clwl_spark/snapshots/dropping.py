@@ -7,14 +7,13 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.snapshots.catalog import require_snapshots
-from clwl_spark.snapshots.inspection import WRITABLE
+from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.timeline import refuse_followed
 from clwl_spark.snapshots.write import withdraw
 from clwl_spark.tables import (
     OUTCOMES,
     ROUTE_PLANS,
     RUNS,
-    SNAPSHOT_CHANGES,
     SNAPSHOT_RESETS,
     SNAPSHOTS,
     TOPIC_CONFLICTS,
@@ -22,7 +21,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-_DERIVED: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name)
+DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *OF_SNAPSHOTS)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
@@ -43,7 +42,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
     refuse_followed(lake, snapshot_id)
     _refuse_needed(lake, snapshot_id)
     withdraw(lake, frozenset({snapshot_id}))
-    for name in (*WRITABLE, *_DERIVED, SNAPSHOT_CHANGES.name, SNAPSHOTS.name):
+    for name in DROPPED_FROM:
         if lake.exists(name):
             lake.delete(name, c.SNAPSHOT_ID, snapshot_id)
     heads = lake.in_memory(SNAPSHOTS.name).to_pylist()

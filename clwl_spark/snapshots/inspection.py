@@ -20,7 +20,9 @@ from clwl_spark.tables import (
     ACTIONS,
     INGEST_REJECTS,
     QUEUE_STATUS,
+    SNAPSHOT_CHANGES,
     SNAPSHOT_CONTENT,
+    SNAPSHOTS,
     TABLES,
     TOPOLOGY,
     Table,
@@ -37,6 +39,8 @@ STATE: Final = tuple(x for x in CONTENT if x not in (QUEUE_STATUS.name, ACTIONS.
 """Those of them that say how a cluster is; not the counts of a moment, nor what was done."""
 
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
+OF_SNAPSHOTS: Final = (*WRITABLE, SNAPSHOT_CHANGES.name, SNAPSHOTS.name)
+"""All tables that are written with a snapshot; its head is in the last one."""
 _NOT_COMPARED: Final = (c.LOADED_AT, c.SOURCE, c.BASE_LOADED_AT)
 _NEW: Final = "is_new"
 _NOTHING: Final[Mapping[str, Any]] = {

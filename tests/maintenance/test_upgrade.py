@@ -11,7 +11,7 @@ from deltalake import DeltaTable
 from clwl_spark.cli import main
 from clwl_spark.cli.samples import samples_folder
 from clwl_spark.delta.creation import old_checks
-from clwl_spark.delta.writes import append_rows, merge_rows
+from clwl_spark.delta.writes import append_rows, merge_rows, takes_spark
 from clwl_spark.tables import TABLES
 
 GOLDEN = Path(__file__).parents[1] / "routing" / "golden"
@@ -80,3 +80,7 @@ def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake
     assert merge_rows(folder, table, rows[1:])
     found = DeltaTable(folder).to_pyarrow_dataset().to_table([*table.names]).to_pylist()
     assert [found.count(x) for x in rows.to_pylist()] == [1, 1, 1]
+
+
+def test_no_table_takes_spark_for_what_it_will_be_given_before_it_is_written(lake):
+    assert not [x for x, y in TABLES.items() if takes_spark(str(lake / x), y)]

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from deltalake import DeltaTable, Field
 from lakes import lake_with
 from pyspark.errors import PySparkException
 from pyspark.sql.connect.client.retries import Retrying
@@ -107,6 +108,29 @@ def test_a_table_with_features_that_are_not_known_leads_to_spark(folder, feature
     with pytest.raises(EngineError, match=TABLE) as caught:
         choose_engine(settings(folder, "engine=embedded"), [TABLE])
     assert failure(caught.value)[1] == 2
+
+
+TOUCHED = {
+    "a property": lambda x: x.set_table_properties(
+        {"delta.logRetentionDuration": "interval 90 days"}
+    ),
+    "a column": lambda x: x.add_columns(Field("note", "string")),
+    "a constraint": lambda x: x.add_constraint({"other": "snapshot_id <> 'S9'"}),
+}
+
+
+@pytest.mark.usefixtures("alone")
+@pytest.mark.parametrize("what", TOUCHED)
+def test_a_table_with_more_than_ours_have_leads_to_spark_where_it_is_to_be_written(folder, what):
+    writes = ["queues", TABLE]
+    assert choose_engine(settings(folder), [], writes=writes).engine is Engine.EMBEDDED
+    TOUCHED[what](DeltaTable(folder / TABLE).alter)
+    choice = choose_engine(settings(folder), [], writes=writes)
+    assert choice.engine is Engine.SPARK
+    assert TABLE in choice.why
+    assert choose_engine(settings(folder), [TABLE]).engine is Engine.EMBEDDED
+    asked = settings(folder, "engine=embedded")
+    assert choose_engine(asked, [], writes=writes).engine is Engine.EMBEDDED
 
 
 def test_a_table_that_became_unreadable_is_refused_when_it_is_read(spark, folder):
