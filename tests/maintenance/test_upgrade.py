@@ -84,3 +84,17 @@ def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake
 
 def test_no_table_takes_spark_for_what_it_will_be_given_before_it_is_written(lake):
     assert not [x for x, y in TABLES.items() if takes_spark(str(lake / x), y)]
+
+
+@pytest.mark.parametrize("lake", ["state-2"], indirect=True)
+def test_a_snapshot_is_dropped_from_a_lake_of_a_release_without_java(lake, capsys):
+    left = document(capsys, ["snapshots", "--drop", "S3", "--lake", str(lake)])["snapshots"]
+    assert [x["snapshot_id"] for x in left] == ["S1", "S2", "S4"]
+
+
+@pytest.mark.parametrize("lake", ["state-2"], indirect=True)
+def test_a_snapshot_of_a_lake_of_a_release_is_quarantined_without_java(lake, capsys):
+    assert main(["validate", "--snapshot", "S1", "--lake", str(lake), "--json"]) == 1
+    assert json.loads(capsys.readouterr().out)["status"] == "QUARANTINED"
+    heads = DeltaTable(lake / "snapshots").to_pyarrow_dataset().to_table().to_pylist()
+    assert [x["status"] for x in heads if x["snapshot_id"] == "S1"] == ["QUARANTINED"]

@@ -172,6 +172,7 @@ def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
     """Give a snapshot a status; one that it has already is not written again."""
     if head.status == status.value:
         return
+    lake.create([SNAPSHOTS])  # one of an earlier version gets what it lacks
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [head.snapshot_id])
     given = [[*(row | {c.STATUS: status.value}).values()] for row in rows]
     lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
