@@ -5,7 +5,7 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
-from deltalake import ColumnProperties, WriterProperties, write_deltalake
+from deltalake import ColumnProperties, DeltaTable, WriterProperties, write_deltalake
 from lakes import lake_with
 
 from clwl_spark.delta.protocol import NO_TRANSACTION, Transaction
@@ -181,6 +181,13 @@ def test_so_they_are_in_partitions_and_have_the_values_of_theirs(spark, tmp_path
     assert {tuple(x.values()) for x in found.to_pylist()} == {
         ("QM", y, "C7", 7, z) for y, z in places
     }
+
+
+def test_rows_are_found_in_a_file_that_says_that_its_texts_are_views(spark, tmp_path):
+    reader = of_others(spark, tmp_path, history([("QM", "A", f"C{x}", x, 1) for x in range(MANY)]))
+    DeltaTable(tmp_path / HISTORY).delete("channel = 'C8'")
+    found = reader.few_in_memory(HISTORY, "channel", ["C7", "C8"])
+    assert tuples(found) == [("QM", "A", "C7", 7, 1)]
 
 
 def test_files_are_still_passed_over_where_a_column_has_nothing_but_nulls(spark, tmp_path):

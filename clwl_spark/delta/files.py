@@ -97,18 +97,52 @@ def scan(
     Returns:
         They; None where a file cannot be read.
     """
-    column, values = one_of
     table = opened(folder)
-    kept = None if values is None else pc.field(column).isin(values)
     try:
         rows = cached_rows(table) if table is not None and rows_of(table) is found else None
         if rows is not None:
             return among(rows, columns, one_of)
+        return read_among(found, columns, one_of, most)
+    except (OSError, pa.ArrowException):
+        return None
+
+
+def read_among(
+    found: Dataset,
+    columns: Sequence[str],
+    one_of: tuple[str, pa.Array | None],
+    most: int | None = None,
+) -> pa.Table:
+    """Some of the rows and columns of a dataset, as by `scan`.
+
+    Files that delta-rs wrote anew (DELETE, MERGE, OPTIMIZE) say that their texts are views, and
+    Arrow fails to hold a text against their statistics. It does not try with a function's result.
+    """
+
+    def read(kept: pc.Expression | None) -> pa.Table:
         if most is None:
             return found.to_table(columns, filter=kept)
         return found.head(most + 1, columns=columns, filter=kept)
-    except (OSError, pa.ArrowException):
-        return None
+
+    column, values = one_of
+    if values is None:
+        return read(None)
+    try:
+        return read(pc.field(column).isin(values))
+    except pa.ArrowNotImplementedError:
+        return read(pc.coalesce(pc.field(column)).isin(values))
+
+
+def searchable(found: Dataset, column: str, values: Sequence[str]) -> Dataset:
+    """At least the rows with one of some texts in a column, to be searched for any other text.
+
+    They are in memory where a file of theirs has views (`read_among`).
+    """
+    wanted = pa.array(values, pa.string())
+    files = found.get_fragments(pc.field(column).isin(wanted))
+    if not any(pa.string_view() in x.physical_schema.types for x in files):
+        return found
+    return dataset(read_among(found, found.schema.names, (column, wanted)))
 
 
 def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]) -> pa.Table:

@@ -2,10 +2,13 @@
 
 import random
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
 import pytest
+from damaged_lakes import copied
+from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import DataFrame, SparkSession
 from worlds import World
 
@@ -99,6 +102,23 @@ def test_facts_are_the_same_whoever_gathers_them(world: World, maker: PlanMaker)
         assert any(x[name] for x in said.values()), (SEED, name)
     for name in (DEFINITIONS, CURRENT):
         assert any(row[name] for x in documents for row in x[SENDERS]), (SEED, name)
+
+
+def test_facts_are_the_same_of_files_that_say_that_their_texts_are_views(
+    world: World, tmp_path: Path
+) -> None:
+    """As those do that delta-rs wrote anew without some rows: `clwl snapshots --drop`."""
+    lake = copied(world.lake, tmp_path / "lake")
+    for table in ("queue_managers", "queues", "channel_status"):
+        rows = DeltaTable(lake.path(table)).to_pyarrow_dataset().to_table()
+        other = rows[:1].set_column(0, rows.field(0), pa.array(["gone"]))
+        write_deltalake(lake.path(table), pa.concat_tables([rows, other]), mode="overwrite")
+        lake.delete(table, "snapshot_id", "gone")
+    in_use = InUse([pin.snapshot_id for pin in snapshot_catalog(lake).pins])
+    before, after = (gathered_here(x, in_use) for x in (world.lake, lake))
+    assert before is not None
+    assert after is not None
+    assert _said(after.facts) == _said(before.facts), SEED
 
 
 def test_plans_that_are_named_are_gathered_alone(world: World, maker: PlanMaker) -> None:

@@ -12,6 +12,7 @@ from damaged_lakes import (
     restore,
     tables,
 )
+from deltalake import DeltaTable
 from routed import Routed
 from worlds import World, put_rows
 
@@ -80,6 +81,15 @@ def test_an_older_copy_of_runs_is_refused(lake: Lake, routed: Routed) -> None:
     refused(lake, "table runs of .* is older .*router_memory is of batch 1: restore all tables")
     restore(lake, "router_memory", routed.after[0])
     refused(lake, "table runs of .* is older .*outcomes has batch 1: restore all tables")
+
+
+def test_a_run_in_hand_is_no_loss_in_runs_that_delta_rs_has_compacted(
+    lake: Lake, routed: Routed
+) -> None:
+    append(lake, routed.world)
+    claim(lake, begin(lake))
+    DeltaTable(lake.path("runs")).optimize.compact()
+    assert losses(lake).batches == []
 
 
 def test_runs_that_are_gone_are_refused(lake: Lake) -> None:

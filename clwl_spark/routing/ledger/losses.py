@@ -175,8 +175,9 @@ def _batches(runs: Dataset, behind: int, count: str) -> tuple[int, ...]:
     """Batches behind one that are done and wrote rows that a column of `runs` counts, ascending.
 
     A filter must not ask whether `memory_version` is null: delta-rs says of files without the
-    column that it is valid in all of their rows.
+    column that it is valid in all of their rows. Nor for a text (`delta.files.read_among`).
     """
-    wanted = (pc.field(c.STATUS) == DONE) & (pc.field(BATCH) > behind) & (pc.field(count) > 0)
-    rows = runs.to_table([BATCH, _SINCE], filter=wanted)
+    wanted = (pc.field(BATCH) > behind) & (pc.field(count) > 0)
+    rows = runs.to_table([BATCH, c.STATUS, _SINCE], filter=wanted)
+    rows = rows.filter(pc.field(c.STATUS) == DONE)
     return tuple(sorted(rows.filter(rows[_SINCE].is_valid())[BATCH].to_pylist()))

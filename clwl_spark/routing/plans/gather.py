@@ -17,6 +17,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.request import REQUEST, Request
+from clwl_spark.delta.files import searchable
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning.facts import (
     PLAN_COLUMNS,
@@ -174,7 +175,7 @@ def _topology(lake: Lake, snapshot_ids: Sequence[str]) -> dict[str, Dataset] | N
             if rows is None:
                 return None
             here = dataset(rows)
-        found[name] = here
+        found[name] = searchable(here, c.SNAPSHOT_ID, snapshot_ids)
     return found
 
 

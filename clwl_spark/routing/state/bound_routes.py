@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.algorithm.replay import NONE_MADE
+from clwl_spark.delta.files import read_among
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.routing.ledger.replayed import Made, Outcomes
@@ -71,7 +72,7 @@ def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
         if rows is None or not own:
             continue
         ids = pa.array([x[1][1] for _, x in own], lake.arrow_schema(MESSAGES.name).field(name).type)
-        found = rows.to_table([*columns, name], filter=pc.field(name).isin(ids))
+        found = read_among(rows, [*columns, name], (name, ids))
         is_put = pc.not_equal(pc.fill_null(found[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
         found = _filled(found.filter(is_put), c.OBJECT_QMGR, "")
         found = _filled(_told_apart(found, name), c.BIND, Bind.AS_Q_DEF.value)
