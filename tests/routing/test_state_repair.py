@@ -49,6 +49,13 @@ def test_several_batches_come_back_in_order(
     assert tables(lake) == routed.expected
 
 
+def test_the_memory_comes_back_after_deltas_restore(lake: Lake, routed: Routed) -> None:
+    """It takes a batch's rows away, and leaves its transaction."""
+    DeltaTable(lake.path("router_memory")).restore(routed.after[0].version("router_memory"))
+    assert repaired(lake) == [(1, ("router_memory",)), (2, ("router_memory",))]
+    assert tables(lake) == routed.expected
+
+
 def test_a_table_that_is_gone_comes_back_whole(lake: Lake, routed: Routed) -> None:
     for table in (*LOST, "route_plans", "balance_history"):
         shutil.rmtree(lake.path(table))

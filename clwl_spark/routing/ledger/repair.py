@@ -165,6 +165,9 @@ def _repair(
     """Route one batch again, compare it, and write what is lost of it."""
     again, _ = _again(lake, engine, batch_id, options, tell)
     again.write(remembers=batch_id in lost.memory)
+    if batch_id in lost.memory and remembered_batch(lake) < batch_id:
+        # Delta's RESTORE takes rows away and leaves their transaction: nothing was written.
+        lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, again.memories))
     tables = tuple(table for table, batches in lost.by_table().items() if batch_id in batches)
     return Repaired(batch_id, again.summary.messages, tables)
 
