@@ -83,6 +83,14 @@ def test_an_older_copy_of_runs_is_refused(lake: Lake, routed: Routed) -> None:
     refused(lake, "table runs of .* is older .*outcomes has batch 1: restore all tables")
 
 
+def test_tables_that_deltas_restore_took_back_are_refused_with_what_helps(
+    lake: Lake, routed: Routed
+) -> None:
+    for name in ("outcomes", "router_memory", "runs"):
+        DeltaTable(lake.path(name)).restore(routed.after[0].version(name))
+    refused(lake, "outcomes has batch 1: .*copies of their folders")
+
+
 def test_a_run_in_hand_is_no_loss_in_runs_that_delta_rs_has_compacted(
     lake: Lake, routed: Routed
 ) -> None:
