@@ -86,6 +86,12 @@ def test_rows_come_in_the_order_in_which_they_are_asked_for(folder: Path) -> Non
     assert split_rows(split, SCHEMA, wanted)["number"].to_pylist() == (wanted + ROWS).tolist()
 
 
+def test_rows_are_taken_of_texts_that_are_views(tmp_path: Path) -> None:
+    pq.write_table(pa.table({"word": pa.array(["a", "b"], pa.string_view())}), tmp_path / "part")
+    found = split_rows(Split(str(tmp_path / "part"), 0, 2), SCHEMA, np.array([1], dtype=np.int32))
+    assert found["word"].to_pylist() == ["b"]
+
+
 def test_other_rows_than_spark_counted_are_refused(folder: Path) -> None:
     split = Split(str(folder / "part-0.parquet"), 0, ROWS - 1)
     with pytest.raises(SplitError, match=r"has 40000 rows, Spark counted 39999"):

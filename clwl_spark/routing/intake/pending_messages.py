@@ -24,7 +24,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.intake.message_files import first_missing, gone
 from clwl_spark.routing.intake.new_messages import MESSAGE_KEY
-from clwl_spark.routing.intake.splits import Split, middle_of, read_split
+from clwl_spark.routing.intake.splits import Split, middle_of, read_split, without_views
 from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
 from clwl_spark.routing.ledger.source_offsets import newest, taken_before, taken_by_batch
 from clwl_spark.storage.files import parquet_file, parquet_source
@@ -189,11 +189,9 @@ def _of_first_files(keys: pa.Table, files: Files) -> pa.Table:
 
 
 def _plain(path: str) -> pa.Table:
-    """A file's rows; Arrow takes no rows from columns of views, which delta-rs writes."""
+    """A file's rows, of which some can be taken."""
     rows = pq.read_table(parquet_source(path))
-    plain = {pa.string_view(): pa.string(), pa.binary_view(): pa.binary()}
-    fields = [x.with_type(plain.get(x.type, x.type)) for x in rows.schema]
-    return rows.cast(pa.schema(fields))
+    return rows.cast(without_views(rows.schema))
 
 
 def _keys_of(file: tuple[str, int]) -> pa.Table:

@@ -144,12 +144,18 @@ def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.T
     found, first = [], 0
     for batch in _as_written(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(wanted, [first, first + batch.num_rows])
-        taken = batch.take(pa.array(wanted[low:high] - first))
+        taken = batch.cast(without_views(batch.schema)).take(pa.array(wanted[low:high] - first))
         found.append(_typed(taken, schema)[0])
         first += batch.num_rows
     back = np.empty(len(order), dtype=np.int64)
     back[order] = np.arange(len(order))
     return pa.Table.from_batches(found, schema).take(pa.array(back))
+
+
+def without_views(schema: pa.Schema) -> pa.Schema:
+    """The same columns; Arrow takes no rows from those of views, which delta-rs writes."""
+    plain = {pa.string_view(): pa.string(), pa.binary_view(): pa.binary()}
+    return pa.schema([x.with_type(plain.get(x.type, x.type)) for x in schema])
 
 
 def spark_hash(words: Iterable[str | None]) -> int:
