@@ -13,7 +13,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.sessions import choose_engine, session_for
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.routing.engines.fitness import waiting_messages
-from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.settings import Settings
 from clwl_spark.spark.local_settings import SMALL_WORK
 from clwl_spark.storage.places import is_uri
@@ -60,7 +59,7 @@ def _started(settings: Settings, ending: ExitStack) -> SparkSession:
     """A session started for a lake whose folder is there."""
     if settings.lake and not is_uri(settings.lake) and not Path(settings.lake).is_dir():
         raise MissingLakeError(SNAPSHOTS.name, f"lake {settings.lake}")
-    choice = choose_engine(settings, ROUTED, waiting_messages(settings).only_spark, BESIDE_OUTCOMES)
+    choice = choose_engine(settings, ROUTED, waiting_messages(settings).only_spark)
     suited = SMALL_WORK if reads_little(choice) else {}
     session = ending.enter_context(session_for(choice, settings, "clwl", suited))
     _STARTED.append(ending)

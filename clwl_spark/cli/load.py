@@ -23,7 +23,7 @@ from clwl_spark.studies.load.summary import LoadSummary
 from clwl_spark.studies.load.timeline import TimelineOptions, TimelineSummary, begin_timeline
 from clwl_spark.studies.load.traced_files import TraceNotes
 from clwl_spark.studies.load.writing import WRITTEN
-from clwl_spark.tables import LOAD_REJECTS, LOADS
+from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
 
 _SHOWN: Final = 20
 
@@ -41,7 +41,9 @@ def run(common: Common, options: LoadWords) -> int:
     )
     if not options.paths and options.timeline is None and not options.synthesize:
         raise UsageError("load what? give PATH: files of puts or of records, or folders of them")
-    written = (*WRITTEN, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
+    # `messages` is often a producer's own, and most records leave it alone.
+    ours = [x for x in WRITTEN if x != MESSAGES.name]
+    written = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
     with at_work("load", common, writes=None if options.dry_run else Writes(written)) as work:
         with work.screen.progress("loading") as tell:
             wanted = timeline_of(options.timeline, options.step)
