@@ -10,6 +10,7 @@ for the same version, and one of the two is refused; or that version is there, a
 """
 
 import random
+import re
 import time
 import uuid
 from collections.abc import Callable
@@ -18,7 +19,7 @@ from typing import Final, TypedDict
 from deltalake import CommitProperties, DeltaTable, PostCommitHookProperties, Transaction
 from deltalake.exceptions import CommitFailedError, DeltaError
 
-from clwl_spark.delta.creation import LOG
+from clwl_spark.delta.creation import LOG, LOG_RETENTION
 from clwl_spark.delta.protocol import has_transaction, keep_opened
 from clwl_spark.errors import OtherWriterError
 from clwl_spark.storage import access
@@ -31,6 +32,7 @@ _WHOSE: Final = "clwlCommit"
 """In a commit's commitInfo."""
 _CHECKPOINT_INTERVAL: Final = 100
 """delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
+_UNDERSTOOD: Final = re.compile(r"interval \d+ (week|day|hour|minute|second)s?")
 
 
 class CommitOptions(TypedDict):
@@ -78,7 +80,7 @@ def commit(
             return True
         tried_after = table.version()
         try:
-            change(table, _options(tried_after, whose, once))
+            change(table, _options(table, whose, once))
         except (DeltaError, OSError) as error:
             if _is_there(folder, tried_after, whose):
                 return True
@@ -91,13 +93,16 @@ def commit(
         return True
 
 
-def _options(after: int, whose: str, once: tuple[str, int] | None) -> CommitOptions:
-    """What delta-rs is told of the commit after a version.
+def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> CommitOptions:
+    """What delta-rs is told of the commit after a table's version.
 
     It would list the whole log after each one, for files that have expired. That is left to the
-    commits that get a checkpoint, as Spark does it.
+    commits that get a checkpoint, as Spark does it; and to Spark where delta-rs would misread how
+    long the log is kept, and take 30 days or less.
     """
-    gets_checkpoint = (after + 2) % _CHECKPOINT_INTERVAL == 0
+    gets_checkpoint = (table.version() + 2) % _CHECKPOINT_INTERVAL == 0
+    kept = table.metadata().configuration.get(LOG_RETENTION)
+    is_understood = kept is None or _UNDERSTOOD.fullmatch(kept) is not None
     return {
         "commit_properties": CommitProperties(
             custom_metadata={_WHOSE: whose} if whose else None,
@@ -105,7 +110,7 @@ def _options(after: int, whose: str, once: tuple[str, int] | None) -> CommitOpti
             max_commit_retries=0 if whose else None,
         ),
         "post_commithook_properties": PostCommitHookProperties(
-            cleanup_expired_logs=None if gets_checkpoint else False
+            cleanup_expired_logs=None if gets_checkpoint and is_understood else False
         ),
     }
 

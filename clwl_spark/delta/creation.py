@@ -23,6 +23,7 @@ _FEED: Final = "delta.enableChangeDataFeed"
 CONSTRAINT: Final = "delta.constraints."
 MEANWHILE: Final = "_meanwhile"
 """Ends the name of a CHECK that stands in for one which Spark is renewing."""
+LOG_RETENTION: Final = "delta.logRetentionDuration"
 _FIRST: Final = f"{0:020}.json"
 
 
@@ -69,11 +70,12 @@ def properties(table: Table) -> dict[str, str]:
 def has_properties(found: Mapping[str, str], table: Table) -> bool:
     """Whether the properties `found` are the contract's, blanks aside, and there are no others.
 
-    The CHECK of an optional column may be absent: a table that is given the column gets none.
+    The CHECK of an optional column may be absent: a table that is given the column gets none. How
+    long the log is kept may be said, as `clwl maintain` advises.
     """
     later = {f"{CONSTRAINT}{x.name}_in_range" for x in table.columns if x.optional} - {*found}
     wanted = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
-    return {x: y.replace(" ", "") for x, y in found.items()} == wanted
+    return {x: y.replace(" ", "") for x, y in found.items() if x != LOG_RETENTION} == wanted
 
 
 def old_checks(found: Mapping[str, str], table: Table) -> dict[str, str]:

@@ -19,7 +19,7 @@ from urllib.parse import unquote
 from deltalake import DeltaTable
 
 from clwl_spark.delta.compaction import compact, small_neighbours
-from clwl_spark.delta.creation import LOG
+from clwl_spark.delta.creation import LOG, LOG_RETENTION
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions
 from clwl_spark.errors import OtherWriterError
@@ -27,7 +27,7 @@ from clwl_spark.storage.files import Listed, delete_file, files_in, is_file, rea
 from clwl_spark.storage.places import joined, name_of
 
 _FILE_RETENTION: Final = ("delta.deletedFileRetentionDuration", timedelta(0))
-_LOG_RETENTION: Final = ("delta.logRetentionDuration", timedelta(days=30))
+_LOG_RETENTION: Final = (LOG_RETENTION, timedelta(days=30))
 _FOREVER: Final = timedelta(days=36_500)
 _INTERVAL: Final = re.compile(r"(\d+) (week|day|hour|minute|second)s?")
 _COMMITS_A_CHECKPOINT: Final = 10

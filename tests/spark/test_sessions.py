@@ -112,7 +112,7 @@ def test_a_table_with_features_that_are_not_known_leads_to_spark(folder, feature
 
 TOUCHED = {
     "a property": lambda x: x.set_table_properties(
-        {"delta.logRetentionDuration": "interval 90 days"}
+        {"delta.deletedFileRetentionDuration": "interval 90 days"}
     ),
     "a column": lambda x: x.add_columns(Field("note", "string")),
     "a constraint": lambda x: x.add_constraint({"other": "snapshot_id <> 'S9'"}),
