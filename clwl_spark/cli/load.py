@@ -41,10 +41,7 @@ def run(common: Common, options: LoadWords) -> int:
     )
     if not options.paths and options.timeline is None and not options.synthesize:
         raise UsageError("load what? give PATH: files of puts or of records, or folders of them")
-    # `messages` is often a producer's own, and most records leave it alone.
-    ours = [x for x in WRITTEN if x != MESSAGES.name]
-    written = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
-    with at_work("load", common, writes=None if options.dry_run else Writes(written)) as work:
+    with at_work("load", common, writes=_writes(options)) as work:
         with work.screen.progress("loading") as tell:
             wanted = timeline_of(options.timeline, options.step)
             line = None if wanted is None else begin_timeline(work.lake, wanted)
@@ -56,6 +53,16 @@ def run(common: Common, options: LoadWords) -> int:
         work.screen.document(summary.to_json())
         work.screen.show(_table(summary), *_mappings(summary.mappings))
     return 0
+
+
+def _writes(options: LoadWords) -> Writes | None:
+    """What may be written, but for `messages`: often a producer's own, and mostly left alone."""
+    if options.dry_run:
+        return None
+    ours = [x for x in WRITTEN if x != MESSAGES.name]
+    return Writes(
+        (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
+    )
 
 
 def bounds_of(since: Moment | None, until: Moment | None) -> Bounds:
