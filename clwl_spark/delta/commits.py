@@ -4,12 +4,13 @@ import json
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any
 
 from deltalake import DeltaTable
 from deltalake.transaction import AddAction
 
 from clwl_spark.delta.attempts import commit
+from clwl_spark.delta.creation import CONSTRAINT
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
     has_transaction,
@@ -21,8 +22,6 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.tables import Table
 from clwl_spark.tables.require import wrong_columns
-
-_CONSTRAINT: Final = "delta.constraints."
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +56,7 @@ def unwritable(folder: str, table: Table) -> str:
     if found is None:
         return f"{folder} is no table in a folder of this machine"
     properties = found.metadata().configuration
-    constraints = [f"has the constraint {x}" for x in properties if x.startswith(_CONSTRAINT)]
+    constraints = [f"has the constraint {x}" for x in properties if x.startswith(CONSTRAINT)]
     needs = [f"needs a writer with {x}" for x in unwritten_features(found)]
     words = (*_apart(found), *_unlike(found, table), *constraints, *needs)
     return next((f"{table.name} {x}" for x in words), "")

@@ -57,14 +57,17 @@ def declared(column: Column) -> str:
 
 def properties(table: Table) -> dict[str, str]:
     """The table's properties: a CHECK for each column that has one, and how Delta keeps it."""
-    named = {
-        f"{CONSTRAINT}{x.name}_in_range": x.check for x in table.columns if x.check is not None
-    }
+    named = {_check_of(x): x.check for x in table.columns if x.check is not None}
     if table.change_feed:
         named[_FEED] = "true"
     if table.skipped_by:
         named["delta.dataSkippingStatsColumns"] = ",".join(table.skipped_by)
     return named
+
+
+def _check_of(column: Column) -> str:
+    """The name of the property that is a column's CHECK."""
+    return f"{CONSTRAINT}{column.name}_in_range"
 
 
 def has_properties(found: Mapping[str, str], table: Table) -> bool:
@@ -73,7 +76,7 @@ def has_properties(found: Mapping[str, str], table: Table) -> bool:
     The CHECK of an optional column may be absent: a table that is given the column gets none. How
     long the log is kept may be said, as `clwl maintain` advises.
     """
-    later = {f"{CONSTRAINT}{x.name}_in_range" for x in table.columns if x.optional} - {*found}
+    later = {_check_of(x) for x in table.columns if x.optional} - {*found}
     wanted = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
     return {x: y.replace(" ", "") for x, y in found.items() if x != LOG_RETENTION} == wanted
 

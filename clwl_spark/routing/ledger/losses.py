@@ -30,8 +30,7 @@ _COUNTED: Final = ((OUTCOMES.name, "outcomes"), (REJECTED_MESSAGES.name, "reject
 """Tables that a batch is appended to, and the column of `runs` that says with how many rows."""
 _SINCE: Final = "memory_version"
 """Is null in rows of versions of this package whose batches are not compared."""
-_RESTORE: Final = "restore all tables of the lake as of one moment, or route into another lake"
-_BY_COPIES: Final = (
+_RESTORE: Final = (
     "restore all tables of the lake as of one moment, from copies of their folders (after Delta's "
     "RESTORE a table takes no batch a second time), or route into another lake"
 )
@@ -102,7 +101,7 @@ def losses(lake: Lake, *, may_write: bool = False) -> Losses:
     for table, count in _COUNTED:
         known = lake.newest_transaction(table, after(rows[0]).once(table).application)
         if known > last:
-            raise _behind(lake, RUNS.name, f"{table} has batch {known}", last, _BY_COPIES)
+            raise _behind(lake, RUNS.name, f"{table} has batch {known}", last)
         lost[count] = _batches(runs, known, count)
     lost["memory"] = _batches(runs, remembered, "outcomes")
     return Losses(**lost)
@@ -154,12 +153,10 @@ def _refuse_older_messages(lake: Lake, row: Mapping[str, Any]) -> None:
         raise _behind(lake, MESSAGES.name, f"version {version} of it is routed", now.version)
 
 
-def _behind(
-    lake: Lake, table: str, known: str, there: int, remedy: str = _RESTORE
-) -> LakeStateError:
+def _behind(lake: Lake, table: str, known: str, there: int) -> LakeStateError:
     return LakeStateError(
         f"table {table} of lake {lake.root} is older than others: it ends with {there}, and "
-        f"{known}: {remedy}"
+        f"{known}: {_RESTORE}"
     )
 
 
