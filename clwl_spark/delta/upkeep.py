@@ -29,7 +29,7 @@ from clwl_spark.storage.places import joined, name_of
 _FILE_RETENTION: Final = ("delta.deletedFileRetentionDuration", timedelta(0))
 _LOG_RETENTION: Final = (LOG_RETENTION, timedelta(days=30))
 _FOREVER: Final = timedelta(days=36_500)
-_INTERVAL: Final = re.compile(r"(\d+) (week|day|hour|minute|second)s?")
+_INTERVAL: Final = re.compile(r"(\d+)\s+(week|day|hour|minute|second)s?")
 _COMMITS_A_CHECKPOINT: Final = 10
 _OF_VERSION: Final = re.compile(r"(\d{20})\.")
 _CHECKPOINT: Final = re.compile(r"(\d{20})\.checkpoint\.parquet")
@@ -255,7 +255,7 @@ def _retention(table: DeltaTable, name: str, default: timedelta) -> timedelta:
     text = table.metadata().configuration.get(name)
     if text is None:
         return default
-    parts = _INTERVAL.findall(text)
+    parts = _INTERVAL.findall(text.lower())
     found = sum((int(n) * timedelta(**{f"{unit}s": 1}) for n, unit in parts), timedelta())
     return found or _FOREVER
 

@@ -495,9 +495,10 @@ def test_writers_beside_it_lose_nothing(lake):
     assert sorted(x["put_seq"] for x in rows_of(lake, "outcomes")) == list(range(30))
 
 
-def test_retention_that_a_table_asks_for_is_kept(lake):
+@pytest.mark.parametrize("interval", ["interval 2 weeks", "INTERVAL 1  WEEK 7 days"])
+def test_retention_that_a_table_asks_for_is_kept(lake, interval):
     folder = lake.path("outcomes")
-    asked = {"delta.deletedFileRetentionDuration": "interval 2 weeks"}
+    asked = {"delta.deletedFileRetentionDuration": interval}
     DeltaTable(folder).alter.set_table_properties(asked)
     append(lake, "outcomes", *outcomes(3))
     kept_up(lake)
