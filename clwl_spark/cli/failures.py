@@ -1,5 +1,6 @@
 """What went wrong, as one sentence and an exit code; Spark's own errors in readable words."""
 
+import errno
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -126,7 +127,9 @@ def failure(error: Exception) -> tuple[str, int]:
 
 
 def _of_name(error: Exception) -> tuple[str, int] | None:
-    """What a word in another encoding is told by; None = another error."""
+    """What a name too long, or in another encoding, is told by; None = another error."""
+    if isinstance(error, OSError) and error.errno == errno.ENAMETOOLONG:
+        return f"{error.filename} is too long for its file system: give a shorter name", BAD_INPUT
     if not isinstance(error, UnicodeEncodeError) or error.encoding != "utf-8":
         return None
     near = error.object[max(error.start - 24, 0) : error.end + 24]

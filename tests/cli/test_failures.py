@@ -28,6 +28,11 @@ def test_our_own_errors_keep_their_words():
     assert failure(SetupError("words")) == ("words", 3)
 
 
+def test_a_name_that_no_folder_can_have_is_bad_input(tmp_path, capsys):
+    assert main(["snapshots", "--lake", str(tmp_path / ("x" * 300))]) == 2
+    assert "too long for its file system" in capsys.readouterr().err
+
+
 def test_tables_and_the_commands_that_make_them_are_those_that_there_are(capsys):
     assert MAKERS.keys() <= TABLES.keys()
     for command in {x.split()[0] for makers in MAKERS.values() for x in makers}:

@@ -80,8 +80,9 @@ def test_files_in_ebcdic_are_read_by_their_name_for_it(tmp_path, told):
     path = tmp_path / "CSQ1.txt"
     path.write_bytes(QUEUE.replace("\n", "\x85").encode("cp037"))
     assert qmgrs(sources_of([path], "{stem}", "cp037"), told) == ["CSQ1"]
-    with pytest.raises(IngestError, match="no encoding 'klingon'"):
-        sources_of([path], encoding="klingon")
+    for none_of_texts in ("klingon", "hex", "undefined"):
+        with pytest.raises(IngestError, match=f"no encoding '{none_of_texts}'"):
+            sources_of([path], encoding=none_of_texts)
 
 
 def test_what_is_not_there_is_refused(tmp_path):

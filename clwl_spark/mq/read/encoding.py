@@ -137,12 +137,12 @@ def _named(data: bytes, encoding: str) -> str:
     page = re.sub(r"^(?:ibm|cp)-?(?=\d)", "cp", name)
     page = {"ebcdic": "cp037", "cp37": "cp037", "cp1047": "cp037"}.get(page, page)
     try:
-        codec = codecs.lookup(page)
-        text = data.decode(codec.name, errors="replace")
+        is_ebcdic = "A".encode(page) == b"\xc1"
+        text = data.decode(page, errors="replace")
     except (LookupError, UnicodeError) as error:
         reason = f"no encoding '{encoding}': name one of Python's, or ebcdic, cp037, cp1047, cp500"
         raise IngestError(reason) from error
-    if codec.encode("A")[0] != b"\xc1":
+    if not is_ebcdic:
         return text
     if name.endswith("1047"):
         text = text.translate(_OPEN_SYSTEMS)
