@@ -318,3 +318,14 @@ def test_what_cannot_be_studied_is_refused(lake):
         study(lake, until=micros(SINCE))
     with pytest.raises(MissingSnapshotError, match="nothing is known of the time before"):
         incident(lake, Question(WhichPuts("ORDERS"), micros(NOON)), Ladder(SECOND))
+
+
+def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
+    names = [f"APP{n:02}" for n in range(45)]
+    there = [*(rcvr(x) for x in (*names, "SRV1")), queue("SRV1", "ORDERS", "K")]
+    rows = [snapshot("S1", 0), snapshot("S2", 1), *at("S1", *there)]
+    rows += at("S2", *there, sender(names[-1], "SRV1", "RETRYING"))
+    puts = [message(x, "ORDERS", put_time=SINCE + timedelta(minutes=1)) for x in names]
+    found = study(routed_lake(spark, tmp_path, tables(*rows), puts, SECOND))
+    assert [x.qmgr for x in found.puts] == names
+    assert [(x.qmgr, x.of_object) for x in found.waiting] == [(names[-1], 1)]

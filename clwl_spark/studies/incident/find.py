@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any
 
 from clwl_spark.algorithm.ladder import RECENTLY_USED
 from clwl_spark.algorithm.request import Request
@@ -41,7 +41,6 @@ from clwl_spark.studies.incident.wording import advice, not_a_candidate, remedy
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import micros, moment_at, moment_text
 
-MOST_PUTS: Final = 40
 _Key = tuple[str, str]
 
 
@@ -146,7 +145,7 @@ def _asked(found: Sequence[Count], puts: WhichPuts) -> list[Asked]:
     for x in found:
         totals[x.asked] = totals.get(x.asked, 0) + x.messages
     if totals:
-        return sorted(totals, key=lambda x: (-totals[x], x))[:MOST_PUTS]
+        return sorted(totals, key=lambda x: (-totals[x], x))
     if puts.qmgr is None:
         raise InputError(
             f"no message to {puts.object_name} was routed around that time: name a queue "
