@@ -329,3 +329,14 @@ def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
     found = study(routed_lake(spark, tmp_path, tables(*rows), puts, SECOND))
     assert [x.qmgr for x in found.puts] == names
     assert [(x.qmgr, x.of_object) for x in found.waiting] == [(names[-1], 1)]
+
+
+def test_what_is_put_by_an_alias_is_counted_also_where_it_fails(spark, tmp_path):
+    there = (*THERE, alias("APP1", "IN", "ORDERS"))
+    rows = [snapshot("S1", 0), *at("S1", *there, queue("SRV1", "ORDERS", "K"))]
+    rows += [snapshot("S2", 1), *at("S2", *there, queue("SRV1", "ORDERS", "K", put_enabled=False))]
+    puts = [message("APP1", "IN", n, put_time=NOON + timedelta(minutes=25 * n)) for n in (2, 3, 4)]
+    found = study(routed_lake(spark, tmp_path, tables(*rows), puts, SECOND))
+    counted = {x.dest_qmgr: (x.messages_before, x.messages_after) for x in found.puts[0].ways}
+    assert counted == {"SRV1": (1, 0), "": (0, 2)}
+    assert found.until == "2024-05-06T13:40:00Z"

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
@@ -13,7 +14,7 @@ from clwl_spark.studies.incident.model import Waiting
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
 from clwl_spark.studies.reallocate.who_waits import UP
-from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES
+from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
 Asked = tuple[str, str, str, str]
@@ -66,7 +67,7 @@ class WhichPuts:
 
 def last_put(lake: Lake, puts: WhichPuts) -> int | None:
     """When the object's last message was put anywhere, in microseconds; None = there is none."""
-    found = lake.read_or_empty(OUTCOMES.name).where(_is_of(puts))
+    found = _outcomes_of(lake, puts)
     last: int | None = found.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
     return last
 
@@ -80,9 +81,7 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
         span: the time.
     """
     put_at = F.unix_micros(c.PUT_TIME)
-    rows = lake.read_or_empty(OUTCOMES.name).where(
-        _is_of(puts) & (put_at >= span.start) & (put_at <= span.until)
-    )
+    rows = _outcomes_of(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
     keys = [*ASKED, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
@@ -99,6 +98,18 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
         )
         for row in grouped.collect()
     ]
+
+
+def _outcomes_of(lake: Lake, puts: WhichPuts) -> DataFrame:
+    """The object's outcomes; where a put failed, its plan says what an alias led to."""
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT)
+    leading = plans.where(F.col(c.RESOLVED_OBJECT) == puts.object_name).distinct()
+    return (
+        lake.read_or_empty(OUTCOMES.name)
+        .join(F.broadcast(leading), c.PLAN_ID, "left")
+        .withColumn(c.DEST_OBJECT, F.coalesce(c.DEST_OBJECT, c.RESOLVED_OBJECT))
+        .where(_is_of(puts))
+    )
 
 
 def _is_of(puts: WhichPuts) -> Any:  # noqa: ANN401
