@@ -225,6 +225,16 @@ def test_every_copy_that_was_sent_is_told():
     assert summary([copies[0], on]).startswith("It is with the subscribers to news of QM1")
 
 
+def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
+    row = {"object_type": "QUEUE", "dest_object": "Q", "dest_qmgr": "GATE"}
+    outside = Place(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, State.ON_XMITQ)
+    inside = Place(2, {**row, "qmgr": "GATE"}, State.ARRIVED)
+    assert summary([outside, inside]) == (
+        "It is on TO.GATE of OUT, or was sent by that queue's channel; if so, it is on the queue Q "
+        "of GATE, unless something has taken it."
+    )
+
+
 def test_what_has_no_outcome_is_told(lake):
     before = message("GATE", "SOLE", 20, put_time=half(-9))
     put_rows(lake, "messages", [before])

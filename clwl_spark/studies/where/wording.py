@@ -78,8 +78,10 @@ def summary(places: Sequence[Place]) -> str:
     """One sentence of all copies and hops."""
     here = [x for x in places if x.state != State.NOT_YET and not _has_left(x, places)]
     told = list(dict.fromkeys(_is(x) for x in here))
-    if len(here) == 1 or len(told) == 1:
-        return f"{told[0][0].upper()}{told[0][1:]}."
+    goes_on = here[0].state == State.ON_XMITQ and here[0].hop < here[-1].hop
+    if goes_on or len(told) == 1:
+        one = "; if so, ".join(told)
+        return f"{one[0].upper()}{one[1:]}."
     return f"Its {len(here)} copies: {'; '.join(told)}."
 
 
