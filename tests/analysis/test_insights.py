@@ -211,6 +211,17 @@ def test_defbind_counts_only_for_messages_that_leave_it_to_the_queue(spark, tmp_
     assert (idle["DEFBIND"]["requests_decided"], idle["DEFBIND"]["messages_decided"]) == (0, 0.0)
 
 
+def test_what_was_set_aside_as_a_duplicate_is_no_traffic(spark, tmp_path):
+    lake = lake_with(spark, tmp_path, ["messages", "rejected_messages"])
+    again = [message("APP", "WIDE", 1), message("APP", "WIDE", 2, message_id=None)]
+    other = message("APP", "WIDE", 1, message_id=b"other")
+    kept = message("APP", "FREE", 3)
+    put_rows(lake, "messages", [*again, *again, *again, other, kept, kept])
+    put_rows(lake, "rejected_messages", [{**x, "error": "DUPLICATE"} for x in again * 2])
+    found = {x.object_name: x.messages for x in traffic_of_lake(lake, "S1").collect()}
+    assert found == {"WIDE": 3, "FREE": 2}
+
+
 def test_why_a_publication_fails_is_asked_as_a_publication(spark, tmp_path, capsys):
     disabled = topic("QM1", "NEWS", "/news", clroute="TOPICHOST", pub_enabled=False)
     lake = lake_with(spark, tmp_path)

@@ -4,23 +4,25 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.vocabulary import Bind, ObjectType, Via
+from clwl_spark.mq.vocabulary import Bind, ObjectType, RejectError, Via
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.by_spark import with_requests
+from clwl_spark.routing.intake.duplicates import KEY
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
 MESSAGES_OF: Final = "messages"
 AS_Q_DEF: Final = "as_q_def"
 """Those of the messages whose binding is left to the queue's DEFBIND."""
 _EVER: Final = -(2**62)
+_PLACE: Final = "place"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,14 +56,29 @@ def traffic_of_lake(lake: Lake, snapshot_id: str) -> DataFrame:
     """All messages of the lake as if they were put while a snapshot is in force.
 
     Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def). Messages that
-    routing would reject are left out.
+    routing would reject are left out, and so are the copies that it has set aside as duplicates.
     """
     found = with_requests(lake.read(MESSAGES.name), [Pin(snapshot_id, _EVER)])
-    counted = found.where(F.col(c.ERROR).isNull()).groupBy(*REQUEST)
+    counted = _once(lake, found.where(F.col(c.ERROR).isNull())).groupBy(*REQUEST)
     by_default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)) == Bind.AS_Q_DEF.value
     sums = {MESSAGES_OF: F.count(F.lit(1)), AS_Q_DEF: F.count_if(by_default)}
     summed = counted.agg(*(x.cast("double").alias(name) for name, x in sums.items()))
     return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, *sums)
+
+
+def _once(lake: Lake, messages: DataFrame) -> DataFrame:
+    """Messages, with one row of each of which a copy was set aside (CONTRACT, "Duplicates")."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
+    again = rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
+    if again.isEmpty():
+        return messages
+    message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))
+    named = messages.withColumn(c.MESSAGE_ID, message_id)
+    keys = again.withColumn(c.MESSAGE_ID, message_id).select(*KEY)
+    place = F.row_number().over(Window.partitionBy(*KEY).orderBy(c.PUT_TIME, *REQUEST, c.BIND))
+    copies = named.join(keys, list(KEY), "left_semi").withColumn(_PLACE, place)
+    first = copies.where(F.col(_PLACE) == 1).drop(_PLACE)
+    return named.join(keys, list(KEY), "left_anti").unionByName(first)
 
 
 def traffic_from(spark: SparkSession, snapshot_id: str, puts: Iterable[Puts]) -> DataFrame:
