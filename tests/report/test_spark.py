@@ -165,6 +165,19 @@ def test_the_object_of_most_messages_is_that_of_all_snapshots(spark, tmp_path):
     assert (found.messages, found.object_name, found.snapshot_id) == (7, "MANY", "S2")
 
 
+def test_what_is_bound_to_a_channel_was_not_kept_from_it(spark, tmp_path):
+    rows = [snapshot("S1"), snapshot("S2", hours=1), *at("S1", *CLUSTER, *HALVES)]
+    rows += at("S2", *CLUSTER, *HALVES, sender("GATE", "QM1", "RETRYING"))
+    later = NOON + timedelta(hours=1)
+    bound = {"bind": "ON_OPEN", "open_id": 1}
+    puts = [message("GATE", "Q", 1, **bound)]
+    puts += [message("GATE", "Q", n, put_time=later, **bound) for n in (2, 3)]
+    puts += [message("GATE", "Q", n, put_time=later) for n in (4, 5, 6)]
+    data = read_report(routed_lake(spark, tmp_path, tables(*rows), puts))
+    assert [(x.channel, x.messages) for x in data.held] == [("TO.QM1", 2)]
+    assert {x.channel: x.messages for x in data.avoided} == {"SLOW.QM1": 6, "TO.QM1": 3}
+
+
 def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_path):
     shutil.copytree(routed[0].root, tmp_path / "lake")
     lake = Lake(routed[0].spark, str(tmp_path / "lake"))

@@ -76,7 +76,7 @@ class ChannelStory:
         channel: its name.
         status: as routing last saw it.
         object_name: the object with most of the messages.
-        messages: for how many it was a route, or was eliminated by `rule`.
+        messages: for how many it was a route, or how many `rule` kept from it.
         rule: the rule, if one eliminated it; None = it was a route.
         object_type: QUEUE or TOPIC.
         object_qmgr: object queue manager of these puts; blank = none named.

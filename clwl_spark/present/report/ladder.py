@@ -75,7 +75,7 @@ def ladder(lake: Lake, aggregate: Aggregate) -> Ladder:
     judged = aggregate.keep(candidates.join(weights, c.PLAN_ID))
     remote = aggregate.rows.where(F.col(c.DEST_QMGR).isNotNull() & ~F.col(c.IS_LOCAL))
     carried = remote.groupBy(*_LINK).agg(F.sum(COUNT).alias(_CARRIED))
-    told = _stories(judged).withColumn(_CARRIED, F.lit(0).cast("bigint"))
+    told = _stories(judged, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
     # Not a join: both come from the same sums, and a channel may be null.
     both = told.unionByName(carried, allowMissingColumns=True)
     met = both.groupBy(*_LINK).agg(*(F.max(x).alias(x) for x in told.columns if x not in _LINK))
@@ -194,13 +194,18 @@ def _with_rule_15(lake: Lake, judged: DataFrame) -> DataFrame:
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))
 
 
-def _stories(judged: DataFrame) -> DataFrame:
+def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
     """Per channel: its latest status, the messages it was a route of, and those it was kept from.
+
+    Args:
+        judged: as `Ladder` has them.
+        remote: sums of the outcomes that leave; what is bound takes a channel that is no route.
 
     Grain: from one row per candidate to one per sender, destination and channel.
     """
     choice = (c.PLAN_ID, c.CHOICE, *_LINK)
     number = F.col(c.ELIMINATED_BY)
+    took = remote.groupBy(c.PLAN_ID, *_LINK).agg(F.sum(COUNT).alias(_CARRIED))
     # A channel shared in several clusters has several rows: it counts once per choice.
     per_choice = (
         judged.where(~F.col(c.IS_LOCAL) & F.col(c.CHANNEL).isNotNull())
@@ -211,17 +216,19 @@ def _stories(judged: DataFrame) -> DataFrame:
             F.max(c.STATUS).alias(c.STATUS),
         )
         .withColumn(_ROUTES, F.count_if(_IS_ROUTE).over(Window.partitionBy(c.PLAN_ID, c.CHOICE)))
+        .join(took, [c.PLAN_ID, *_LINK], "left")
     )
     # With fewer messages than routes some cannot have any.
     enough = F.col(_IS_ROUTE) & (F.col(_MESSAGES) >= F.col(_ROUTES))
-    avoided = ~F.col(_IS_ROUTE) & F.col(_RULE).isNotNull()
+    others = F.col(_MESSAGES) - F.coalesce(_CARRIED, F.lit(0))
+    avoided = ~F.col(_IS_ROUTE) & F.col(_RULE).isNotNull() & (others > 0)
     since = F.coalesce(_SINCE, F.timestamp_seconds(F.lit(0)))
     of_object = per_choice.groupBy(*_LINK, *_ASKED).agg(
         F.max_by(c.STATUS, since).alias(c.STATUS),
         F.max(since).alias(_SINCE),
-        _sum_where(enough).alias(_ROUTE_FOR),
+        _sum_where(enough, F.col(_MESSAGES)).alias(_ROUTE_FOR),
         _example(enough).alias(_ROUTE_OBJECT),
-        _sum_where(avoided).alias(_AVOIDED),
+        _sum_where(avoided, others).alias(_AVOIDED),
         _example(avoided).alias(_AVOIDED_OBJECT),
     )
     return of_object.groupBy(*_LINK).agg(
@@ -253,5 +260,5 @@ def _of_most(messages: str, what: Column) -> Column:
     return F.max_by(F.when(some, what), F.when(some, order))
 
 
-def _sum_where(condition: Column) -> Column:
-    return F.sum(F.when(condition, F.col(_MESSAGES)).otherwise(0.0))
+def _sum_where(condition: Column, messages: Column) -> Column:
+    return F.sum(F.when(condition, messages).otherwise(0.0))
