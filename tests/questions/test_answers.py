@@ -3,11 +3,23 @@
 from collections import Counter, defaultdict
 from datetime import timedelta
 
+import pyarrow as pa
 import pytest
-from questions.asking import EVIL, LATE, NOBODYS, all_rows, at_hour, duck, rows_of, shares
+from questions.asking import (
+    EVIL,
+    LATE,
+    NOBODYS,
+    all_rows,
+    at_hour,
+    duck,
+    rows_of,
+    shares,
+    with_views,
+)
 from small_worlds import NOON
 
 from clwl_spark.present.questions.texts import Question, all_questions
+from clwl_spark.tables import TABLES
 
 
 def test_share_per_hour_is_what_outcomes_count(named, outcomes):
@@ -212,3 +224,22 @@ def test_five_points_are_not_more_than_five_whatever_the_last_bits_are(deviation
         "'' AS object_qmgr, 0 AS bound, 1 AS messages"
     )
     assert len(rows_of(connection, all_questions()["unbalanced"].sql)) == count
+
+
+def asked_of(name, **rows):
+    """A question's rows in DuckDB, of tables with these rows."""
+    given = {x: pa.Table.from_pylist(y, TABLES[x].arrow(TABLES[x].names)) for x, y in rows.items()}
+    return rows_of(with_views(duck(given)), all_questions()[name].sql)
+
+
+def test_what_is_bound_counts_in_the_balance_also_where_no_route_is_left():
+    put = {"object_type": "QUEUE", "object_name": "Q", "object_qmgr": "", "reason": 0}
+    chosen = [{**put, "plan_id": 1, "dest_qmgr": x, "bound": False} for x in "BC"]
+    found = asked_of(
+        "unbalanced",
+        route_plans=[{**put, "plan_id": 1}, {**put, "plan_id": 2, "reason": 2268}],
+        route_candidates=[{"plan_id": 1, "choice": 0, "dest_qmgr": x} for x in "BC"],
+        outcomes=[*chosen, *[{**chosen[0], "plan_id": 2, "bound": True}] * 2],
+    )
+    told = [(x["dest_qmgr"], x["messages"], x["share"], x["ideal_share"]) for x in found]
+    assert told == [("B", 3, 0.75, 0.5), ("C", 1, 0.25, 0.5)]

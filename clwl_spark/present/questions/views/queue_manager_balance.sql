@@ -25,8 +25,10 @@ WITH chosen AS (
 went AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, count(*) AS messages,
     0e0 AS ideal_messages
-  FROM outcomes
-  WHERE reason = 0 AND plan_id IN (SELECT plan_id FROM plan_routes)
+  FROM outcomes AS o
+  LEFT JOIN (SELECT DISTINCT plan_id FROM plan_routes) AS r ON r.plan_id = o.plan_id
+  -- What is bound keeps its way also where its own plan has no route.
+  WHERE reason = 0 AND (bound OR r.plan_id IS NOT NULL)
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 ),
 summed AS (
@@ -47,7 +49,10 @@ compared AS (
     object_qmgr,
     dest_qmgr,
     messages,
-    ideal_messages,
+    -- Messages of plans without a route are due as the others are.
+    ideal_messages * sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr)
+      / nullif(sum(ideal_messages) OVER (PARTITION BY object_type, object_name, object_qmgr), 0e0)
+      AS ideal_messages,
     CAST(
       sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr) AS BIGINT
     ) AS object_messages,
