@@ -243,3 +243,15 @@ def test_what_is_bound_counts_in_the_balance_also_where_no_route_is_left():
     )
     told = [(x["dest_qmgr"], x["messages"], x["share"], x["ideal_share"]) for x in found]
     assert told == [("B", 3, 0.75, 0.5), ("C", 1, 0.25, 0.5)]
+
+
+def test_a_snapshot_without_a_moment_is_never_in_force():
+    heads = [
+        {"snapshot_id": x, "status": "VALID", "valid_from": y}
+        for x, y in (("S1", NOON), ("S0", None))
+    ]
+    queues = [
+        {"snapshot_id": x, "qmgr": "B", "queue": f"OF.{x}", "cluster": "K"} for x in ("S0", "S1")
+    ]
+    found = asked_of("unused-queues", snapshots=heads, queues=queues)
+    assert [x["queue"] for x in found] == ["OF.S1"]

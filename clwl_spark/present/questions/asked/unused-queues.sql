@@ -5,7 +5,7 @@
 WITH newest AS (
   SELECT snapshot_id
   FROM snapshot_history
-  WHERE status = 'VALID' AND valid_until IS NULL
+  WHERE status = 'VALID' AND valid_from IS NOT NULL AND valid_until IS NULL
 ),
 hosted AS (
   SELECT q.queue, q.cluster, count(DISTINCT q.qmgr) AS hosts,

@@ -17,7 +17,7 @@ WITH ordered AS (
     lead(valid_from) OVER (ORDER BY valid_from, snapshot_id) AS valid_until,
     lag(snapshot_id) OVER (ORDER BY valid_from, snapshot_id) AS previous_id
   FROM snapshots
-  WHERE status = 'VALID'
+  WHERE status = 'VALID' AND valid_from IS NOT NULL
 ),
 resets AS (
   -- A pair counts only while the two are neighbours: a snapshot may have come between them.
