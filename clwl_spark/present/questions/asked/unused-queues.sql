@@ -1,7 +1,8 @@
 -- question: Which cluster queues got no message at all?
 -- answers: Cluster queues of the newest valid snapshot that no message was routed to, with how
 --   many queue managers host them; SYSTEM queues and queue manager aliases are left out. Either
---   nobody puts to them, or idle-hosts says why their hosts were passed over.
+--   nobody puts to them, or idle-hosts says why their hosts were passed over. Only a message's
+--   first hop counts: a queue behind another queue manager's alias is here though it gets messages.
 WITH newest AS (
   SELECT snapshot_id
   FROM snapshot_history
