@@ -2,6 +2,7 @@
 
 import json
 from collections import Counter
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -28,7 +29,9 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.studies.incident.find import Question, incident
+from clwl_spark.studies.incident.model import Put, Way
 from clwl_spark.studies.incident.seen import WhichPuts, down_channels
+from clwl_spark.studies.incident.wording import advice
 from clwl_spark.studies.reallocate.events import ChannelEvent
 from clwl_spark.studies.reallocate.run import reallocate
 from clwl_spark.tables.moments import micros
@@ -324,11 +327,23 @@ def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
     names = [f"APP{n:02}" for n in range(45)]
     there = [*(rcvr(x) for x in (*names, "SRV1")), queue("SRV1", "ORDERS", "K")]
     rows = [snapshot("S1", 0), snapshot("S2", 1), *at("S1", *there)]
-    rows += at("S2", *there, sender(names[-1], "SRV1", "RETRYING"))
+    rows += at("S2", *there, *(sender(x, "SRV1", "RETRYING") for x in names))
     puts = [message(x, "ORDERS", put_time=SINCE + timedelta(minutes=1)) for x in names]
     found = study(routed_lake(spark, tmp_path, tables(*rows), puts, SECOND))
     assert [x.qmgr for x in found.puts] == names
-    assert [(x.qmgr, x.of_object) for x in found.waiting] == [(names[-1], 1)]
+    assert [(x.qmgr, x.of_object) for x in found.waiting] == [(x, 1) for x in names]
+
+
+def test_of_many_remedies_the_first_are_told_and_how_many_there_are():
+    way = Way("SRV1", "TO.SRV1", 1.0, 0.0, 1, 0, "", "rule 8", "")
+    lost = [
+        Put(f"APP{n}", "QUEUE", "ORDERS", "", 0, 0, [replace(way, remedy=f"start on APP{n}")])
+        for n in range(45)
+    ]
+    assert advice("lake", lost, [], [], 0)[19:] == [
+        "start on APP19",
+        "and 25 more: --json has the remedy of each way",
+    ]
 
 
 def test_what_is_put_by_an_alias_is_counted_also_where_it_fails(spark, tmp_path):
@@ -340,3 +355,14 @@ def test_what_is_put_by_an_alias_is_counted_also_where_it_fails(spark, tmp_path)
     counted = {x.dest_qmgr: (x.messages_before, x.messages_after) for x in found.puts[0].ways}
     assert counted == {"SRV1": (1, 0), "": (0, 2)}
     assert found.until == "2024-05-06T13:40:00Z"
+
+
+def test_each_channel_that_is_down_has_its_own_backlog_or_moment(spark, tmp_path):
+    senders = {"APP1": {"backlog": 1}, "APP2": {"backlog": 3}, "APP3": {}}
+    there = [*(rcvr(x) for x in (*senders, "SRV1")), queue("SRV1", "ORDERS", "K")]
+    down = [sender(x, "SRV1", "RETRYING", **said) for x, said in senders.items()]
+    rows = [snapshot("S1", 0), snapshot("S2", 1), *at("S1", *there), *at("S2", *there, *down)]
+    moments = [SINCE + timedelta(minutes=n) for n in (-2, -1, 1, 2)]
+    puts = [message(x, "ORDERS", put_time=y) for x in senders for y in moments]
+    found = study(routed_lake(spark, tmp_path, tables(*rows), puts, SECOND))
+    assert [(x.qmgr, x.messages) for x in found.waiting] == [("APP2", 3), ("APP3", 2), ("APP1", 1)]

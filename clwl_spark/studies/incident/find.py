@@ -84,7 +84,7 @@ def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:
     topology = consistent_topology(lake, sorted({before, after}))
     sides = _sides(topology, asked, (before, after), ladder)
     types = disabled_types(topology, after, [x for _, x in sides.values()])
-    puts = [_put(x, sides[x], [y for y in found if y.asked == x], types, ladder) for x in asked]
+    puts = [_put(x, sides[x], seen, types, ladder) for x, seen in asked.items()]
     lost = {
         (x.qmgr, x.object_name, y.dest_qmgr, y.channel) for x in puts for y in x.ways if y.is_lost
     }
@@ -139,23 +139,23 @@ def _snapshots(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
     return before, between
 
 
-def _asked(found: Sequence[Count], puts: WhichPuts) -> list[Asked]:
-    """The puts, the most frequent first."""
-    totals: dict[Asked, int] = {}
+def _asked(found: Sequence[Count], puts: WhichPuts) -> dict[Asked, list[Count]]:
+    """The puts with their counts, the most frequent first."""
+    seen: dict[Asked, list[Count]] = {}
     for x in found:
-        totals[x.asked] = totals.get(x.asked, 0) + x.messages
-    if totals:
-        return sorted(totals, key=lambda x: (-totals[x], x))
+        seen.setdefault(x.asked, []).append(x)
+    if seen:
+        return dict(sorted(seen.items(), key=lambda x: (-sum(y.messages for y in x[1]), x[0])))
     if puts.qmgr is None:
         raise InputError(
             f"no message to {puts.object_name} was routed around that time: name a queue "
             "manager with --from to compare what its puts would do, or route the messages first"
         )
-    return [(puts.qmgr, puts.object_type or ObjectType.QUEUE.value, puts.object_name, "")]
+    return {(puts.qmgr, puts.object_type or ObjectType.QUEUE.value, puts.object_name, ""): []}
 
 
 def _sides(
-    topology: Topology, asked: Sequence[Asked], snapshots: tuple[str, str], ladder: Ladder
+    topology: Topology, asked: Collection[Asked], snapshots: tuple[str, str], ladder: Ladder
 ) -> dict[Asked, tuple[Planned, Planned]]:
     """Each put in both snapshots, planned in one pass."""
     requests = {

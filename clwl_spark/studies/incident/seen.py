@@ -166,19 +166,20 @@ def waiting(
 
     Source: SEMANTICS 8 ("Who waits").
     """
-    found = []
-    for (qmgr, channel), (status, _) in sorted(down.items()):
-        waits = who_waits_at(lake, ChannelEvent(qmgr, channel, status, until), edition)
-        if not waits.is_known:
-            continue
-        of = f"{c.QMGR} string, {c.CHANNEL} string"
-        pair = frame_from_rows(lake.spark, [(qmgr, channel)], of)
-        rows = waiting_outcomes(lake, pair, until)
-        left = unsent(rows, waits, until).where(F.col(PUT_AT) <= until)
-        own = F.count_if(_is_of(puts)).alias("own")
-        rows = left.groupBy(c.XMITQ).agg(F.count(F.lit(1)).alias("all"), own)
-        found += [
-            Waiting(qmgr, channel, row[c.XMITQ], status, row["all"], row["own"])
-            for row in rows.collect()
-        ]
+    events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
+    told = zip(down, who_waits_at(lake, events, edition), strict=True)
+    waits = {sender: x for sender, x in told if x.is_known}
+    if not waits:
+        return []
+    channels = frame_from_rows(lake.spark, list(waits), f"{c.QMGR} string, {c.CHANNEL} string")
+    left = unsent(waiting_outcomes(lake, channels, until), waits, until)
+    rows = (
+        left.where(F.col(PUT_AT) <= until)
+        .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
+        .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_of(puts)).alias("own"))
+    )
+    found = [
+        Waiting(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
+        for qmgr, channel, xmitq, messages, own in rows.collect()
+    ]
     return sorted(found, key=lambda x: (-x.messages, x.qmgr, x.channel))

@@ -13,6 +13,7 @@ from clwl_spark.tables.moments import moment_at, moment_text
 _SUSPENDED: Final = 7
 _STATUS: Final = range(8, 12)
 _MOST: Final = 5
+_MOST_REMEDIES: Final = 20
 _GONE: Final = "its definition, or its channel's, is not seen any more"
 _NEW: Final = "its definition, or its channel's, was not seen then"
 
@@ -77,7 +78,9 @@ def advice(
 ) -> list[str]:
     """What to do, in order, each once."""
     lost = [way for put in puts for way in put.ways if way.is_lost]
-    told = [way.remedy for way in lost if way.remedy]
+    told = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
+    if more := told[_MOST_REMEDIES:]:
+        told[_MOST_REMEDIES:] = [f"and {len(more):,} more: --json has the remedy of each way"]
     if any(way.is_lost and not way.remedy for put in puts for way in put.ways):
         told.append("see what changed: a definition took a route away, not a status")
     at = moment_text(moment_at(until))

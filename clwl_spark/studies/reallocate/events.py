@@ -198,16 +198,17 @@ def _order(event: ChannelEvent) -> tuple[object, ...]:
     return event.at, event.qmgr, event.channel, event.status, *told
 
 
-def who_waits_at(lake: Lake, event: ChannelEvent, edition: Edition) -> WhoWaits:
-    """Which messages wait at an event, whatever events came before it.
+def who_waits_at(lake: Lake, events: Sequence[ChannelEvent], edition: Edition) -> list[WhoWaits]:
+    """Which messages wait at each of some events, whatever events came before it.
 
     Raises:
         UnknownEventError: the status is asked, and no snapshot is in force yet.
     """
     catalog = snapshot_catalog(lake)
-    if edition != Edition.FIRST and as_told(event.since, event.backlog) is None:
-        _snapshot(event, catalog)
-    return _who_waits(lake, [event], catalog.pins, edition)[0]
+    for event in events:
+        if edition != Edition.FIRST and as_told(event.since, event.backlog) is None:
+            _snapshot(event, catalog)
+    return _who_waits(lake, events, catalog.pins, edition)
 
 
 def _who_waits(

@@ -170,7 +170,7 @@ def _up(lake: Lake, sender: tuple[str, str], since: int, ladder: Ladder) -> str 
         return None
     at, (qmgr, channel) = max(since, pins[-1].valid_from), sender
     event = ChannelEvent(qmgr, channel, _ASKED_AS, at)
-    if who_waits_at(lake, event, ladder.semantics.edition).is_known:
+    if who_waits_at(lake, [event], ladder.semantics.edition)[0].is_known:
         return None
     where = f"{moment_text(moment_at(at))}: {channel} of {qmgr}"
     return none_waits(where, pins[-1].snapshot_id, "this one has gone by it")

@@ -3,6 +3,7 @@
 Which of them wait is told in `who_waits`. Source: SEMANTICS 8, P22, P23, P27, P28.
 """
 
+from collections.abc import Mapping
 from typing import Final
 
 import pyarrow as pa
@@ -12,8 +13,9 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, Via
+from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.reallocate.events import done_events
-from clwl_spark.studies.reallocate.who_waits import WhoWaits
+from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits
 from clwl_spark.tables import MESSAGES, OUTCOMES, REALLOCATIONS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
@@ -31,6 +33,8 @@ _CHOSE_ANEW: Final = (w.Reallocation.MOVED.value, w.Reallocation.STILL_FAVOURED.
 _TOLD: Final = (w.TO_CHANNEL, w.TO_XMITQ, w.TO_QMGR, w.TO_OBJECT, w.TO_CLUSTER)
 SYSTEM_PREFIX: Final = "SYSTEM."
 _IS_NAMED: Final = "is_named"
+_PUT_FROM: Final = "put_from"
+_LAST: Final = "last"
 _MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
 _ASKED: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 _EFFECTIVE: Final = {
@@ -109,34 +113,38 @@ def _placed(named: DataFrame, places: DataFrame | None) -> DataFrame:
     )
 
 
-def unsent(outcomes: DataFrame, waits: WhoWaits, at: int) -> DataFrame:
+def unsent(outcomes: DataFrame, waits: Mapping[Sender, WhoWaits], at: int) -> DataFrame:
     """Those that wait at a moment, and those put later.
 
     Args:
-        outcomes: `waiting_outcomes` of one channel.
-        waits: which wait.
+        outcomes: `waiting_outcomes` of some channels.
+        waits: which wait, for each of them.
         at: the moment, in microseconds.
     """
-    is_later = F.col(PUT_AT) > at
-    if waits.last is not None:
-        ranked = from_the_end(outcomes, at)
-        return ranked.where(is_later | (F.col(RANK) <= waits.last)).drop(RANK)
-    if waits.put_from is not None:
-        return outcomes.where(F.col(PUT_AT) >= waits.put_from)
-    return outcomes if waits.is_known else outcomes.where(is_later)
+    told = [(*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()]
+    of = f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint"
+    limits = F.broadcast(frame_from_rows(outcomes.sparkSession, told, of))
+    rows = outcomes.join(limits, [c.QMGR, c.CHANNEL])
+    is_unsent = F.col(_PUT_FROM).isNull() | (F.col(PUT_AT) >= F.col(_PUT_FROM))
+    if any(x.last is not None for x in waits.values()):
+        rows = from_the_end(rows, at)
+        is_among_last = (F.col(PUT_AT) > at) | (F.col(RANK) <= F.col(_LAST))
+        is_unsent = F.when(F.col(_LAST).isNull(), is_unsent).otherwise(is_among_last)
+    return rows.where(is_unsent).select(*outcomes.columns)
 
 
 def from_the_end(outcomes: DataFrame, at: int) -> DataFrame:
-    """Number what goes by one channel from its end, as a backlog counts it.
+    """Number what goes by each channel from its end, as a backlog counts it.
 
     Args:
-        outcomes: `waiting_outcomes` of one channel.
+        outcomes: `waiting_outcomes` of some channels.
         at: a moment, in microseconds; what was put later is numbered by itself.
 
     Grain: one row per row, with `rank`, from 1.
     """
     order = (c.PUT_SEQ, c.MESSAGE_ID, w.MESSAGE_KEY, w.DUPLICATE)
-    newest = Window.partitionBy(F.col(PUT_AT) > at).orderBy(*(F.desc(x) for x in order))
+    together = Window.partitionBy(c.QMGR, c.CHANNEL, F.col(PUT_AT) > at)
+    newest = together.orderBy(*(F.desc(x) for x in order))
     return outcomes.withColumn(RANK, F.row_number().over(newest))
 
 

@@ -114,7 +114,7 @@ def simulate(lake: Lake, request: SwitchRequest, ladder: Ladder) -> SwitchSummar
     lake.create((*WRITTEN, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
     switch_id = uuid.uuid4().hex
     asked = _stop(request)
-    waits = who_waits_at(lake, asked, ladder.semantics.edition)
+    (waits,) = who_waits_at(lake, [asked], ladder.semantics.edition)
     all_of_it = _messages(lake, request, waits, ladder).groupBy()
     with persisted(all_of_it.applyInArrow(playing(request), BLOCK_SCHEMA)) as blocks:
         said = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
@@ -157,11 +157,11 @@ def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: Ladde
     `arrived_at` in microseconds, `is_later` where that is after the start, `goes` where balancing
     takes it away, `to_xmitq` the queue that it then goes to.
     """
-    pair = [(request.qmgr, request.association.channel)]
-    channels = frame_from_rows(lake.spark, pair, "qmgr string, channel string")
+    sender, at = (request.qmgr, request.association.channel), request.looked_at
+    channels = frame_from_rows(lake.spark, [sender], "qmgr string, channel string")
     arrived = F.coalesce(MOVED_AT, F.unix_micros(c.PUT_TIME))
     found = (
-        unsent(waiting_outcomes(lake, channels, request.looked_at), waits, request.looked_at)
+        unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)
         .select(c.PUT_SEQ, c.MESSAGE_ID, w.ARRIVED_AT, w.MESSAGE_KEY, w.DUPLICATE)
         .withColumn(IS_LATER, F.col(w.ARRIVED_AT) > request.pace.start)

@@ -288,7 +288,7 @@ class _Fates:
         if waits is None:
             told = (self.wanted.since, self.wanted.backlog)
             event = ChannelEvent(qmgr, channel, "STOPPED", self.wanted.at, *told)
-            waits = self.waits[qmgr, channel] = who_waits_at(self.lake, event, self.edition)
+            waits = self.waits[qmgr, channel] = who_waits_at(self.lake, [event], self.edition)[0]
         place = place.told_by(waits)
         if waits.last is not None:
             rank, known = self._from_the_end(place)
