@@ -18,7 +18,6 @@ from clwl_spark.cli.where import wanted_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import tell_nobody
-from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.conform import match
 from clwl_spark.studies.conform.find import LOOKED_INTO, conform
@@ -123,7 +122,7 @@ def whereabouts(lake: Lake, message: str, options: WhereOptions) -> pd.DataFrame
 
 
 def separated(
-    lake: Lake, snapshot_id: str, qmgr: str, objects: str | Sequence[str], limit: int
+    rules: Rules, snapshot_id: str, qmgr: str, objects: str | Sequence[str], limit: int
 ) -> pd.DataFrame:
     """Channels with their transmission queues, and who is behind whom on them.
 
@@ -134,7 +133,7 @@ def separated(
         raise UsageError(f"limit {limit}: ask for at least one row")
     names = [objects] if isinstance(objects, str) else objects
     question = SeparationQuestion(snapshot_id, qmgr, names, limit)
-    found = separation_of(lake, question, Ladder(semantics_of(lake)))
+    found = separation_of(rules.lake, question, rules.ladder(""))
     frame = pd.DataFrame(found.lines)
     frame.attrs = {"lines": found.lines_total, "queues": list(found.queues)}
     return frame

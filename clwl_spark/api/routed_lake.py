@@ -129,7 +129,7 @@ class RoutedLake:
             One row per channel with its transmission queue, those that carry the most queues'
             messages first, of `attrs["lines"]`; `attrs["queues"]` has who is behind whom.
         """
-        return separated(self.tables, self._chosen(snapshot), qmgr, objects, limit)
+        return separated(self._rules, self._chosen(snapshot), qmgr, objects, limit)
 
     @releasing()
     def load(self, *paths: str | Path, **options: Unpack[LoadOptions]) -> LoadSummary:

@@ -10,10 +10,8 @@ from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.new_host.needs import DESIGN_TEXTS
 from clwl_spark.studies.new_host.run import NewHost, new_host
@@ -39,7 +37,7 @@ def run(common: Common, options: AdviseWords) -> int:
     own = {"exit": options.exit}
     with at_work("advise", common, own, needs=SNAPSHOTS.name) as work:
         snapshot_id = asked_snapshot(work.lake, options)
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.ladder()
         if wanted is None:
             _show_new_host(work, options, snapshot_id, ladder)
             return 0

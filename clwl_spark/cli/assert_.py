@@ -11,9 +11,6 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import asked_snapshot, at_work
 from clwl_spark.cli.written import write_whole
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.trace.trace import network_of
 from clwl_spark.tables import SNAPSHOTS
@@ -25,7 +22,7 @@ def run(common: Common, options: AssertWords) -> int:
     own = {"exit": options.exit}
     with at_work("assert", common, own, needs=SNAPSHOTS.name) as work:
         snapshot_id = asked_snapshot(work.lake, options)
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.ladder()
         network = network_of(work.lake, snapshot_id, {}, checkpoint)
         with work.screen.progress("assert") as tell:
             tell("assertions", 0, len(assertions))

@@ -8,7 +8,6 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, asked_snapshot, at_work
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.explain.rendering import render
 from clwl_spark.studies.explain.request import UNKNOWN_NAMES, ExplainRequest, Explanation, explain
 from clwl_spark.tables import columns as c
@@ -59,7 +58,7 @@ def explain_request(options: ExplainWords, work: Work) -> ExplainRequest:
         via=options.via,
         bind=options.bind,
         scope=options.scope,
-        semantics=work.settings.wanted.or_those(semantics_of(work.lake)),
+        semantics=work.semantics(),
         exit_function=load_exit(work.settings.exit),
         empty_history=options.empty_history,
     )

@@ -11,10 +11,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via, reason_text
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.request import UNKNOWN_NAMES
 from clwl_spark.studies.insights import Insights, insights
@@ -32,7 +29,7 @@ def run(common: Common, options: InsightsWords) -> int:
     own = {"exit": options.exit}
     with at_work("insights", common, own, needs=SNAPSHOTS.name, reads=ROUTED) as work:
         snapshot_id = asked_snapshot(work.lake, options)
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id], checkpoint)
         with work.screen.progress("insights") as tell:
             tell("requests", 0, 1)

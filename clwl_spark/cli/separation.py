@@ -4,7 +4,6 @@ from clwl_spark.cli.commands.separation import SeparationWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import asked_snapshot, at_work
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.separation.rendering import render
 from clwl_spark.studies.separation.separation import SeparationQuestion, separation_of
 from clwl_spark.tables import SNAPSHOTS
@@ -17,7 +16,7 @@ def run(common: Common, options: SeparationWords) -> int:
         question = SeparationQuestion(
             snapshot_id, options.qmgr or "", options.objects, options.limit
         )
-        found = separation_of(work.lake, question, Ladder(semantics_of(work.lake)))
+        found = separation_of(work.lake, question, Ladder(work.semantics()))
         work.screen.document(found.to_json())
         work.screen.show(render(found))
     return 0

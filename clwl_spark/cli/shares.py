@@ -13,10 +13,8 @@ from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import Balance, alike, balance
@@ -36,7 +34,7 @@ def run(common: Common, options: SharesWords) -> int:
     own = {"exit": options.exit}
     with at_work("shares", common, own, needs=SNAPSHOTS.name, reads=ROUTED) as work:
         snapshot_id = asked_snapshot(work.lake, options)
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id])
         if options.traffic:
             _show_traffic(work, snapshot_id, ladder)

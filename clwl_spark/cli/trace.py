@@ -10,7 +10,6 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.topics.strings import check_topic_string
 from clwl_spark.studies.trace.places import Place
 from clwl_spark.studies.trace.rendering import render
@@ -47,7 +46,7 @@ def read_links(texts: Sequence[str]) -> dict[tuple[str, str], str]:
 
 
 def _request(options: TraceWords, work: Work, links: dict[tuple[str, str], str]) -> TraceRequest:
-    semantics = work.settings.wanted.or_those(semantics_of(work.lake))
+    semantics = work.semantics()
     return TraceRequest(
         place=Place(
             options.qmgr,

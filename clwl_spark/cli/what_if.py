@@ -12,14 +12,11 @@ from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import of_lake
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
-from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_from, traffic_of_lake
 from clwl_spark.studies.sweep.outages import Outage, Part
 from clwl_spark.studies.sweep.survival import (
@@ -187,7 +184,7 @@ def _sweep(work: Work, options: WhatIfWords, snapshot_id: str) -> None:
     """Take everything away, one after the other."""
     lake = work.lake
     topology = consistent_topology(lake, [snapshot_id])
-    ladder = Ladder(semantics_of(lake), load_exit(work.settings.exit))
+    ladder = work.ladder()
     puts = [_puts(words) for words in options.puts]
     known = names_defined(topology) if puts else frozenset()
     for put in puts:

@@ -13,6 +13,7 @@ from pyspark.logger import PySparkLogger
 from pyspark.sql import SparkSession
 from rich.text import Text
 
+from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.cli.failures import refusals_named
 from clwl_spark.cli.lineage import lineage_of
 from clwl_spark.cli.moments import moment_of
@@ -29,10 +30,13 @@ from clwl_spark.delta.sessions import (
 )
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.logs import LogFormat, Loudness, configure_logs
+from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.fitness import Waiting, waiting_messages
 from clwl_spark.routing.engines.workers import start_soon
+from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import SERVERLESS, Settings, read_settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.embedded import without_panic_texts
 from clwl_spark.spark.limits import limit
 from clwl_spark.spark.local_settings import SMALL_WORK
@@ -65,6 +69,14 @@ class Work:
         place = self.settings.lake or self.settings.catalog or self.lake.root
         option = "--catalog" if self.lake.in_catalog else "--lake"
         return shlex.join(["clwl", name, option, place, *words])
+
+    def semantics(self) -> Semantics:
+        """By which a question about a snapshot is answered: the settings', else the lake's."""
+        return self.settings.wanted.or_those(semantics_of(self.lake))
+
+    def ladder(self) -> Ladder:
+        """The rules of these semantics, with the exit of the settings."""
+        return Ladder(self.semantics(), load_exit(self.settings.exit))
 
 
 @dataclass(frozen=True, slots=True)

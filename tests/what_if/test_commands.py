@@ -4,8 +4,12 @@ import json
 from xml.etree import ElementTree as ET
 
 import pytest
+from lakes import lake_with
+from small_worlds import NOON, queue, rcvr
+from topology_frames import frames
 
 from clwl_spark.cli import main
+from clwl_spark.snapshots.write import Snapshot, write_snapshot
 
 
 @pytest.fixture
@@ -218,3 +222,24 @@ def test_files_of_no_facts_are_bad_input(refused, tmp_path):
     assert "none.yml" in refused("assert", str(tmp_path / "none.yml"))
     (tmp_path / "facts.yml").write_text('assertions:\n  - "shares(Q from A)"\n')
     assert "facts.yml" in refused("assert", str(tmp_path))
+
+
+# ---- the algorithm of the settings -------------------------------------------------------------
+
+
+def test_predictions_follow_the_algorithm_of_the_settings(spark, tmp_path, capsys):
+    """The instance of the highest rank is put-disabled: 2268 by v9, the other two by v7."""
+    own = lake_with(spark, tmp_path / "lake", ["snapshots"])
+    rows = [rcvr(x) for x in ("APP", "QM1", "QM2", "QM3")]
+    rows += [queue("QM1", "Q", "K", clwlrank=5, put_enabled=False)]
+    rows += [queue(x, "Q", "K") for x in ("QM2", "QM3")]
+    write_snapshot(own, Snapshot("S1", NOON, "test"), frames(spark, *rows, snapshot_id="S1"))
+    facts = tmp_path / "facts.yml"
+    facts.write_text("assertions:\n  - reason(Q from APP) = 0\n")
+
+    def call(*words):
+        assert main([*words, "--lake", own.root, "--set", "algorithm=v7", "--json"]) == 0
+        return json.loads(capsys.readouterr().out)
+
+    assert call("assert", str(facts))["snapshot_id"] == "S1"
+    assert call("shares", "--from", "APP", "--object", "Q")["requests"][0]["reason"] == 0
