@@ -19,7 +19,7 @@ from clwl_spark.snapshots.defined import check_qmgr, names_defined
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import balance
-from clwl_spark.studies.shares.expected import SHARE
+from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_from, traffic_of_lake
 from clwl_spark.studies.sweep.outages import Part
 from clwl_spark.studies.sweep.survival import Survival, copies_of, survivals
@@ -102,8 +102,9 @@ def traffic_shares_of(lake: Lake, snapshot_id: str, ladder: Ladder) -> TrafficSh
     topology = consistent_topology(lake, [snapshot_id], checkpoint)
     base = base_of(traffic_of_lake(lake, snapshot_id), topology, ladder)
     ends = base.ends.withColumn(EXPECTED, F.col(MESSAGES_OF) * F.col(SHARE))
+    ends = ends.withColumn(c.CHANNEL, taken_channel())
     goes = ends.where(F.col(c.REASON) == 0)
-    remote = goes.where(~F.col(c.IS_LOCAL) & F.col(c.CHANNEL).isNotNull())
+    remote = goes.where(F.col(c.CHANNEL).isNotNull())
     return TrafficShares(
         _messages(base.plans),
         _expected(goes, (c.DEST_QMGR,)),

@@ -3,6 +3,8 @@
 import pandas as pd
 import pytest
 from api.api_worlds import WORLD
+from small_worlds import messages, queue, rcvr, tables
+from waiting_worlds import routed_lake
 
 import clwl_spark as cw
 from clwl_spark.errors import IngestError, InputError, MissingLakeError, UsageError
@@ -47,6 +49,19 @@ def test_traffic_is_that_of_the_messages(lake):
     assert channels == pytest.approx({"TO.QM1": 7, "TO.QM2": 6})
     assert found.by_queue_manager["share"].sum() == pytest.approx(1)
     assert found.by_request["expected"].sum() == pytest.approx(14)
+
+
+def test_traffic_that_stays_takes_no_channel(spark, tmp_path):
+    """As in outcomes and in `clwl shares --traffic`, whichever of its CLUSRCVRs is chosen."""
+    world = tables(
+        rcvr("QM1"), rcvr("QM1", channel="SLOW.QM1"), rcvr("QM2"),
+        queue("QM1", "Q", "K", clwluseq="ANY"), queue("QM2", "Q", "K"),
+    )  # fmt: skip
+    own = routed_lake(spark, tmp_path / "lake", world, messages(3, "QM1", "Q"))
+    found = cw.lake(own.root).traffic_shares().by_request
+    assert found["dest_qmgr"].tolist() == ["QM1", "QM2"]
+    assert found["expected"].tolist() == pytest.approx([2, 1])
+    assert found["channel"].isna().tolist() == [True, False]
 
 
 def test_a_change_is_told_in_a_sentence_and_frames(lake):
