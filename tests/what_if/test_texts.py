@@ -178,8 +178,14 @@ def test_a_queue_manager_to_which_nobody_has_a_channel_ends_as_well():
     ],
 )
 def test_a_change_finds_channels_as_those_before_left_them(words, status):
-    shown_last = texts(*words).of_qmgr["QM1"].split("CHANNEL(TO.QM2)")[-1]
-    assert f" STATUS({status}) " in shown_last
+    """The last status alone is shown: two of one channel in a text contradict one another."""
+    _, shown_once = texts(*words).of_qmgr["QM1"].split("CHANNEL(TO.QM2)")
+    assert f" STATUS({status}) " in shown_once
+
+
+def test_a_receiver_that_is_stopped_and_started_has_one_status():
+    found = texts("STOP CHANNEL(TO.QM1) ON QM1", "START CHANNEL(TO.QM1) ON QM1")
+    assert found == texts("START CHANNEL(TO.QM1) ON QM1")
 
 
 def test_a_channel_that_is_stopped_stays_so_when_a_queue_manager_ends_or_a_receiver_starts():
@@ -188,7 +194,7 @@ def test_a_channel_that_is_stopped_stays_so_when_a_queue_manager_ends_or_a_recei
     for verb in ("STOP", "START"):
         assert "QM3" not in texts(f"{verb} CHANNEL(TO.QM2) ON QM2").of_qmgr
     started = texts("START CHANNEL(TO.QM2) ON QM3", "ENDMQM QM2").of_qmgr["QM3"]
-    assert started.split("CHANNEL(TO.QM2)")[-1].count("STATUS(RETRYING)") == 1
+    assert "CHANNEL(TO.QM2) CHLTYPE(CLUSSDR)\n   RQMNAME(QM2) STATUS(RETRYING)" in started
 
 
 @pytest.mark.parametrize(

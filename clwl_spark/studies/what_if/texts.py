@@ -91,13 +91,18 @@ class _Written:
     Attributes:
         owners: as `Known.owners`; of queues and topics after the changes.
         senders: as `Known.senders`, after the changes.
-        lines: queue manager -> lines of its text.
+        lines: queue manager -> its commands.
+        shown: queue manager -> (channel, type, other end) -> the last status: a text that has
+            two of one channel contradicts itself.
         down: queue managers that have ended.
     """
 
     owners: dict[tuple[str, str], frozenset[str]]
     senders: dict[tuple[str, str, str], tuple[str, str]]
     lines: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    shown: dict[str, dict[tuple[str, str, str], str]] = field(
+        default_factory=lambda: defaultdict(dict)
+    )
     down: set[str] = field(default_factory=set)
 
     def define(self, change: Definition, places: Sequence[str]) -> None:
@@ -122,7 +127,7 @@ class _Written:
         self.senders[sender, channel, owner] = (status, xmitq)
         of_queue = f" XMITQ({xmitq})" if xmitq else ""
         body = f"CHANNEL({channel}) CHLTYPE(CLUSSDR)\nRQMNAME({owner}) STATUS({status}){of_queue}"
-        self.lines[sender].append(_status(body))
+        self.shown[sender][channel, "CLUSSDR", owner] = _status(body)
 
 
 def texts_of(changes: Sequence[Change], known: Known) -> Texts:
@@ -145,6 +150,8 @@ def texts_of(changes: Sequence[Change], known: Known) -> Texts:
             _set_channel(change, now, written)
         else:
             _end(change, now, written)
+    for qmgr, statuses in written.shown.items():
+        written.lines[qmgr] += statuses.values()
     texts = {
         qmgr: f"Starting MQSC for queue manager {qmgr}.\n" + "".join(f"{x}\n" for x in own)
         for qmgr, own in written.lines.items()
@@ -222,7 +229,7 @@ def _set_receiver(change: ChannelState, owner: str, known: Known, written: _Writ
     own = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
     for other in sorted(known.receiving.get((owner, change.channel), frozenset()).union(senders)):
         body = f"{own}\nRQMNAME({other or ' '}) STATUS({change.status})"
-        written.lines[owner].append(_status(body))
+        written.shown[owner][change.channel, "CLUSRCVR", other] = _status(body)
     status = change.status if change.status == "RUNNING" else _RETRYING
     for sender in senders:
         if _tier(known, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
