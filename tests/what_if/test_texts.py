@@ -174,6 +174,7 @@ def test_a_queue_manager_to_which_nobody_has_a_channel_ends_as_well():
         (("STOP CHANNEL(TO.QM2) ON QM1", "START CHANNEL(TO.QM2) ON QM1"), "RUNNING"),
         (("STOP CHANNEL(TO.QM2)", "START CHANNEL(TO.QM2)", "ENDMQM QM2"), "RETRYING"),
         (("ENDMQM QM2", "START CHANNEL(TO.QM2) ON QM1"), "RETRYING"),
+        (("STOP CHANNEL(TO.QM2) ON QM2", "START CHANNEL(TO.QM2) ON QM1"), "RETRYING"),
         (("ENDMQM QM2", "STOP CHANNEL(TO.QM2) STATUS(INACTIVE) ON QM1"), "RETRYING"),
     ],
 )

@@ -95,6 +95,7 @@ class _Written:
         shown: queue manager -> (channel, type, other end) -> the last status: a text that has
             two of one channel contradicts itself.
         down: queue managers that have ended.
+        receivers: (queue manager, channel) -> the status that a change gave its CLUSRCVR.
     """
 
     owners: dict[tuple[str, str], frozenset[str]]
@@ -104,6 +105,7 @@ class _Written:
         default_factory=lambda: defaultdict(dict)
     )
     down: set[str] = field(default_factory=set)
+    receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
     def define(self, change: Definition, places: Sequence[str]) -> None:
         """A command on some queue managers; those after it find what it defines or deletes."""
@@ -120,9 +122,10 @@ class _Written:
             self.owners[key] = there.difference(places)
 
     def show(self, sender: str, channel: str, owner: str, status: str) -> None:
-        """A CLUSSDR's status as DISPLAY CHSTATUS shows it; none runs to what is down."""
+        """A CLUSSDR's status as DISPLAY CHSTATUS shows it; none runs to what is down or stopped."""
         _, xmitq = self.senders.get((sender, channel, owner), ("", ""))
-        if owner in self.down and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
+        is_closed = owner in self.down or self.receivers.get((owner, channel)) == "STOPPED"
+        if is_closed and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
             status = _RETRYING
         self.senders[sender, channel, owner] = (status, xmitq)
         of_queue = f" XMITQ({xmitq})" if xmitq else ""
@@ -225,6 +228,7 @@ def _set_receiver(change: ChannelState, owner: str, known: Known, written: _Writ
 
     A CLUSSDR that is stopped, or the like, stays so, also when the CLUSRCVR is started.
     """
+    written.receivers[owner, change.channel] = change.status
     senders = known.see(owner)
     own = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
     for other in sorted(known.receiving.get((owner, change.channel), frozenset()).union(senders)):
