@@ -82,6 +82,13 @@ def test_changes_of_one_queue_manager_keep_their_order():
     assert sorted(found.of_qmgr) == ["QM1", "QM2", "QM3"]
 
 
+def test_a_new_receiver_is_altered_where_it_was_defined():
+    words = ("DEFINE CHANNEL(NEW) CHLTYPE(CLUSRCVR) ON QM3", "ALTER CHANNEL(NEW) CLWLWGHT(9)")
+    assert texts(*words).of_qmgr["QM3"].endswith("ALTER CHANNEL(NEW) CLWLWGHT(9)\n")
+    with pytest.raises(NothingHitError, match="no queue manager defines channel NEW"):
+        texts(words[0].replace("CLUSRCVR", "CLUSSDR"), words[1])
+
+
 def test_a_change_finds_what_those_before_it_define_and_delete():
     found = texts("DEFINE QLOCAL(NEW) ON QM3", "ALTER QLOCAL(NEW) CLWLPRTY(2)")
     assert found.of_qmgr["QM3"].splitlines()[1:] == [

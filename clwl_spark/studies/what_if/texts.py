@@ -89,7 +89,7 @@ class _Written:
     """What the changes up to one come to; each adds to it.
 
     Attributes:
-        owners: as `Known.owners`; of queues and topics after the changes.
+        owners: as `Known.owners`; of queues, topics and new CLUSRCVRs after the changes.
         senders: as `Known.senders`, after the changes.
         lines: queue manager -> its commands.
         shown: queue manager -> (channel, type, other end) -> the last status: a text that has
@@ -113,9 +113,10 @@ class _Written:
             self.lines[qmgr].append(change.text)
         key = (_NAMED_KINDS.get(change.command.kind, ""), change.command.name)
         # A CLUSRCVR is one by more than its name: `Known.with_channels_of`.
-        if key[0] in ("", "channel"):
-            return
+        is_receiver = change.command.attributes.get("CHLTYPE", "").upper() == "CLUSRCVR"
         there = self.owners.get(key, frozenset())
+        if not key[0] or (key[0] == "channel" and (there or not is_receiver)):
+            return
         if change.command.verb == "DEFINE":
             self.owners[key] = there.union(places)
         elif change.command.verb == "DELETE":
