@@ -12,12 +12,14 @@ from topology_frames import frames
 from worlds import frame
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.run import route
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots.inspection import STATE
 from clwl_spark.snapshots.write import Snapshot, write_snapshot
 from clwl_spark.studies.what_if.changed import changed_by_words, changed_to
+from clwl_spark.studies.what_if.new_hosts import hosts_added
 from clwl_spark.studies.what_if.run import what_if
 from clwl_spark.studies.what_if.texts import NothingHitError
 from clwl_spark.studies.what_if.words import understood
@@ -377,3 +379,14 @@ def test_a_null_of_another_programs_definition_is_passed_on_as_the_default(spark
     seen = changed(own, "ALTER CHANNEL(TO.QM2) CHLTYPE(CLUSRCVR) NETPRTY(7) ON QM2").after["queues"]
     (row,) = seen.where("observer = 'QM1'").collect()
     assert (row["put_enabled"], row["clwlrank"], row["clwlprty"]) == (False, 4, 3)
+
+
+def test_a_new_host_may_be_the_only_one_that_puts_to_its_queue(lake, tmp_path):
+    """The snapshot before has no such queue manager, so that there is no way to look at."""
+    script = tmp_path / "change.mqsc"
+    script.write_text(
+        "Starting MQSC for queue manager DEPOT3.\nDEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT)\n"
+    )
+    sides = changed_by_words(lake, "demo", [], [script])
+    puts = [{"qmgr": "DEPOT3", "object_name": "PARCEL.BOOK", "object_qmgr": "", "before": 0}]
+    assert hosts_added(lake, "demo", sides, puts, Ladder()) == []

@@ -10,6 +10,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.snapshots.defined import UnknownQueueManagerError
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.studies.new_host.run import NewHost, new_host
 from clwl_spark.studies.trace.places import Place
@@ -42,7 +43,7 @@ def hosts_added(
             continue
         try:
             found.append(new_host(lake, place, host, snapshot_id, ladder, tries=False))
-        except UsageError:
+        except (UsageError, UnknownQueueManagerError):
             continue  # its messages come to no queue as it is: the tables say so
     return found
 
