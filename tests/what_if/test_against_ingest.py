@@ -12,6 +12,7 @@ from topology_frames import frames
 from worlds import frame
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import InputError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.run import route
@@ -303,6 +304,22 @@ def test_a_channel_fails_that_an_earlier_change_defines(
     found = {x["qmgr"]: x["status"] for x in new if x["channel"] == "FREIGHT.DEPOT1.B"}
     assert found["SHOP1"] == status
     assert set(found.values()) == {status}
+
+
+def test_channels_are_stopped_and_started_by_a_script_as_by_words(lake, tmp_path):
+    """What is no cluster's channel has no say; STOP CHANNEL names no queue manager by itself."""
+    commands = (
+        "STOP CHANNEL(FREIGHT.DEPOT1) IGNSTATE(YES)\nSTOP CHL(FREIGHT.DEPOT2)\n"
+        "START CHANNEL(FREIGHT.DEPOT2)\nSTART CHANNEL(APP.SVRCONN)\n"
+    )
+    script = tmp_path / "change.mqsc"
+    script.write_text(f"Starting MQSC for queue manager SHOP1.\n{commands}")
+    rows = changed_by_words(lake, "demo", [], [script]).after["channel_status"].collect()
+    status = {x["channel"]: x["status"] for x in rows if x["qmgr"] == "SHOP1"}
+    assert (status["FREIGHT.DEPOT1"], status["FREIGHT.DEPOT2"]) == ("STOPPED", "RUNNING")
+    script.write_text(commands)
+    with pytest.raises(InputError, match="Starting MQSC for queue manager"):
+        changed_by_words(lake, "demo", [], [script])
 
 
 def test_words_find_what_a_script_defines(lake, tmp_path):

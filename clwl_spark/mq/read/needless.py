@@ -24,6 +24,10 @@ _CHANNELS: Final = {
 _CHLTYPE: Final = re.compile(r"(?:[^']|'[^']*+')*?\bCHLTYPE\s*\(\s*'?(\w+)", re.IGNORECASE)
 """The first one outside of quotes."""
 _ACTING: Final = {"REFRESH": "REFRESH", "REF": "REFRESH", "RESET": "RESET"}
+OPERATING: Final = frozenset(
+    f"{verb} {word}" for verb in ("STOP", "START", "STA") for word in ("CHANNEL", "CHL")
+)
+"""How commands begin that stop or start a channel."""
 _SYNONYMS: Final = {"CHL": "CHANNEL"}
 _ASKING: Final = frozenset({"DIS", "DISPLAY", *ENDS})
 

@@ -213,6 +213,7 @@ class TextState:
         unread: kinds of displayed objects of which one could not be used.
         authorities: what is said of authority records, in order.
         actions: REFRESH and RESET commands, in order.
+        operated: STOP and START CHANNEL, in order; they give no row.
     """
 
     qmgr: str
@@ -226,6 +227,7 @@ class TextState:
     unread: set[str] = field(default_factory=set)
     authorities: list[AuthorityChange] = field(default_factory=list)
     actions: list[Script] = field(default_factory=list)
+    operated: list[Script] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

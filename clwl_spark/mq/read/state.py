@@ -9,8 +9,9 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.authorities import displayed
 from clwl_spark.mq.read.changes import carry_out
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD, OTHER_OBJECTS, SHOWN
+from clwl_spark.mq.read.mqsc import command_words
 from clwl_spark.mq.read.naming import Section
-from clwl_spark.mq.read.needless import action_of
+from clwl_spark.mq.read.needless import OPERATING, action_of
 from clwl_spark.mq.read.records import (
     IN_PART,
     SHOWN_TEXT,
@@ -71,6 +72,8 @@ def gather(
                     _show(state, event)
                 elif action_of(event.text):
                     state.actions.append(event)
+                elif " ".join(command_words(event.text)) in OPERATING:
+                    state.operated.append(event)
                 else:
                     carry_out(state, event, dump=dump)
             except PieceRefusedError as error:

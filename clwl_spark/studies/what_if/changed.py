@@ -17,12 +17,13 @@ from clwl_spark.errors import InputError
 from clwl_spark.logs import tell_nobody
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.snapshots.inspection import STATE
-from clwl_spark.snapshots.reading import sources_of
+from clwl_spark.snapshots.reading import Sources, sources_of
 from clwl_spark.snapshots.settled import settle_files
 from clwl_spark.snapshots.views import DEFAULTS
 from clwl_spark.studies.what_if.lakes import ChangedLake
 from clwl_spark.studies.what_if.nulls import with_defaults_told
 from clwl_spark.studies.what_if.passed_on import passed_on
+from clwl_spark.studies.what_if.scripts import channel_states, is_of_cluster
 from clwl_spark.studies.what_if.texts import Known, NothingHitError, Texts, texts_of
 from clwl_spark.studies.what_if.words import Change, ChannelState, Definition, QmgrDown
 from clwl_spark.tables import TABLES, Table
@@ -68,8 +69,11 @@ def changed_by_words(
     as_it_is = tables_of(lake, snapshot_id)
     told = _Base(lake, snapshot_id, as_it_is).with_tables(with_defaults_told(as_it_is))
     # Words that say otherwise than a script come later; as one of its files they contradict it.
-    base = told.after(scripts) if scripts else told
-    texts = texts_of(changes, _found(base, changes))
+    sources = sources_of(scripts) if scripts else None
+    operated = list(channel_states(sources)) if sources else []
+    base = told.after(sources) if sources else told
+    found = _found(base, [*operated, *changes])
+    texts = texts_of([*(x for x in operated if is_of_cluster(x, found)), *changes], found)
     if not texts.of_qmgr and not scripts:
         return _checked(Sides(as_it_is, as_it_is, texts.down))
     after = base.with_texts(texts)
@@ -84,14 +88,14 @@ class _Base:
     snapshot_id: str
     tables: Tables
 
-    def after(self, files: Sequence[Path]) -> "_Base":
+    def after(self, files: Sources) -> "_Base":
         """The same when files are carried out.
 
         Raises:
             InputError: MQ would refuse a piece.
         """
         own = self.snapshot_id
-        outcome = settle_files(self.lake, sources_of(files), own, own, tell_nobody)
+        outcome = settle_files(self.lake, files, own, own, tell_nobody)
         if outcome.rejects:
             told = "; ".join(
                 f"{x.text.strip() or x.file}: {x.reason}" for x in outcome.rejects[:_SHOWN]
@@ -120,7 +124,7 @@ class _Base:
             for number, text in enumerate(texts.of_qmgr.values()):
                 files.append(Path(folder) / f"change{number}.mqsc")
                 files[-1].write_text(text, encoding="utf-8")
-            return self.after(files).tables
+            return self.after(sources_of(files)).tables
 
 
 def _found(base: _Base, changes: Sequence[Change]) -> Known:

@@ -24,7 +24,7 @@ EVERYWHERE: Final = "*"
 _NAME: Final = r"(?:'[^']*'|[\w./%]+)"
 _ON: Final = re.compile(rf"\s+ON\s+(?:QMGR\s*)?\(?\s*({_NAME}|\*)\s*\)?\s*;?\s*$", re.IGNORECASE)
 _CHANNEL: Final = re.compile(
-    rf"(STOP|START)\s+(?:CHANNEL|CHL)\s*\(\s*({_NAME})\s*\)((?:\s*\w+(?:\s*\((?:[^()]|\([^()]*\))*\))?)*)\s*;?\s*$",
+    rf"(STOP|START|STA)\s+(?:CHANNEL|CHL)\s*\(\s*({_NAME})\s*\)((?:\s*\w+(?:\s*\((?:[^()]|\([^()]*\))*\))?)*)\s*;?\s*$",
     re.IGNORECASE,
 )
 _DOWN: Final = re.compile(
@@ -35,7 +35,9 @@ _MEMBERSHIP: Final = re.compile(
 )
 _STOPPED_AS: Final = re.compile(r"STATUS\s*\(\s*(\w+)\s*\)", re.IGNORECASE)
 _TO: Final = re.compile(rf"QMNAME\s*\(\s*({_NAME})\s*\)", re.IGNORECASE)
-_CHANNEL_WORDS: Final = frozenset({"STATUS", "QMNAME", "MODE", "CONNAME", "CHLDISP", "CMDSCOPE"})
+_CHANNEL_WORDS: Final = frozenset(
+    {"STATUS", "QMNAME", "MODE", "CONNAME", "CHLDISP", "CMDSCOPE", "IGNSTATE"}
+)
 _HEADS: Final = (
     *(f"{verb} {word}" for verb in ("ALTER", "DEFINE", "DELETE") for word in sorted(OBJECTS)),
     "SUSPEND QMGR",

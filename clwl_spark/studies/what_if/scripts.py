@@ -1,0 +1,42 @@
+"""Channels that scripts stop and start: no definition changes by it, so ingest passes it over."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from clwl_spark.errors import IngestError
+from clwl_spark.logs import tell_nobody
+from clwl_spark.mq.read.needless import OPERATING
+from clwl_spark.snapshots.reading import Sources, read_here
+from clwl_spark.studies.what_if.texts import Known, NothingHitError, texts_of
+from clwl_spark.studies.what_if.words import ChannelState, understood
+
+
+def channel_states(scripts: Sources) -> Iterator[ChannelState]:
+    """STOP and START CHANNEL of scripts as changes, each on the queue manager of its script.
+
+    Raises:
+        IngestError: a script has them, and names no queue manager.
+        UnknownChangeError: one is not understood.
+    """
+    for reading in read_here(scripts, tell_nobody):
+        if not reading.states and not OPERATING.isdisjoint(reading.needless):
+            raise IngestError(
+                f"{reading.source} stops or starts channels and names no queue manager: begin it "
+                "with the line 'Starting MQSC for queue manager NAME.'"
+            )
+        for state in reading.states:
+            for script in state.operated:
+                # Only of MQTT channels is the type said.
+                if "CHLTYPE" not in script.text.upper():
+                    change = understood(script.text.replace("+QMNAME+", state.qmgr))
+                    if isinstance(change, ChannelState):
+                        yield replace(change, on=change.on or state.qmgr)
+
+
+def is_of_cluster(change: ChannelState, known: Known) -> bool:
+    """Whether the channel is a cluster's; scripts stop and start those of other types, too."""
+    try:
+        texts_of([change], known)
+    except NothingHitError:
+        return False
+    return True
