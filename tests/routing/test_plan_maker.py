@@ -1,5 +1,6 @@
 """A snapshot that changes little: plans are copied but for those it touches, to the same rows."""
 
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -7,10 +8,13 @@ import pytest
 from lakes import lake_with
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
+from small_worlds import NOON, at, message, queue, rcvr, snapshot, tables
+from worlds import put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.plans import plan_maker
 from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.routing.state.resets import judged_pairs
 from clwl_spark.studies.synthetic import GenerateSpec, messages, topology
 
 SPEC = GenerateSpec(messages=3_000, qmgrs=30, queues=60, instances=2, snapshots=2, changed=0.02)
@@ -54,3 +58,19 @@ def test_a_little_change_plans_little_and_says_the_same(
             for lake in (anew, carried)
         ]
         assert rows[0] == rows[1], table
+
+
+def test_a_snapshot_resets_as_it_is_when_the_first_message_comes_to_it(
+    spark: SparkSession, tmp_path: Path
+) -> None:
+    """Until then it may be changed: here it gets a channel after a run that knew of it."""
+    lake = lake_with(spark, tmp_path)
+    world = (rcvr("L"), rcvr("A"), queue("A", "Q", "K"))
+    for name, rows in tables(snapshot("S1"), snapshot("S2", 1), *world, *at("S2", *world)).items():
+        put_rows(lake, name, rows)
+    put_rows(lake, "messages", [message("L", "Q")])
+    route(lake, RouteOptions(engine="embedded"))
+    put_rows(lake, "cluster_channels", tables(*at("S2", rcvr("B")))["cluster_channels"])
+    put_rows(lake, "messages", [message("L", "Q", 2, put_time=NOON + timedelta(hours=2))])
+    route(lake, RouteOptions(engine="embedded"))
+    assert judged_pairs(lake) == {("L", "S2", "S1"): True}

@@ -62,7 +62,7 @@ class PlanMaker:
             LakeStateError: another request has the plan_id of one of them.
         """
         new = self._unplanned(requests)
-        self._make_resets({qmgr for _, qmgr, *_ in requests.values()})
+        self._make_resets(requests.values())
         self._make_heads(new)
         if self.lines.by_head:
             self._make_variants(requests)
@@ -166,13 +166,20 @@ class PlanMaker:
             self._read = consistent_topology(self._lake, sorted(self._read_snapshots), checkpoint)
         return self._read
 
-    def _make_resets(self, qmgrs: Collection[str]) -> None:
-        """Find out, for queue managers that send, which snapshots reset their history."""
+    def _make_resets(self, requests: Iterable[Request]) -> None:
+        """Find out, for queue managers that send, which snapshots reset their history.
+
+        Only of those that their messages have come to (P21): a later one may still be changed.
+        """
+        at = {pin.snapshot_id: position for position, pin in enumerate(self._pins)}
+        reached: dict[str, int] = {}
+        for x in requests:
+            reached[x.qmgr] = max(reached.get(x.qmgr, 0), at.get(x.snapshot_id, 0))
         known = judged_pairs(self._lake)
         for line in self.lines.by_head.values():
-            self._make_resets_along(line, qmgrs, known)
-        wanted = ((x, *pair) for x in sorted(qmgrs) for pair in self._judged_here())
-        new = [x for x in wanted if x not in known]
+            self._make_resets_along(line, reached, known)
+        wanted = ((x, *pair) for x in sorted(reached) for pair in self._judged_here())
+        new = [x for x in wanted if x not in known and at[x[1]] <= reached[x[0]]]
         if not new:
             return
         keep = fitting(len(new))
