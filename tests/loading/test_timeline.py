@@ -434,6 +434,8 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
         ({"queueName": "Q", "clusterNamelist": "NL"}, "namelist of clusters"),
         ({"queueName": "Q", "defBind": "Bind Somehow"}, "defBind 'BIND SOMEHOW' is none of"),
         ({}, "it has no queueName"),
+        ({"queueName": "Q", "clwlQueueRank": 10}, "clwlQueueRank 10 is not in 0 to 9"),
+        ({"queueName": "Q", "clwlQueuePriority": True}, "clwlQueuePriority True is not in 0 to 9"),
     ],
 )
 def test_a_configuration_event_that_cannot_be_used_is_refused(data, why):

@@ -11,6 +11,7 @@ was a capture; of channels and queue managers the rule is that of amqsevt's publ
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from clwl_spark.mq.read.values import RANGES
 from clwl_spark.mq.traffic.records import Document, RecordRefusedError, text
 
 CREATED: Final = "CREATED"
@@ -87,10 +88,16 @@ def _attributes(data: Document) -> Iterator[tuple[str, Any]]:
             yield column, words[word]
     for field, column in _NUMBERS.items():
         if isinstance(data.get(field), int):
-            yield column, data[field]
+            yield column, _number(field, data[field], *RANGES[column])
     for field, column in _NAMES.items():
         if isinstance(data.get(field), str):
             yield column, data[field].rstrip()
+
+
+def _number(field: str, value: int, least: int, most: int) -> int:
+    if isinstance(value, bool) or not least <= value <= most:
+        raise RecordRefusedError(f"{field} {value} is not in {least} to {most}")
+    return value
 
 
 def _named(data: Document, field: str) -> str:
