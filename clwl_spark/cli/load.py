@@ -143,6 +143,11 @@ def _tell_timeline(line: TimelineSummary) -> None:
             f"{line.elsewhere:,} events are of channels that are in no cluster of snapshot "
             f"{line.base}: they change nothing"
         )
+    if line.left:
+        note(
+            f"{line.left:,} events are left to `clwl load --timeline {line.left_to}`: that "
+            f"snapshot takes the place of {line.base} before them"
+        )
     for x in line.clocks[:_SHOWN]:
         note(
             f"the clocks of {x.qmgr} and {x.other} differ: {x.pairs:,} starts of channels between "

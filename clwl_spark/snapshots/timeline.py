@@ -13,7 +13,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.stored_changes import Step
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import Pin, SnapshotHead, snapshot_catalog
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.stored_changes import REMOVED
@@ -67,11 +67,14 @@ class Line:
         root: the whole one.
         last: the last of them; the root where none follows.
         last_from: since when that one is in force.
+        successor: the first valid whole snapshot that comes into force later, before which the line
+            has to end; None = there is none.
     """
 
     root: SnapshotHead
     last: str
     last_from: datetime
+    successor: Pin | None
 
 
 def line_of(lake: Lake, base: str) -> Line:
@@ -93,7 +96,9 @@ def line_of(lake: Lake, base: str) -> Line:
     last = max((x for x in steps.values() if x.root == base), key=_place, default=None)
     name = base if last is None else last.snapshot_id
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
-    return Line(root, name, rows[0][c.VALID_FROM])
+    since = catalog.pins_of([name])[0].valid_from
+    later = (x for x in catalog.pins if x.valid_from > since and x.snapshot_id not in steps)
+    return Line(root, name, rows[0][c.VALID_FROM], next(later, None))
 
 
 def _place(step: Step) -> int:

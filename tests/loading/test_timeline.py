@@ -345,6 +345,22 @@ def test_an_event_behind_the_end_of_the_line_is_a_reject(lake, load, tmp_path):
     assert found["timeline"]["snapshots"] == 0
 
 
+def whole_snapshot(lake, name, seconds):
+    at = START + timedelta(seconds=seconds)
+    put_rows(lake, "snapshots", [{"snapshot_id": name, "valid_from": at, "status": "VALID"}])
+
+
+def test_a_line_ends_where_a_newer_snapshot_comes_into_force(lake, load, tmp_path, capsys):
+    small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
+    whole_snapshot(lake, "T", 200)
+    events = [event(x, "QM1", "TO.QM2", y) for x, y in ((100, "RUNNING"), (200, "STOPPED"))]
+    found = small(lake, load, tmp_path, events)
+    assert (found["timeline"]["last"], found["rejects"]) == ("S@2026-03-02T08:01:40Z", [])
+    assert len(lake.in_memory("status_events")) == 3
+    assert main(["load", "--timeline", "S", "--lake", lake.root]) == 0
+    assert "1 events are left to `clwl load --timeline T`" in capsys.readouterr().err
+
+
 def test_clocks_that_differ_are_told(lake, load, tmp_path):
     events = []
     for at in (10, 400, 900):

@@ -61,6 +61,8 @@ class TimelineSummary:
         elsewhere: events of channels of no cluster of the base.
         last: the last snapshot of the line, and since when it is in force.
         clocks: queue managers whose clocks differ.
+        left: events of the time of a newer snapshot, which are not taken.
+        left_to: that snapshot.
     """
 
     base: str
@@ -70,6 +72,8 @@ class TimelineSummary:
     elsewhere: int
     last: tuple[str, datetime]
     clocks: Sequence[ClockDifference]
+    left: int
+    left_to: str | None
 
     def to_json(self) -> dict[str, Any]:
         """Its part of the document of `clwl load --json`."""
@@ -156,7 +160,8 @@ class Timeline:
         statuses = self._statuses()
         told, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
         definitions = self._definitions(changed)
-        events = sorted([*changed, *told], key=_in_order)
+        successor = self.line.successor
+        events = sorted(filter(self._is_in_time, [*changed, *told]), key=_in_order)
         elsewhere = 0
         for step in _steps(events, self.options.step):
             before, defined = dict(statuses.rows), dict(definitions.rows)
@@ -183,6 +188,8 @@ class Timeline:
             elsewhere=elsewhere,
             last=last,
             clocks=clock_differences(_starts(told), statuses.senders),
+            left=len(told) + len(changed) - len(events),
+            left_to=None if successor is None else successor.snapshot_id,
         )
 
     def write(self) -> None:
@@ -214,6 +221,11 @@ class Timeline:
             rows += new[table.name].to_pylist()
         by_key = {tuple(x[y] for y in table.keys): x for x in rows if self._is_behind(x[AT])}
         return [*by_key.values()]
+
+    def _is_in_time(self, event: Mapping[str, Any]) -> bool:
+        """Whether no newer snapshot has taken the line's place by then."""
+        successor = self.line.successor
+        return successor is None or micros(event[AT]) < successor.valid_from
 
     def _is_behind(self, at: datetime) -> bool:
         if self.line.last == self.line.root.snapshot_id:
