@@ -105,6 +105,21 @@ def _place(step: Step) -> int:
     return step.place
 
 
+def refuse_taken(lake: Lake, moments: Iterable[Moment]) -> None:
+    """Refuse names that snapshots have already: their rows would be there twice.
+
+    Raises:
+        LakeStateError: one has.
+    """
+    there = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
+    for x in moments:
+        if x.snapshot_id in there:
+            raise LakeStateError(
+                f"snapshot '{x.snapshot_id}' of {lake.root} has the name that one of the timeline "
+                "would get; nothing was written: drop it first, with `clwl snapshots --drop`"
+            )
+
+
 def write_moments(lake: Lake, line: Line, moments: Sequence[Moment]) -> None:
     """Write the snapshots that follow a line, in order; those of a killed run are written anew."""
     if not moments:

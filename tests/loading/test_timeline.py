@@ -361,6 +361,14 @@ def test_a_line_ends_where_a_newer_snapshot_comes_into_force(lake, load, tmp_pat
     assert "1 events are left to `clwl load --timeline T`" in capsys.readouterr().err
 
 
+def test_a_line_takes_no_name_that_another_snapshot_has(lake, load, tmp_path):
+    small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
+    whole_snapshot(lake, "S@2026-03-02T08:01:40Z", 900)
+    refused = small(lake, load, tmp_path, [event(100, "QM1", "TO.QM2", "RUNNING")], code=2)
+    assert "snapshot 'S@2026-03-02T08:01:40Z'" in refused
+    assert (len(lake.rows("snapshots")), len(lake.in_memory("status_events"))) == (3, 1)
+
+
 def test_clocks_that_differ_are_told(lake, load, tmp_path):
     events = []
     for at in (10, 400, 900):

@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.configuration import CHANNEL
-from clwl_spark.snapshots.timeline import Line, Moment, line_of, write_moments
+from clwl_spark.snapshots.timeline import Line, Moment, line_of, refuse_taken, write_moments
 from clwl_spark.studies.load.clocks import ClockDifference, clock_differences, out_of_order
 from clwl_spark.studies.load.definitions import TABLE_OF, Definitions
 from clwl_spark.studies.load.files import Refused
@@ -156,6 +156,9 @@ class Timeline:
 
         Args:
             new: rows by table that are loaded now; events that the lake has come before.
+
+        Raises:
+            LakeStateError: a snapshot has the name of one of them already.
         """
         statuses = self._statuses()
         told, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
@@ -177,6 +180,7 @@ class Timeline:
                 at = step[-1][AT]
                 name = f"{self.options.base}@{moment_text(at)}"
                 self._moments.append(Moment(name, at, changes))
+        refuse_taken(self.lake, self._moments)
         last = (self.line.last, self.line.last_from)
         if self._moments:
             last = (self._moments[-1].snapshot_id, self._moments[-1].valid_from)
