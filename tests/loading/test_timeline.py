@@ -343,6 +343,9 @@ def test_an_event_behind_the_end_of_the_line_is_a_reject(lake, load, tmp_path):
     (reject,) = found["rejects"]
     assert "up to which the timeline goes already" in reject["reason"]
     assert found["timeline"]["snapshots"] == 0
+    assert reject["reason"].endswith("load the event in a file of its own")
+    assert main(["snapshots", "--lake", lake.root, "--drop", found["timeline"]["last"]]) == 0
+    assert small(lake, load, tmp_path, events[:1])["timeline"]["snapshots"] == 2
 
 
 def whole_snapshot(lake, name, seconds):

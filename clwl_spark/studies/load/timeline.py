@@ -147,7 +147,8 @@ class Timeline:
         if self.line.last != root.snapshot_id and is_new and event[AT] <= self.line.last_from:
             return (
                 f"it is not after {moment_text(self.line.last_from)}, up to which the timeline "
-                "goes already: drop its snapshots from there on, and load it again"
+                "goes already: drop its snapshots from this event on, and load the event in a file "
+                "of its own"
             )
         return ""
 
