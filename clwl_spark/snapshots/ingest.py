@@ -17,7 +17,7 @@ from clwl_spark.errors import IngestError, LakeStateError
 from clwl_spark.logs import OnProgress, tell_nobody
 from clwl_spark.mq.read import PassedOver, Reject
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.catalog import is_stale, require_snapshots
+from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
 from clwl_spark.snapshots.for_everybody import Disagreement
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
 from clwl_spark.snapshots.reading import Sources, sources_of
@@ -132,7 +132,7 @@ def ingest(
     Raises:
         IngestError: no file, nothing that can be used, a text of which the queue manager is not
             known, or `strict` and a reject; the lake is as it was.
-        InputError: there is no snapshot `base`.
+        InputError: there is no snapshot `base`, or it is half written.
         LakeStateError: routing has used the snapshot, and it would change; it is not made of
             `base`; or `base` has changed, and the snapshot is made of other files, too.
     """
@@ -140,10 +140,7 @@ def ingest(
     if lake.in_catalog:  # which may refuse to make tables: better now than when all is read
         lake.create([SNAPSHOTS])
     old = _known(lake, snapshot_id)
-    base = None
-    if options.base is not None:
-        require_snapshots(lake, options.base)
-        base = _known(lake, options.base)
+    base = None if options.base is None else _base(lake, options.base, old)
     work = _Work(lake, sources, snapshot_id, options.strict, tell or tell_nobody)
     earlier = options.base or (snapshot_id if old else None)
     outcome, inspection, rebuilt = _inspected(work, earlier, old, base)
@@ -297,6 +294,13 @@ def _known(lake: Lake, snapshot_id: str) -> _Known | None:
             base_loaded_at=_moment(row[c.BASE_LOADED_AT]),
         )
     return None
+
+
+def _base(lake: Lake, base: str, old: _Known | None) -> _Known | None:
+    """The row of a base, which is whole; unless it is the snapshot that is there itself."""
+    if old is not None and old.snapshot_id == base:
+        return old
+    return _known(lake, snapshot_catalog(lake).whole(base).snapshot_id)
 
 
 def _moment(microseconds: int | None) -> datetime | None:

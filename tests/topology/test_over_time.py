@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from worlds import put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, InputError
@@ -14,6 +15,8 @@ from clwl_spark.snapshots import reading
 from clwl_spark.snapshots.catalog import list_snapshots
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.snapshots.write import withdraw
+from clwl_spark.tables import QUEUES, SNAPSHOTS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 QM1 = """
@@ -133,3 +136,31 @@ def test_a_snapshot_killed_between_two_tables_is_in_force_only_when_it_is_whole(
     ingest(lake, [script], "S1", IngestOptions(observer="QM1"))
     assert state() == {"S1": ("VALID", False)}
     assert lake.read("queues").where("clwlrank = 2").count() == 1
+
+
+@pytest.fixture
+def small(spark, tmp_path):
+    """A lake whose snapshots are rows that are put there: A, and B that was made of it."""
+    lake = Lake(spark, str(tmp_path / "small"))
+    lake.create([SNAPSHOTS, QUEUES])
+    head = {"valid_from": NOON, "status": "VALID", "loaded_at": NOON}
+    made = {"snapshot_id": "B", "source": "first.mqsc", "base": "A", "base_loaded_at": NOON}
+    put_rows(lake, "snapshots", [{**head, "snapshot_id": "A"}, {**head, **made}])
+    queue = {"observer": "*", "qmgr": "QM1", "queue": "FIRST.Q", "cluster": "", "qtype": "QLOCAL"}
+    put_rows(lake, "queues", [{"snapshot_id": "B", **queue}])
+    return lake
+
+
+def defining(lake, snapshot_id, base=None):
+    """Ingest a queue; the snapshot's row and its queues then."""
+    script = Path(lake.root).with_name("second.mqsc")
+    script.write_text("DEFINE QLOCAL(SECOND.Q)\n")
+    ingest(lake, [script], snapshot_id, IngestOptions(observer="QM1", base=base))
+    (head,) = lake.rows("snapshots", "snapshot_id", [snapshot_id])
+    return head, sorted(x["queue"] for x in lake.rows("queues", "snapshot_id", [snapshot_id]))
+
+
+def test_nothing_is_made_of_a_snapshot_that_is_half_written(small):
+    withdraw(small, frozenset({"B"}))
+    with pytest.raises(InputError, match=r"snapshot 'B' .* is half written"):
+        defining(small, "C", "B")
