@@ -147,13 +147,13 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
 
 
 def withdraw(lake: Lake, snapshot_ids: frozenset[str]) -> frozenset[str]:
-    """Quarantine valid snapshots while their content is being replaced; give their names."""
+    """Quarantine snapshots while their content is being replaced; give their names."""
     if not snapshot_ids:
         return frozenset()
     of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
-    valid = lake.read(SNAPSHOTS.name).where(of_these & (F.col(c.STATUS) == SnapshotStatus.VALID))
-    ids = frozenset(row[0] for row in valid.select(c.SNAPSHOT_ID).collect())
-    quarantined = valid.withColumns(
+    there = lake.read(SNAPSHOTS.name).where(of_these)
+    ids = frozenset(row[0] for row in there.select(c.SNAPSHOT_ID).collect())
+    quarantined = there.withColumns(
         {c.STATUS: F.lit(SnapshotStatus.QUARANTINED.value), c.BEING_WRITTEN: F.lit(True)}
     )
     _replace(lake, SNAPSHOTS.name, quarantined, ids, len(ids))

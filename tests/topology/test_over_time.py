@@ -164,3 +164,11 @@ def test_nothing_is_made_of_a_snapshot_that_is_half_written(small):
     withdraw(small, frozenset({"B"}))
     with pytest.raises(InputError, match=r"snapshot 'B' .* is half written"):
         defining(small, "C", "B")
+
+
+def test_a_quarantined_snapshot_is_half_written_too_while_it_changes(small):
+    (head,) = small.rows("snapshots", "snapshot_id", ["B"])
+    refused = tuple((head | {"status": "QUARANTINED"}).values())
+    small.merge("snapshots", small.arrow_rows("snapshots", [refused]))
+    withdraw(small, frozenset({"B"}))
+    assert small.rows("snapshots", "snapshot_id", ["B"])[0]["being_written"]
