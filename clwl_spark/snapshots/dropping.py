@@ -9,7 +9,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.timeline import refuse_followed
-from clwl_spark.snapshots.write import withdraw
+from clwl_spark.snapshots.write import DROPPED, withdraw
 from clwl_spark.tables import (
     OUTCOMES,
     ROUTE_PLANS,
@@ -44,7 +44,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
     _refuse_needed(lake, snapshot_id)
     there = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
     lake.create(there)  # those of an earlier version get what they lack
-    withdraw(lake, frozenset({snapshot_id}))
+    withdraw(lake, frozenset({snapshot_id}), DROPPED)
     for table in there:
         lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
     heads = lake.in_memory(SNAPSHOTS.name).to_pylist()

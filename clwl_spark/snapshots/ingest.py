@@ -22,7 +22,7 @@ from clwl_spark.snapshots.for_everybody import Disagreement
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
 from clwl_spark.snapshots.reading import Sources, sources_of
 from clwl_spark.snapshots.settled import Outcome, settle_files
-from clwl_spark.snapshots.write import Snapshot, commit, snapshot_row
+from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, snapshot_row
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -275,10 +275,11 @@ def _head(
 
 
 def _known(lake: Lake, snapshot_id: str) -> _Known | None:
-    """The snapshot's row, if it is there."""
+    """The snapshot's row, if it is there and not half dropped."""
     rows = (
         lake.read_or_empty(SNAPSHOTS.name)
         .where(F.col(c.SNAPSHOT_ID) == snapshot_id)
+        .where(~F.col(c.SOURCE).eqNullSafe(DROPPED))
         .withColumns({x: F.unix_micros(x) for x in _MOMENTS})
         .collect()
     )

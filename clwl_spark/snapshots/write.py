@@ -28,6 +28,9 @@ from clwl_spark.tables import ROUTE_PLANS, SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 
+DROPPED: Final = "(being dropped)"
+"""`source` of a snapshot whose rows are being deleted: what is left of them is nobody's."""
+
 _ROWS_PER_FILE: Final = 1_000_000
 """At 3 to 6 bytes a row, as measured: a file of a few megabytes."""
 
@@ -146,15 +149,25 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
         )
 
 
-def withdraw(lake: Lake, snapshot_ids: frozenset[str]) -> frozenset[str]:
-    """Quarantine snapshots while their content is being replaced; give their names."""
+def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None) -> frozenset[str]:
+    """Quarantine snapshots while their content is being replaced; give their names.
+
+    Args:
+        lake: where they are.
+        snapshot_ids: the snapshots, which need not be there.
+        source: what their rows in `snapshots` are to say of it; None = what they do.
+    """
     if not snapshot_ids:
         return frozenset()
     of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
     there = lake.read(SNAPSHOTS.name).where(of_these)
     ids = frozenset(row[0] for row in there.select(c.SNAPSHOT_ID).collect())
     quarantined = there.withColumns(
-        {c.STATUS: F.lit(SnapshotStatus.QUARANTINED.value), c.BEING_WRITTEN: F.lit(True)}
+        {
+            c.STATUS: F.lit(SnapshotStatus.QUARANTINED.value),
+            c.BEING_WRITTEN: F.lit(True),
+            c.SOURCE: F.col(c.SOURCE) if source is None else F.lit(source),
+        }
     )
     _replace(lake, SNAPSHOTS.name, quarantined, ids, len(ids))
     return ids

@@ -15,7 +15,7 @@ from clwl_spark.snapshots import reading
 from clwl_spark.snapshots.catalog import list_snapshots
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.snapshots.write import withdraw
+from clwl_spark.snapshots.write import DROPPED, withdraw
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -172,3 +172,9 @@ def test_a_quarantined_snapshot_is_half_written_too_while_it_changes(small):
     small.merge("snapshots", small.arrow_rows("snapshots", [refused]))
     withdraw(small, frozenset({"B"}))
     assert small.rows("snapshots", "snapshot_id", ["B"])[0]["being_written"]
+
+
+def test_a_half_dropped_snapshot_gives_nothing_to_a_new_one_of_its_name(small):
+    withdraw(small, frozenset({"B"}), DROPPED)
+    head, queues = defining(small, "B")
+    assert (head["status"], head["base"], queues) == ("VALID", None, ["SECOND.Q"])
