@@ -172,8 +172,7 @@ def _inspected(
 ) -> tuple[Outcome, Inspection, bool]:
     """What the files make of the earlier snapshot, and whether it is made of its base anew."""
     outcome, inspection = work.inspected(earlier)
-    of_base = old is not None and earlier != work.snapshot_id and not old.being_written
-    if old is None or not of_base or not inspection.changed_content:
+    if old is None or earlier == work.snapshot_id or not inspection.changed_content:
         return outcome, inspection, False
     if _is_to_be_rebuilt(work, old, base):
         return outcome, inspection, True
@@ -264,10 +263,10 @@ def _head(
     valid = SnapshotStatus.VALID.value
     start = options.valid_from or (old.valid_from if old else datetime.now(UTC))
     base = options.base if options.base != snapshot_id else None
-    if old is None or old.being_written:
+    if old is None:
         return Snapshot(snapshot_id, start, sources.named, valid, base, loaded)
     then = loaded if rebuilt else old.base_loaded_at
-    if changed:
+    if changed or old.being_written:
         # Whatever a gate said of the old content: the new has to pass the gates anew.
         source = _joined(old.source, sources.named)
         return Snapshot(snapshot_id, start, source, valid, old.base or base, then)

@@ -178,3 +178,10 @@ def test_a_half_dropped_snapshot_gives_nothing_to_a_new_one_of_its_name(small):
     withdraw(small, frozenset({"B"}), DROPPED)
     head, queues = defining(small, "B")
     assert (head["status"], head["base"], queues) == ("VALID", None, ["SECOND.Q"])
+
+
+def test_an_interrupted_merge_that_is_done_again_keeps_what_the_snapshot_had(small):
+    withdraw(small, frozenset({"B"}))
+    head, queues = defining(small, "B", "A")
+    assert (head["status"], head["base"], queues) == ("VALID", "A", ["FIRST.Q", "SECOND.Q"])
+    assert head["source"].startswith("first.mqsc; ")
