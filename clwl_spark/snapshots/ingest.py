@@ -22,7 +22,7 @@ from clwl_spark.snapshots.for_everybody import Disagreement
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
 from clwl_spark.snapshots.reading import Sources, sources_of
 from clwl_spark.snapshots.settled import Outcome, settle_files
-from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, snapshot_row
+from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -150,6 +150,7 @@ def ingest(
         head = _head((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.tell("writing", 0, 1)
         commit(lake, inspection, snapshot_row(lake, head))
+        renew_base(lake, head)
         work.tell("writing", 1, 1)
     return IngestSummary(
         snapshot_id=snapshot_id,
@@ -172,8 +173,10 @@ def _inspected(
 ) -> tuple[Outcome, Inspection, bool]:
     """What the files make of the earlier snapshot, and whether it is made of its base anew."""
     outcome, inspection = work.inspected(earlier)
-    if old is None or earlier == work.snapshot_id or not inspection.changed_content:
+    if old is None or earlier == work.snapshot_id:
         return outcome, inspection, False
+    if not inspection.changed_content:
+        return outcome, inspection, base is not None and old.is_behind(base)
     if _is_to_be_rebuilt(work, old, base):
         return outcome, inspection, True
     # Other files than those that made it of its base: they are merged into it.
@@ -192,6 +195,11 @@ class _Known:
     being_written: bool
     loaded_at: datetime | None
     base_loaded_at: datetime | None
+
+    def is_behind(self, base: "_Known") -> bool:
+        """Whether it was made of a snapshot that has changed since."""
+        is_of_it = self.base == base.snapshot_id
+        return is_of_it and is_stale(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -323,7 +331,7 @@ def _is_to_be_rebuilt(work: _Work, old: _Known, base: _Known | None) -> bool:
             f"{of} was made {made}, not of '{base.snapshot_id}'; nothing was written: give "
             "--snapshot a new name, or leave out --base to merge the texts into it"
         )
-    if not is_stale(old.loaded_at, old.base_loaded_at, base.loaded_at):
+    if not old.is_behind(base):
         return False
     if old.source != work.sources.named or work.sources.text is not None:
         raise LakeStateError(

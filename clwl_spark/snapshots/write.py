@@ -134,6 +134,14 @@ def commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str
     return dict(inspection.rows)
 
 
+def renew_base(lake: Lake, snapshot: Snapshot) -> None:
+    """Write down of which state of its base a snapshot is, where nothing else of it changed."""
+    rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
+    now = {c.BASE_LOADED_AT: snapshot.base_loaded_at}
+    if given := [[*(row | now).values()] for row in rows if row | now != row]:
+        lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
+
+
 def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
     """Refuse to change what outcomes were derived from."""
     if not snapshot_ids:

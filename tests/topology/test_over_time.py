@@ -185,3 +185,11 @@ def test_an_interrupted_merge_that_is_done_again_keeps_what_the_snapshot_had(sma
     head, queues = defining(small, "B", "A")
     assert (head["status"], head["base"], queues) == ("VALID", "A", ["FIRST.Q", "SECOND.Q"])
     assert head["source"].startswith("first.mqsc; ")
+
+
+def test_a_snapshot_that_its_changed_base_makes_the_same_is_not_stale_any_more(small):
+    head, _ = defining(small, "C", "A")
+    (base,) = small.rows("snapshots", "snapshot_id", ["A"])
+    later = tuple((base | {"loaded_at": head["loaded_at"]}).values())
+    small.merge("snapshots", small.arrow_rows("snapshots", [later]))
+    assert defining(small, "C", "A")[0] == head | {"base_loaded_at": head["loaded_at"]}
