@@ -14,6 +14,7 @@ from small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topi
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
+from clwl_spark.checks.quality.accounts import account
 from clwl_spark.checks.quality.results import Scope, Verdict
 from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.checks.quality.validate import ValidateOptions, validate_outcomes
@@ -195,3 +196,17 @@ def check_gates(lake):
     with_one_more = _reported(lake)
     assert set(with_one_more) - set(found) == {"outcomes.waiting"}
     assert "LOST" in with_one_more["outcomes.lost"]
+
+
+def _one_queue(spark, folder, messages):
+    hosts = [queue(x, "Q", "K", defbind="NOTFIXED") for x in ("QM1", "QM2")]
+    world = tables(rcvr("APP"), rcvr("QM1"), rcvr("QM2"), *hosts)
+    return routed_lake(spark, folder, world, messages)
+
+
+def test_messages_that_are_not_routed_yet_hide_no_offence(spark, tmp_path):
+    last = 6_000
+    lake = _one_queue(spark, tmp_path / "lake", [message("APP", "Q", last)])
+    put_rows(lake, "messages", [message("APP", "Q", seq) for seq in range(1, last + 1)])
+    found = account(lake).offences.where("offence = 'repeated'").collect()
+    assert [x.put_seq for x in found] == [last]

@@ -47,7 +47,8 @@ class Accounts:
 
     Attributes:
         figures: messages, lost, repeated, orphans, wrong, unbound: how many of each.
-        offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first ones.
+        offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first of each
+            kind.
         bindings: (qmgr, put_seq, detail) of bound messages that left their binding, the first.
     """
 
@@ -66,10 +67,9 @@ def account(lake: Lake) -> Accounts:
     keys = summed.pop(_SUSPICIOUS)
     figures = {name: int(count or 0) for name, count in summed.items()}
     figures["waiting"] = max(0, figures.pop(_PUTS) - _taken(lake))
-    bad = each.where(F.col(OFFENCE).isNotNull())
-    if not any(figures[x] for x in _OFFENCES):
-        bad = bad.limit(0)
-    strayed = _strayed(each, keys) if keys else each.limit(0)
+    kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
+    bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
+    strayed = _first(_strayed(each, keys)) if keys else each.limit(0)
     return Accounts(figures, _named(lake, bad), _named(lake, strayed))
 
 
@@ -230,8 +230,13 @@ def _strayed(each: DataFrame, keys: list[int]) -> DataFrame:
     )
 
 
+def _first(bad: DataFrame) -> DataFrame:
+    """The first offences of one kind: many of another kind must not hide them."""
+    return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES * 5)
+
+
 def _named(lake: Lake, bad: DataFrame) -> DataFrame:
-    """Offences with the queue manager's name in place of its number, the first ones."""
+    """Offences with the queue manager's name in place of its number."""
     names = (
         lake.read(MESSAGES.name)
         .select(c.QMGR)
@@ -239,8 +244,7 @@ def _named(lake: Lake, bad: DataFrame) -> DataFrame:
         .distinct()
         .withColumn(_OWNER, F.xxhash64(c.QMGR))
     )
-    few = bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES * 5)
-    return few.join(names, _OWNER).select(
+    return bad.join(names, _OWNER).select(
         c.QMGR, c.PUT_SEQ, _MESSAGES, _OUTCOMES, _REJECTS, _COPIES, OFFENCE
     )
 
