@@ -210,3 +210,11 @@ def test_messages_that_are_not_routed_yet_hide_no_offence(spark, tmp_path):
     put_rows(lake, "messages", [message("APP", "Q", seq) for seq in range(1, last + 1)])
     found = account(lake).offences.where("offence = 'repeated'").collect()
     assert [x.put_seq for x in found] == [last]
+
+
+def test_every_open_is_looked_into_however_many_took_several_routes(spark, tmp_path):
+    opens = 1_100
+    puts = [message("APP", "Q", x + 1, bind="ON_OPEN", open_id=x // 2) for x in range(2 * opens)]
+    lake = _one_queue(spark, tmp_path / "lake", puts)
+    DeltaTable(lake.path("outcomes")).update({"dest_qmgr": "'QM3'"}, predicate="bound")
+    assert account(lake).bindings.count() == opens

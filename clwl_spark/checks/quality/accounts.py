@@ -16,7 +16,8 @@ from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS, RUNS
 from clwl_spark.tables import columns as c
 
-KEPT_OFFENCES: Final = 1_001
+KEPT_OFFENCES: Final = 5_005
+"""Offences of a kind that gates are given; the figures count all of them."""
 _OWNER: Final = "owner_hash"
 _MESSAGES: Final = "messages"
 _OUTCOMES: Final = "outcomes"
@@ -38,7 +39,7 @@ _NEITHER: Final = 0
 OFFENCE: Final = "offence"
 _OFFENCES: Final = ("lost", "repeated", "orphan", "wrong", "unbound")
 _PUTS: Final = "puts"
-_SUSPICIOUS: Final = "suspicious_keys"
+_SUSPICIOUS: Final = "suspicious"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,12 +65,12 @@ def account(lake: Lake) -> Accounts:
     """
     each = _each_message(lake).withColumns({OFFENCE: _offence(), _KEY: _binding_key()})
     summed = _summed(each).collect()[0].asDict()
-    keys = summed.pop(_SUSPICIOUS)
+    suspicious = summed.pop(_SUSPICIOUS)
     figures = {name: int(count or 0) for name, count in summed.items()}
     figures["waiting"] = max(0, figures.pop(_PUTS) - _taken(lake))
     kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
     bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
-    strayed = _first(_strayed(each, keys)) if keys else each.limit(0)
+    strayed = _first(_strayed(each)) if suspicious else each.limit(0)
     return Accounts(figures, _named(lake, bad), _named(lake, strayed))
 
 
@@ -188,7 +189,7 @@ def _binding_key() -> Column:
 
 
 def _summed(each: DataFrame) -> DataFrame:
-    """Figures of all messages; the first keys whose messages took several routes, some bound.
+    """Figures of all messages; how many keys' messages took several routes, some bound.
 
     Grain: one row; between, one per open or group that binds, which most lakes do not have.
     """
@@ -202,29 +203,30 @@ def _summed(each: DataFrame) -> DataFrame:
         F.max(route).alias("most"),
     )
     suspicious = (F.col(_BOUND) > 0) & (F.col("least") != F.col("most"))
-    keys = F.collect_list(F.when(suspicious, F.col(_KEY)))
     return by_key.agg(
         *(F.sum(x).alias(x) for x in (_MESSAGES, _PUTS, *_OFFENCES)),
-        F.slice(F.array_sort(keys), 1, KEPT_OFFENCES).alias(_SUSPICIOUS),
+        F.count(F.when(suspicious, F.col(_KEY))).alias(_SUSPICIOUS),
     )
 
 
-def _strayed(each: DataFrame, keys: list[int]) -> DataFrame:
+def _strayed(each: DataFrame) -> DataFrame:
     """Bound messages whose route is not that of the last one before them that chose.
 
     A key that was forgotten (binding_ttl) chooses again, so several routes alone are no offence.
     Keys with messages that came late are left out: their order is not that of put_seq. So are queue
     managers with several messages of one put_seq: nobody can say which outcome is whose.
     """
-    within = Window.partitionBy(_KEY).orderBy(c.PUT_SEQ)
+    of_key = Window.partitionBy(_KEY)
+    within = of_key.orderBy(c.PUT_SEQ)
     chosen = F.last(F.when(F.col(_BOUND) == 0, F.col(_ROUTE)), ignorenulls=True).over(within)
     doubled = each.where(F.col(_MESSAGES) > 1).select(_OWNER).distinct()
     return (
-        each.where(F.col(_KEY).isin(keys) & F.col(_ROUTE).isNotNull())
+        each.where(F.col(_KEY).isNotNull() & F.col(_ROUTE).isNotNull())
         .join(doubled, _OWNER, "left_anti")
-        .withColumn("late_ones", F.max(_LATE).over(Window.partitionBy(_KEY)))
+        .withColumn("late_ones", F.max(_LATE).over(of_key))
+        .withColumn("is_split", F.min(_ROUTE).over(of_key) != F.max(_ROUTE).over(of_key))
         .withColumn("chosen", chosen)
-        .where((F.col("late_ones") == 0) & (F.col(_BOUND) == 1))
+        .where(F.col("is_split") & (F.col("late_ones") == 0) & (F.col(_BOUND) == 1))
         .where(~F.col("chosen").eqNullSafe(F.col(_ROUTE)))
         .withColumn(OFFENCE, F.lit("strayed"))
     )
@@ -232,7 +234,7 @@ def _strayed(each: DataFrame, keys: list[int]) -> DataFrame:
 
 def _first(bad: DataFrame) -> DataFrame:
     """The first offences of one kind: many of another kind must not hide them."""
-    return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES * 5)
+    return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
 def _named(lake: Lake, bad: DataFrame) -> DataFrame:
