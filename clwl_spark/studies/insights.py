@@ -34,7 +34,6 @@ Row = dict[str, Any]
 _ROUNDED: Final = 9
 _MEMBERSHIP: Final = (1, 2)
 _RANKS: Final = (3, 4)
-_MOST: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +100,7 @@ def _failing(base: Base) -> list[Row]:
     """Requests whose messages end with a reason, the most messages first."""
     asked = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
     rows = base.plans.where(F.col(c.REASON) != 0).select(*asked, c.REASON, MESSAGES_OF)
-    return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED, c.OBJECT_TYPE, c.VIA).limit(_MOST))
+    return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED, c.OBJECT_TYPE, c.VIA))
 
 
 def _deciding(base: Base, judged: DataFrame, topology: Topology) -> list[Row]:
@@ -175,7 +174,7 @@ def _illusions(base: Base, judged: DataFrame) -> list[Row]:
         .where("hosts > 1 AND why IS NOT NULL")
         .select(*_ASKED, "hosts", "destinations", "why", hanging.alias(MESSAGES_OF))
     )
-    return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED).limit(_MOST))
+    return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED))
 
 
 def _hosts_not_taken_by(*rules: int) -> Column:
@@ -199,7 +198,7 @@ def _releases(base: Base, other: Base) -> list[Row]:
         .withColumn("moved", F.col("moved") * F.col(MESSAGES_OF))
         .select(*_ASKED, MESSAGES_OF, "moved")
     )
-    return _rows(rows.orderBy(F.desc("moved"), *_ASKED).limit(_MOST))
+    return _rows(rows.orderBy(F.desc("moved"), *_ASKED))
 
 
 _ASKED: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)

@@ -235,3 +235,9 @@ def test_why_a_publication_fails_is_asked_as_a_publication(spark, tmp_path, caps
     told = shown.partition("why the first does: clwl ")[2].partition(" engine:")[0]
     assert main(shlex.split(told)) == 0
     assert "ends with 2268" in capsys.readouterr().out
+
+
+def test_all_requests_that_fail_are_there_however_many(spark, tmp_path):
+    puts = {("APP", f"NOBODYS.{at}"): 1 for at in range(1_100)}
+    found = insights_of(spark, tmp_path, [snapshot("S1"), qmgr("APP"), rcvr("APP")], puts)
+    assert len(found.failing) == len(puts)
