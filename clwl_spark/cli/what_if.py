@@ -29,6 +29,7 @@ from clwl_spark.studies.sweep.survival import (
 from clwl_spark.studies.sweep.sweep import base_of
 from clwl_spark.studies.what_if.changed import Sides, changed_by_words, changed_to
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE
+from clwl_spark.studies.what_if.new_hosts import MOST_HOSTS
 from clwl_spark.studies.what_if.run import WhatIf, what_if
 from clwl_spark.studies.what_if.words import understood
 from clwl_spark.tables import SNAPSHOTS
@@ -65,6 +66,8 @@ def run(common: Common, options: WhatIfWords) -> int:
         work.screen.show(*_answer(answer, sides, options.limit), *told)
         for x in answer.new_hosts:
             work.screen.show("", f"{x.new} as another host of {x.place.object_name}:", *needed(x))
+        if len(answer.new_hosts) == MOST_HOSTS:
+            work.screen.show(f"{MOST_HOSTS} new hosts are told at most: see clwl advise --add-host")
     return 0
 
 

@@ -9,7 +9,11 @@ from small_worlds import NOON, queue, rcvr
 from topology_frames import frames
 
 from clwl_spark.cli import main
+from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.write import Snapshot, write_snapshot
+from clwl_spark.studies.what_if.changed import changed_by_words
+from clwl_spark.studies.what_if.new_hosts import hosts_added
+from clwl_spark.studies.what_if.words import understood
 
 
 @pytest.fixture
@@ -62,6 +66,14 @@ def test_a_new_host_comes_with_what_it_needs_beside(called):
     assert host["hosts"] == ["DEPOT1", "DEPOT2"]
     stopped = "STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1"
     assert called("what-if", "--change", stopped)["new_hosts"] == []
+
+
+def test_new_hosts_of_a_queue_that_nobody_puts_to_hide_no_other(lake):
+    added = [("PARCEL.BOOK", x) for x in ("HUB1", "HUB2", "SHOP2")] + [("PARCEL.LABEL", "HUB1")]
+    words = [f"DEFINE QLOCAL({name}) CLUSTER(FREIGHT) ON {host}" for name, host in added]
+    sides = changed_by_words(lake, "demo", [understood(x) for x in words])
+    puts = [{"qmgr": "SHOP1", "object_name": "PARCEL.LABEL", "object_qmgr": "", "before": 1}]
+    assert [x.new for x in hosts_added(lake, "demo", sides, puts, Ladder())] == ["HUB1"]
 
 
 def test_people_are_told_in_tables(lake, capsys):

@@ -18,7 +18,8 @@ from clwl_spark.studies.what_if.changed import Sides
 from clwl_spark.studies.what_if.moves import BEFORE, Row
 from clwl_spark.tables import columns as c
 
-_MOST: Final = 3
+MOST_HOSTS: Final = 3
+"""New hosts that are looked into, of queues that somebody puts to: each is traced by itself."""
 
 
 def hosts_added(
@@ -37,10 +38,10 @@ def hosts_added(
     added = after.join(before, [c.QUEUE, c.QMGR], "left_anti")
     known = added.join(before.select(c.QUEUE).distinct(), c.QUEUE, "left_semi")
     found = []
-    for queue, host in known.orderBy(c.QUEUE, c.QMGR).limit(_MOST).collect():
+    put_to = {x[c.OBJECT_NAME] for x in by_object}
+    hosts = sorted(x for x in known.collect() if x[c.QUEUE] in put_to)
+    for queue, host in hosts[:MOST_HOSTS]:
         place = _busiest(by_object, queue)
-        if place is None:
-            continue
         try:
             found.append(new_host(lake, place, host, snapshot_id, ladder, tries=False))
         except (UsageError, UnknownQueueManagerError):
@@ -55,10 +56,8 @@ def _instances(queues: DataFrame) -> DataFrame:
     return queues.where(is_shared & is_local).select(c.QUEUE, c.QMGR).distinct()
 
 
-def _busiest(by_object: Sequence[Row], queue: str) -> Place | None:
-    """The put to a queue that most messages take; None = nobody puts to it."""
+def _busiest(by_object: Sequence[Row], queue: str) -> Place:
+    """The put to a queue that most messages take."""
     rows = [x for x in by_object if x[c.OBJECT_NAME] == queue]
-    if not rows:
-        return None
     most = max(rows, key=lambda x: (x[BEFORE] or 0, x[c.QMGR]))
     return Place(most[c.QMGR], queue, most[c.OBJECT_QMGR] or "")
