@@ -16,6 +16,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.request import UNKNOWN_NAMES
 from clwl_spark.studies.insights import Insights, insights
 from clwl_spark.studies.own_views import own_views
+from clwl_spark.studies.release_balancing import SENDERS
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, traffic_of_lake
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -102,7 +103,7 @@ def parts(
             f"What the balancing of {other} would send otherwise over the same routes",
             found.balancing,
             (*asked, MESSAGES_OF, "moved"),
-            "nothing",
+            f"nothing (of the {SENDERS} queue managers that put most)",
         ),
     )
     shown: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]

@@ -125,6 +125,7 @@ def test_more_surprises_than_a_reader_wants_are_counted():
     html = page(replace(data, failures=replace(data.failures, rows=rows)))
     assert html.count('<li class="kind-') == 15
     assert "clwl report --json lists them" in html
+    assert "only the largest are counted" in html
     assert "13 more in the table" in html
 
 

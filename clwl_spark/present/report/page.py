@@ -132,7 +132,7 @@ def _more(rest: list[Surprise]) -> str:
         return ""
     return (
         f"{count(len(rest))} more, of at most {counted(rest[0].messages, 'message')} each; "
-        "clwl report --json lists them."
+        "clwl report --json lists them. Of a kind with many, only the largest are counted."
     )
 
 
@@ -170,8 +170,8 @@ def _followed(found: tuple[Publication, ...]) -> list[Part]:
     if not found:
         return []
     lead = (
-        "Where publications went, through topic hosts, to the subscriptions that get them. "
-        "What a topic host sends on goes to every queue manager that subscribes."
+        "Where the busiest publications went, through topic hosts, to the subscriptions that get "
+        "them. What a topic host sends on goes to every queue manager that subscribes."
     )
     return [Part("publications", "Publications", lead, tuple(publication_figures(found)))]
 
