@@ -5,6 +5,7 @@ from contextlib import suppress
 from functools import cache
 
 import pandas as pd
+import pyarrow as pa
 import pytest
 from quality.gate_worlds import changed, complaints, frames_of, rows_of
 from quality.mutants import LINT, REFERENCES
@@ -12,6 +13,7 @@ from quality.mutants import LINT, REFERENCES
 from clwl_spark.checks.quality.engines import SparkEngine, SqliteEngine, View
 from clwl_spark.checks.quality.expectations import TableRows, run_expectations
 from clwl_spark.checks.quality.judge import run_rules, snapshot_judged
+from clwl_spark.checks.quality.outcomes import OUTCOME_INDEXES
 from clwl_spark.checks.quality.results import KEPT_ROWS, Scope, Verdict
 from clwl_spark.checks.quality.suites import Gates, load_gates
 from clwl_spark.checks.quality.views import SnapshotRows, in_memory
@@ -87,6 +89,14 @@ def _views(spark):
     """The views that somebody asks by."""
     names = [table.name for table in spark.catalog.listTables()]
     return {name for name in names if re.match(r"clwl_[0-9a-f]{12}_", name)}
+
+
+def test_the_candidates_of_a_plan_are_found_without_reading_all():
+    rows = pa.table({"plan_id": [1], "dest_qmgr": ["QM1"]})
+    small = SqliteEngine({"candidates": rows}, [], OUTCOME_INDEXES)
+    (step,) = small.failing("EXPLAIN QUERY PLAN SELECT 1 FROM candidates WHERE plan_id = 1").rows
+    small.close()
+    assert step["detail"].startswith("SEARCH")
 
 
 def test_an_error_in_sql_is_no_verdict(spark):

@@ -46,7 +46,7 @@ class SqliteEngine:
         views: Iterable[View],
         indexes: Mapping[str, Sequence[str]],
     ) -> None:
-        """Load the tables, make the views of them as tables, and index those.
+        """Load the tables, make the views of them as tables, and index both.
 
         `indexes` has by table the column lists that rules join on.
         """
@@ -56,11 +56,10 @@ class SqliteEngine:
         self._database.execute("BEGIN")
         for name, table in tables.items():
             self._load(name, table)
+            self._index(name, indexes.get(name, ()))
         for view in views:
             self._database.execute(f'CREATE TABLE "{view.name}" AS {view.query}')
-            for columns in indexes.get(view.name, ()):
-                name = f"{view.name} by {columns}"
-                self._database.execute(f'CREATE INDEX "{name}" ON "{view.name}" ({columns})')
+            self._index(view.name, indexes.get(view.name, ()))
         self._database.execute("COMMIT")
 
     def failing(self, sql: str) -> Found:
@@ -77,6 +76,10 @@ class SqliteEngine:
     def close(self) -> None:
         """Give the memory back."""
         self._database.close()
+
+    def _index(self, name: str, lists: Sequence[str]) -> None:
+        for columns in lists:
+            self._database.execute(f'CREATE INDEX "{name} by {columns}" ON "{name}" ({columns})')
 
     def _load(self, name: str, table: pa.Table) -> None:
         columns = ", ".join(

@@ -156,6 +156,8 @@ def _text(name: str) -> Column:
 
 
 OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
+    "candidates": ("plan_id, dest_qmgr",),
+    "reweighted": ("qmgr, way",),
     "routes": ("plan_id, way",),
     "ways": ("plan_id, choice", "plan_id, way"),
     "picks": ("plan_id, way",),
