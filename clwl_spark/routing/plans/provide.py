@@ -155,7 +155,8 @@ class PlanProvider:
         made = here and replace(here, facts=frame_from_arrow(self._lake.spark, here.facts))
         if made is None:
             made = gathered_by_spark(self._lake, self._maker, in_use)
-        self._facts_cache.keep(self._lake, self._run, made)
+        if in_use.plan_ids:  # among all plans are some whose resets this run has not judged
+            self._facts_cache.keep(self._lake, self._run, made)
         return made.facts
 
     def _in_use(self) -> InUse:
