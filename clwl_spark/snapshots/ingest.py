@@ -9,7 +9,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
@@ -21,9 +20,9 @@ from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
 from clwl_spark.snapshots.for_everybody import Disagreement
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
 from clwl_spark.snapshots.reading import Sources, sources_of
+from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
 from clwl_spark.snapshots.settled import Outcome, settle_files
 from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import EPOCH
@@ -219,17 +218,12 @@ class _Work:
             self.lake, self.sources, self.snapshot_id, earlier_id, self.tell, merging=merging
         )
         _refuse_unusable(outcome, self.sources, earlier_id, strict=self.strict)
-        frames = {**outcome.frames, INGEST_REJECTS.name: self._rejects(outcome.rejects)}
+        rejects = outcome.rejects
+        if merging:
+            rejects = standing_rejects(self.lake, self.snapshot_id, self.sources, outcome) + rejects
+        rows = reject_rows(self.lake, self.snapshot_id, rejects)
+        frames = {**outcome.frames, INGEST_REJECTS.name: rows}
         return outcome, inspect(self.lake, [self.snapshot_id], frames)
-
-    def _rejects(self, rejects: Sequence[Reject]) -> DataFrame:
-        """The pieces that could not be used.
-
-        Grain: one row per piece.
-        """
-        rows = ({**asdict(reject), c.SNAPSHOT_ID: self.snapshot_id} for reject in rejects)
-        cells = [tuple(row[name] for name in INGEST_REJECTS.names) for row in rows]
-        return frame_from_rows(self.lake.spark, cells, INGEST_REJECTS.schema)
 
 
 def _refuse_unusable(

@@ -78,6 +78,7 @@ class Outcome:
         changes: rows added, changed and removed, by table, where there was an earlier state.
         shown: everybody's rows that come of what full repositories show, by table.
         disagreements: what full repositories show differently.
+        qmgrs: the queue managers whose texts the files are.
     """
 
     frames: Mapping[str, DataFrame]
@@ -88,6 +89,7 @@ class Outcome:
     changes: dict[str, dict[str, int]]
     shown: Mapping[str, int]
     disagreements: tuple[Disagreement, ...]
+    qmgrs: frozenset[str]
 
 
 def settle_files(
@@ -165,6 +167,7 @@ def _outcome(lake: Lake, rows_of: _RowsOf, told: Sequence[Piece], about: _About)
         changes=_counted(lake, texts, everybody, about),
         shown=everybody.rows,
         disagreements=everybody.disagreements,
+        qmgrs=frozenset(about.names),
     )
 
 

@@ -82,7 +82,20 @@ def test_ingesting_again_changes_nothing_and_other_files_are_merged(lake, folder
     # What a gate said was said of the old content.
     assert head.status == "VALID"
     assert head.source == f"{folder}; {other}; {tmp_path / 'QM1.txt'}"
-    assert lake.read("ingest_rejects").isEmpty()
+    assert column(lake, "ingest_rejects", "file") == [str(folder / "more" / "QM2.mqsc")]
+
+
+@pytest.mark.parametrize("where", ["scripts/more", "anew"])
+@pytest.mark.parametrize("is_mended", [True, False])
+def test_a_reject_goes_when_a_text_of_its_queue_manager_is_merged(
+    lake, folder, tmp_path, where, is_mended
+):
+    ingest(lake, [folder], "S1", IngestOptions(NOON, STEM))
+    again = tmp_path / where / "QM2.mqsc"
+    again.parent.mkdir(exist_ok=True)
+    again.write_text(QM2.replace("+ELSE+", "ELSE") if is_mended else QM2)
+    ingest(lake, [again], "S1", IngestOptions(observer=STEM))
+    assert column(lake, "ingest_rejects", "file") == ([] if is_mended else [str(again)])
 
 
 def test_the_document_is_the_contract_s(lake, folder):
