@@ -29,6 +29,7 @@ from worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
+from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import NotCompared, Wanted
 from clwl_spark.studies.conform.wording import summary
@@ -428,3 +429,16 @@ def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of,
     assert one.of < 200
     first = one.hypotheses[0]
     assert first["from_put_seq"] is None or 380 < first["from_put_seq"] <= one.put_seq
+
+
+def test_puts_that_share_one_open_are_held_as_the_lake_has_bound_them(spark, tmp_path):
+    """Every third one names no open and goes where the first did; the others tell the weight."""
+    puts = messages(180, "APP1", "ORDERS")
+    for put in puts[::3]:
+        put["bind"] = "ON_OPEN"
+    records = ways(world(weight={"SRV2": 20}), [{**x, "open_id": 1} for x in puts])
+    shared = replace(SECOND, null_open_id=NullOpenId.SHARED)
+    lake = routed_lake(spark, tmp_path, world(), puts, shared)
+    put_rows(lake, "observed_routes", records)
+    one = only(conform(lake, Wanted()))
+    assert (one.cause, one.fits, one.of) == ("WEIGHT", 180, 180)

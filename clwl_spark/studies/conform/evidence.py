@@ -6,6 +6,8 @@ messages up to some way behind the first disagreement.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import reduce
+from operator import or_
 from typing import Any, Final
 
 import pandas as pd
@@ -79,7 +81,8 @@ def gathered(lake: Lake, first: Mapping[str, int]) -> list[Evidence]:
         first: by queue manager, put_seq of its first disagreement.
     """
     bounds = _bounds(lake, first)
-    puts = _puts(lake, bounds)
+    semantics = semantics_of(lake)
+    puts = _puts(lake, bounds, semantics)
     near = matched(lake, bounds=bounds)
     seen = _pandas(near.where(F.col(WHY_NOT).isNull()).select(c.QMGR, c.PUT_SEQ, *SEEN))
     strays = _strays(near, puts)
@@ -100,7 +103,6 @@ def gathered(lake: Lake, first: Mapping[str, int]) -> list[Evidence]:
     by_qmgr = dict(list(told.groupby(c.QMGR)))
     owner = dict(zip(plans[c.PLAN_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True))
     plan_rows, candidate_rows = _split(plans, owner), _split(candidates, owner)
-    semantics = semantics_of(lake)
     return [
         Evidence(
             qmgr=qmgr,
@@ -134,7 +136,7 @@ def _bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
     return found
 
 
-def _puts(lake: Lake, bounds: Mapping[str, int]) -> pd.DataFrame:
+def _puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
     """The messages, each once, with what binds them."""
     near = within(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
@@ -144,10 +146,9 @@ def _puts(lake: Lake, bounds: Mapping[str, int]) -> pd.DataFrame:
         F.col(c.PUT_SEQ).cast("long").alias(c.PUT_SEQ),
         *there,
     )
-    bound = [F.col(x).isNotNull() for x in there if x != c.BIND]
+    bound = [F.col(x).isNotNull() for x in there if x != c.BIND or semantics.shares_null_opens]
     if bound:
-        binds = bound[0] if len(bound) == 1 else bound[0] | bound[1]
-        by = within(of.where(binds), bounds)
+        by = within(of.where(reduce(or_, bound)), bounds)
         near = near.join(by, [c.QMGR, c.PUT_SEQ], "left")
     found = _pandas(near)
     for name in _BINDING:

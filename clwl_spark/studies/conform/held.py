@@ -248,13 +248,13 @@ class Sender:
 
     def _keys(self) -> NDArray[np.int32]:
         """(messages,) what binds each, NO_KEY = nothing."""
-        puts = self.evidence.puts
+        x, puts = self.evidence, self.evidence.puts
         default = self._bucket.bind_default[self.plan]
         kind = np.array(
-            [_KINDS.get(x, y) for x, y in zip(puts[c.BIND], default.tolist(), strict=True)]
+            [_KINDS.get(y, z) for y, z in zip(puts[c.BIND], default.tolist(), strict=True)]
         )
         kind = np.where(self._bucket.is_publication[self.plan], NO_BINDING, kind)
-        names = (self._bucket.plans[x].to_pylist() for x in (c.OBJECT_NAME, c.OBJECT_QMGR))
+        names = (self._bucket.plans[y].to_pylist() for y in (c.OBJECT_NAME, c.OBJECT_QMGR))
         asked = list(zip(*names, strict=True))
         found: dict[tuple[Any, ...], int] = {}
         keys = np.full(len(puts), NO_KEY, np.int32)
@@ -262,7 +262,8 @@ class Sender:
         ids = {BY_OPEN: puts[c.OPEN_ID].tolist(), BY_GROUP: puts[c.GROUP_ID].tolist()}
         for at in np.flatnonzero(kind != NO_BINDING):
             of = ids[int(kind[at])][at]
-            if not pd.isna(of):
+            of = None if pd.isna(of) else of
+            if of is not None or (kind[at] == BY_OPEN and x.semantics.shares_null_opens):
                 key = (int(kind[at]), of, *asked[self.plan[at]])
                 self.is_bound[at] = key in found
                 keys[at] = found.setdefault(key, len(found))
