@@ -160,7 +160,7 @@ def loaded(lake: Lake, paths: Sequence[str | Path], options: LoadOptions) -> Loa
     return load(lake, [path_of(x) for x in paths], how, tell_nobody, line)
 
 
-def conformed(lake: Lake, options: ConformOptions) -> Conformity:
+def conformed(rules: Rules, options: ConformOptions) -> Conformity:
     """Hold what was foretold against what was seen.
 
     Raises:
@@ -174,7 +174,8 @@ def conformed(lake: Lake, options: ConformOptions) -> Conformity:
         micros_if("--since", options.get("since")),
         micros_if("--until", options.get("until")),
     )
-    return conform(lake, wanted, options.get("explain", LOOKED_INTO))
+    most = options.get("explain", LOOKED_INTO)
+    return conform(rules.lake, wanted, most, rules.settings.binding_ttl)
 
 
 def _names(of: type) -> list[str]:

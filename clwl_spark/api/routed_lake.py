@@ -162,7 +162,7 @@ class RoutedLake:
         Raises:
             InputError: nothing was seen, or nothing was routed.
         """
-        return conformed(self.tables, options)
+        return conformed(self._rules, options)
 
     def table(self, name: str) -> DataFrame:
         """A table of the lake as a Spark DataFrame.

@@ -31,7 +31,7 @@ def run(common: Common, options: ConformWords) -> int:
     with at_work("conform", common, needs=SNAPSHOTS.name, reads=reads) as work:
         with work.screen.progress("conforming") as tell:
             tell("records", 0, 1)
-            found = conform(work.lake, wanted, options.explained)
+            found = conform(work.lake, wanted, options.explained, work.settings.binding_ttl)
             tell("records", 1, 1)
         work.screen.document(found.to_json())
         work.screen.show(*_parts(found, options.limit))

@@ -442,3 +442,18 @@ def test_puts_that_share_one_open_are_held_as_the_lake_has_bound_them(spark, tmp
     put_rows(lake, "observed_routes", records)
     one = only(conform(lake, Wanted()))
     assert (one.cause, one.fits, one.of) == ("WEIGHT", 180, 180)
+
+
+def test_bindings_are_forgotten_after_the_binding_ttl_of_the_settings(spark, tmp_path, capsys):
+    """Puts of one open are a second apart, so that each chooses anew."""
+    puts = messages(90, "APP1", "ORDERS", bind="ON_OPEN", open_id=1)
+    records = ways(world(weight={"SRV2": 20}), messages(90, "APP1", "ORDERS"))
+    lake = lake_with(spark, tmp_path)
+    for name, rows in {**world(), "messages": puts, "observed_routes": records}.items():
+        put_rows(lake, name, rows)
+    words = ["--lake", lake.root, "--set", "binding_ttl=500ms", "--json"]
+    assert main(["route", *words, "--set", "state_partitions=1"]) == 0
+    capsys.readouterr()
+    assert main(["conform", *words]) == 0
+    (one,) = json.loads(capsys.readouterr().out)["first_disagreements"]
+    assert (one["cause"], one["fits"]) == ("WEIGHT", 90)

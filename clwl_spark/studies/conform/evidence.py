@@ -6,6 +6,7 @@ messages up to some way behind the first disagreement.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import reduce
 from operator import or_
 from typing import Any, Final
@@ -34,6 +35,8 @@ BEHIND: Final = 10_000
 """Messages behind the first disagreement that are looked at, about."""
 MOST: Final = 1_000_000
 """Messages of a queue manager that are looked at, at the most."""
+TTL: Final = timedelta(hours=24)
+"""The default of the setting `binding_ttl`."""
 SEEN: Final = tuple(f"seen_{name}" for name in TOLD)
 IS_SEEN: Final = "is_seen"
 BY_PLAN: Final = [(x, "ascending") for x in (c.PLAN_ID, *CANDIDATE_ORDER)]
@@ -59,6 +62,7 @@ class Evidence:
         resets: those that reset its history.
         semantics: the lake's.
         in_force: tells the snapshot of a put; None = its plan does.
+        binding_ttl: a binding without a message for longer is forgotten.
     """
 
     qmgr: str
@@ -71,14 +75,16 @@ class Evidence:
     resets: Sequence[str]
     semantics: Semantics
     in_force: InForce | None = None
+    binding_ttl: timedelta = TTL
 
 
-def gathered(lake: Lake, first: Mapping[str, int]) -> list[Evidence]:
+def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> list[Evidence]:
     """The evidence on queue managers, in their order.
 
     Args:
         lake: routed.
         first: by queue manager, put_seq of its first disagreement.
+        binding_ttl: that the lake was routed with.
     """
     bounds = _bounds(lake, first)
     semantics = semantics_of(lake)
@@ -115,6 +121,7 @@ def gathered(lake: Lake, first: Mapping[str, int]) -> list[Evidence]:
             resets=resets.get(qmgr, ()),
             semantics=semantics,
             in_force=in_force(catalog.pins),
+            binding_ttl=binding_ttl,
         )
         for qmgr in first
         if qmgr in by_qmgr

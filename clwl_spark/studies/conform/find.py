@@ -1,6 +1,7 @@
 """Predictions beside what was seen: how many agree, and why the others do not."""
 
 from collections.abc import Callable, Mapping, Sequence
+from datetime import timedelta
 from typing import Any, Final
 
 import pandas as pd
@@ -10,7 +11,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.studies.conform.bearing import disagreement
 from clwl_spark.studies.conform.causes import Trials
 from clwl_spark.studies.conform.counted import counted
-from clwl_spark.studies.conform.evidence import gathered
+from clwl_spark.studies.conform.evidence import TTL, gathered
 from clwl_spark.studies.conform.held import Sender
 from clwl_spark.studies.conform.match import (
     AGREES,
@@ -36,13 +37,16 @@ LOOKED_INTO: Final = 20
 """Queue managers whose first disagreement is explained, unless more are asked for."""
 
 
-def conform(lake: Lake, wanted: Wanted, most: int = LOOKED_INTO) -> Conformity:
+def conform(
+    lake: Lake, wanted: Wanted, most: int = LOOKED_INTO, binding_ttl: timedelta = TTL
+) -> Conformity:
     """Hold what was foretold against what was seen.
 
     Args:
         lake: routed, with `observed_routes` or `observed_counts`.
         wanted: which records.
         most: queue managers whose first disagreement is explained, those with most of them.
+        binding_ttl: that the lake was routed with.
 
     Raises:
         InputError: nothing was seen, or nothing was routed.
@@ -69,7 +73,7 @@ def conform(lake: Lake, wanted: Wanted, most: int = LOOKED_INTO) -> Conformity:
         by_queue_manager=_agreeing(compared, [c.QMGR]),
         by_channel=_by_channel(compared),
         not_compared=_not_compared(tally, lambda: lost(lake, pairs)),
-        first_disagreements=_explained(lake, _first(compared), most),
+        first_disagreements=_explained(lake, _first(compared), most, binding_ttl),
         counts=counts,
     )
 
@@ -161,11 +165,13 @@ def _first(compared: pd.DataFrame) -> list[dict[str, Any]]:
     return [first.loc[x].to_dict() for x in qmgrs]
 
 
-def _explained(lake: Lake, first: Sequence[Mapping[str, Any]], most: int) -> list[Disagreement]:
+def _explained(
+    lake: Lake, first: Sequence[Mapping[str, Any]], most: int, binding_ttl: timedelta
+) -> list[Disagreement]:
     """The first disagreements; those of the first so many with what explains them."""
     looked_into = first[:most]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
-    evidence = gathered(lake, seqs) if seqs else []
+    evidence = gathered(lake, seqs, binding_ttl) if seqs else []
     variants = supposed(lake.spark, evidence) if evidence else []
     ranked = {}
     for x, own in zip(evidence, variants, strict=True):

@@ -5,6 +5,7 @@ Source: SEMANTICS 4 to 6; the loop is `algorithm.follow`.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import Any, Final
 
 import numpy as np
@@ -32,7 +33,6 @@ from clwl_spark.studies.conform.suppose import Supposed
 from clwl_spark.studies.conform.trial import Held, Trial
 from clwl_spark.tables import columns as c
 
-TTL: Final = 24 * 3_600_000_000
 LOOKED_AT: Final = 10_000
 """Messages that are held against each hypothesis."""
 BEFORE: Final = 2_000
@@ -62,6 +62,7 @@ class Sender:
         """Number everything once; trials change little."""
         x = self.evidence
         self._plans = x.plans.num_rows
+        self._ttl = x.binding_ttl // timedelta(microseconds=1)
         bucket = read_facts({x.qmgr: self._document()}, x.snapshots)
         self.choices: Choices = bucket.choices_of(0)
         self.channels = bucket.channels_of(0)
@@ -169,7 +170,7 @@ class Sender:
             some = Puts._make(x[begin:end] for x in puts)
             told = seen._replace(pattern=pattern[begin:end])
             results = Verdicts._make(x[begin:end] for x in held)
-            follow(some, choices, before, told, (TTL, trial.most), results)
+            follow(some, choices, before, told, (self._ttl, trial.most), results)
         return held.verdict, held.extra
 
     def _stretches(self, trial: Trial, size: int) -> Iterator[tuple[int, int, Choices]]:
@@ -204,7 +205,7 @@ class Sender:
         known = choices if weight is None else weighted(choices, *weight)
         own = altered - np.array([rows.start, 0, 0, 0])
         found: Longs = wrong_of(
-            puts, known, history, Seen(pattern, self._fits, self._fits_end), (TTL, 0), own
+            puts, known, history, Seen(pattern, self._fits, self._fits_end), (self._ttl, 0), own
         )
         return found
 
@@ -257,6 +258,7 @@ class Sender:
         names = (self._bucket.plans[y].to_pylist() for y in (c.OBJECT_NAME, c.OBJECT_QMGR))
         asked = list(zip(*names, strict=True))
         found: dict[tuple[Any, ...], int] = {}
+        last: dict[tuple[Any, ...], int] = {}
         keys = np.full(len(puts), NO_KEY, np.int32)
         self.is_bound = np.zeros(len(puts), np.bool_)
         ids = {BY_OPEN: puts[c.OPEN_ID].tolist(), BY_GROUP: puts[c.GROUP_ID].tolist()}
@@ -265,7 +267,9 @@ class Sender:
             of = None if pd.isna(of) else of
             if of is not None or (kind[at] == BY_OPEN and x.semantics.shares_null_opens):
                 key = (int(kind[at]), of, *asked[self.plan[at]])
-                self.is_bound[at] = key in found
+                time = int(self.time[at])
+                self.is_bound[at] = key in last and time - last[key] <= self._ttl
+                last[key] = max(last.get(key, time), time)
                 keys[at] = found.setdefault(key, len(found))
         self._key_count = len(found)
         return keys
