@@ -89,7 +89,7 @@ def answer_of(lake: Lake, question: Question, limit: int) -> pd.DataFrame:
     return frame
 
 
-def report_of(lake: Lake, out: str | Path) -> Path:
+def report_of(rules: Rules, out: str | Path) -> Path:
     """The file of the report, written into a folder, which is made if need be.
 
     Raises:
@@ -97,5 +97,5 @@ def report_of(lake: Lake, out: str | Path) -> Path:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    file, _, _ = write_report(lake, Path(out))
+    file, _, _ = write_report(rules.lake, Path(out), rules.options(None))
     return file

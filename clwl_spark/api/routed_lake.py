@@ -227,7 +227,7 @@ class RoutedLake:
         Raises:
             NothingRoutedError: there are no outcomes yet.
         """
-        return report_of(self.tables, out)
+        return report_of(self._rules, out)
 
     def _chosen(self, snapshot: str | None) -> str:
         """The snapshot that is asked for, or the last valid one."""

@@ -128,7 +128,8 @@ def _report(work: Work) -> Path | None:
     """The report's page, in a folder beside the lake; None where the lake is no folder here."""
     if work.lake.in_catalog or not Path(work.lake.root).is_dir():
         return None
-    file, _, _ = write_report(work.lake, Path(f"{work.lake.root}-report"))
+    out = Path(f"{work.lake.root}-report")
+    file, _, _ = write_report(work.lake, out, route_options(work.settings))
     return file
 
 

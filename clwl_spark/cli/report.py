@@ -6,6 +6,7 @@ from typing import Final
 
 from clwl_spark.cli.commands.report import ReportWords
 from clwl_spark.cli.options import Common
+from clwl_spark.cli.route import route_options
 from clwl_spark.cli.work import ROUTED, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
@@ -14,6 +15,7 @@ from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.page import page, sentence
 from clwl_spark.present.report.reading import read_report
 from clwl_spark.present.report.surprises import Surprise, surprises
+from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 
@@ -27,7 +29,7 @@ def run(common: Common, options: ReportWords) -> int:
     started = time.monotonic()
     _refuse_file(options.out)  # before Spark starts
     with at_work("report", common, needs=OUTCOMES.name, reads=_READ) as work:
-        file, data, found = write_report(work.lake, options.out)
+        file, data, found = write_report(work.lake, options.out, route_options(work.settings))
         work.screen.document(
             {
                 "report": str(file),
@@ -42,7 +44,9 @@ def run(common: Common, options: ReportWords) -> int:
     return 0
 
 
-def write_report(lake: Lake, out: Path) -> tuple[Path, ReportData, list[Surprise]]:
+def write_report(
+    lake: Lake, out: Path, how: RouteOptions
+) -> tuple[Path, ReportData, list[Surprise]]:
     """Write the page into a folder; the file, what is on it, and the surprises.
 
     Raises:
@@ -50,7 +54,7 @@ def write_report(lake: Lake, out: Path) -> tuple[Path, ReportData, list[Surprise
         CannotWriteError, UsageError: as `cli.written.write_whole`.
     """
     _refuse_file(out)
-    data = read_report(lake)
+    data = read_report(lake, how)
     file = out / FILE_NAME
     write_whole(file, page(data), "report")
     return file, data, surprises(data)

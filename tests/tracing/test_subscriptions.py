@@ -113,6 +113,17 @@ def test_the_report_follows_publications_to_their_subscriptions(lake):
     assert "OWN on PUBLISH itself: served there, without a choice." in shown
 
 
+def not_to(destinations, name):
+    """An exit."""
+    return destinations.where(destinations["dest_qmgr"] != name)
+
+
+def test_in_the_report_topic_hosts_ask_the_exit_of_the_settings(lake, tmp_path):
+    words = ["report", "--lake", lake.root, "--out", str(tmp_path)]
+    assert main([*words, "--set", f"exit={__name__}:not_to:READER2"]) == 0
+    assert "by way of 2 topic hosts, for 2 subscriptions." in (tmp_path / "report.html").read_text()
+
+
 def test_topics_count_the_subscriptions_that_go_to_others(lake):
     found = design_of(lake, TopicQuestion("direct"))
     (news,) = found.scopes

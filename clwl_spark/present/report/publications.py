@@ -17,7 +17,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.trace.places import Hop, Network, Place, hops_at
 from clwl_spark.studies.trace.subscriptions import Arrival, Subscription, subscriptions_at
 from clwl_spark.studies.trace.trace import network_of
@@ -90,12 +89,13 @@ class _Published:
         return sum(count for _, _, count in self.ways)
 
 
-def publications(lake: Lake, aggregate: Aggregate) -> tuple[Publication, ...]:
+def publications(lake: Lake, aggregate: Aggregate, ladder: Ladder) -> tuple[Publication, ...]:
     """The publications with most outcomes, at most `TOP_TOPICS` of at most `TOP_SNAPSHOTS`.
 
     Args:
         lake: where the topology is.
         aggregate: the outcomes' sums.
+        ladder: the rules by which topic hosts send on.
     """
     by_snapshot = defaultdict[str, list[_Published]](list)
     for one in _busiest(aggregate):
@@ -103,7 +103,7 @@ def publications(lake: Lake, aggregate: Aggregate) -> tuple[Publication, ...]:
     found = [
         told
         for snapshot_id, asked in list(by_snapshot.items())[:TOP_SNAPSHOTS]
-        for told in _followed(lake, snapshot_id, asked, aggregate)
+        for told in _followed(lake, snapshot_id, asked, aggregate, ladder)
     ]
     return tuple(sorted(found, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
@@ -130,11 +130,10 @@ def _busiest(aggregate: Aggregate) -> list[_Published]:
 
 
 def _followed(
-    lake: Lake, snapshot_id: str, asked: Sequence[_Published], aggregate: Aggregate
+    lake: Lake, snapshot_id: str, asked: Sequence[_Published], aggregate: Aggregate, ladder: Ladder
 ) -> list[Publication]:
     """The publications of one snapshot, with what topic hosts send on."""
     network = network_of(lake, snapshot_id, {}, aggregate.keep)
-    ladder = Ladder(semantics_of(lake))
     first = {hop.place: hop for hop in hops_at([x.place for x in asked], network, ladder)}
     hosts = {_at_host(x, dest): None for x in asked for dest in _hosts(x, first[x.place], network)}
     onward = {hop.place: hop for hop in hops_at(list(hosts), network, ladder)} if hosts else {}

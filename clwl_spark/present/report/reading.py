@@ -8,6 +8,7 @@ from shlex import quote
 from typing import Any, Final
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.report import ladder as steps
 from clwl_spark.present.report.aggregate import Aggregate, aggregated
 from clwl_spark.present.report.data import ClusterMap, Head, ReportData
@@ -26,7 +27,9 @@ from clwl_spark.present.report.ways import (
     moves,
     shares,
 )
+from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.ledger.own_opens import own_opens
+from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.parallel import run_parallel
@@ -35,6 +38,7 @@ from clwl_spark.studies.conform.match import ALL
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.tables import OBSERVED_ROUTES, SNAPSHOTS
 
+_DEFAULTS: Final = RouteOptions()
 MAP_NODES: Final = 40
 LOOKED_INTO: Final = 10
 """Queue managers whose first disagreement is explained; clwl conform does more of them."""
@@ -43,24 +47,26 @@ Row = dict[str, Any]
 """Parts of a report by their names in `ReportData` and `Head`; `routed` are messages."""
 
 
-def read_report(lake: Lake) -> ReportData:
+def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     """Sum up what was routed.
 
     Args:
         lake: with outcomes; its session is used as it is.
+        options: how it was routed, for its exit and `binding_ttl`; the semantics are the lake's.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
     aggregate = aggregated(lake)
+    ladder = Ladder(semantics_of(lake), load_exit(options.exit_function))
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
         lambda: _counted(lake, aggregate),
         lambda: _weighed(lake, aggregate),
         lambda: _gone(lake, aggregate),
-        lambda: {"conformity": _recorded(lake)},
-        lambda: {"publications": publications(lake, aggregate)},
+        lambda: {"conformity": _recorded(lake, options)},
+        lambda: {"publications": publications(lake, aggregate, ladder)},
     ]
     found = run_parallel(lake.spark, lambda part: part(), parts)
     said = {name: value for part in found for name, value in part.items()}
@@ -84,11 +90,11 @@ def _newest(lake: Lake) -> str:
     return valid[-1].snapshot_id if valid else ""
 
 
-def _recorded(lake: Lake) -> Conformity | None:
+def _recorded(lake: Lake, options: RouteOptions) -> Conformity | None:
     """Predictions beside records of where messages went, where there are any."""
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return None
-    return conform(lake, ALL, LOOKED_INTO)
+    return conform(lake, ALL, LOOKED_INTO, options.binding_ttl)
 
 
 def _counted(lake: Lake, aggregate: Aggregate) -> Row:
