@@ -1,7 +1,7 @@
 """Questions of the Python API about what happened: incidents, single messages, records of MQ."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
 from typing import Final
 
@@ -96,7 +96,8 @@ def happened(rules: Rules, puts: WhichPuts, since: Moment, until: Moment | None)
     if puts.object_type is not None:
         check_words({"object_type": puts.object_type})
     question = question_of(rules.lake, puts, since, until)
-    return Happened(incident(rules.lake, question, rules.ladder(None)))
+    ladder = replace(rules.ladder(None), semantics=rules.own())
+    return Happened(incident(rules.lake, question, ladder))
 
 
 def whereabouts(lake: Lake, message: str, options: WhereOptions) -> pd.DataFrame:

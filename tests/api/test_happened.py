@@ -1,6 +1,8 @@
 """The Python API: incidents, single messages, who is behind whom, records of MQ."""
 
 import pytest
+from small_worlds import messages, qmgr, queue, rcvr, tables
+from waiting_worlds import routed_lake
 
 import clwl_spark as cw
 from clwl_spark.errors import UsageError
@@ -28,6 +30,19 @@ def test_an_incident_has_the_ways_of_its_puts(lake):
     assert list(found.waiting) == ["qmgr", "channel", "xmitq", "status", "messages", "of_object"]
     assert found.changes.empty
     assert list(found.advice) == list(found.incident.advice)
+
+
+def test_an_incident_is_told_by_the_rules_that_the_lake_was_routed_with(spark, tmp_path):
+    """v9 looks at the rank before the local instance, v7 after it."""
+    world = tables(
+        qmgr("GATE"), rcvr("GATE"), rcvr("QM1"),
+        queue("GATE", "Q", "K"), queue("QM1", "Q", "K", clwlrank=5),
+    )  # fmt: skip
+    routed = routed_lake(spark, tmp_path, world, messages(2, "GATE", "Q"))
+    ways = (
+        cw.lake(routed.root, settings={"algorithm": "v7"}).incident("Q", LONG_AGO, qmgr="GATE").ways
+    )
+    assert ways.set_index("dest_qmgr")["expected_after"]["QM1"] == 1
 
 
 def test_who_is_behind_whom(lake):
