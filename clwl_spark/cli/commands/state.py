@@ -33,7 +33,7 @@ class StateWords:
         Path | None, typer.Argument(metavar="[FILE]", help="Parquet file of export and import.")
     ] = None
     qmgr: Annotated[
-        str | None, typer.Option("--qmgr", metavar="QM", help="Only this queue manager.")
+        str | None, typer.Option("--qmgr", metavar="QM", help="List only this queue manager.")
     ] = None
     replace: Annotated[
         bool, typer.Option("--replace", help="With import: also into a lake that remembers.")
