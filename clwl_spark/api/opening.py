@@ -31,7 +31,7 @@ def lake(
         spark: the session; by default the one that is running, else a local one is started, which
             ends with `close`, or with the block of `with`.
         config: a TOML file with settings, as for `clwl --config`.
-        settings: some of them by name, as `clwl --set` has them; they win.
+        settings: some of them by name, as `clwl --set` has them; they win. None = not given.
 
     Raises:
         UsageError: nobody says where the lake is, or two places are named.
@@ -43,7 +43,11 @@ def lake(
         lake=str(place) if place else None,
         catalog=catalog or None,
         config=Path(config) if config is not None else None,
-        assignments=[f"{name}={value}" for name, value in (settings or {}).items()],
+        assignments=[
+            f"{name}={list(value) if isinstance(value, tuple) else value}"
+            for name, value in (settings or {}).items()
+            if value is not None
+        ],
         quiet=True,
     )
     tables, found, ending = opened(common, spark)

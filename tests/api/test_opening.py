@@ -22,6 +22,13 @@ def test_settings_are_those_of_the_commands(sessions, tmp_path):
     assert sessions == ["started"]
 
 
+def test_a_setting_of_none_is_not_given_and_a_tuple_is_a_list(sessions, tmp_path):
+    given = {"checkpoints": None, "allowed_modules": ("ours",)}
+    found = cw.lake(tmp_path, settings=given).settings
+    assert (found.checkpoints, found.allowed_modules) == ("", ("ours",))
+    assert sessions == ["started"]
+
+
 def test_a_lake_has_one_place():
     with pytest.raises(UsageError, match="where is the lake"):
         cw.lake()
