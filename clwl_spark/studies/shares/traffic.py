@@ -66,10 +66,15 @@ def traffic_of_lake(lake: Lake, snapshot_id: str) -> DataFrame:
     return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, *sums)
 
 
+def copies_set_aside(lake: Lake) -> DataFrame:
+    """The rows of `rejected_messages` that routing has set aside as duplicates."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
+    return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
+
+
 def _once(lake: Lake, messages: DataFrame) -> DataFrame:
     """Messages, with one row of each of which a copy was set aside (CONTRACT, "Duplicates")."""
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    again = rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
+    again = copies_set_aside(lake)
     if again.isEmpty():
         return messages
     message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))

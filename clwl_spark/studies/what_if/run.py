@@ -3,7 +3,7 @@
 import time
 import uuid
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -12,6 +12,7 @@ from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress
+from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.run import route
@@ -21,6 +22,7 @@ from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.parallel import run_whole
 from clwl_spark.storage.places import is_uri
 from clwl_spark.studies.new_host.run import NewHost
+from clwl_spark.studies.shares.traffic import copies_set_aside
 from clwl_spark.studies.what_if.changed import Sides, Tables
 from clwl_spark.studies.what_if.lakes import SideLake
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE, Moves, moves
@@ -69,7 +71,8 @@ def what_if(
     """Route all messages of the lake on both sides, from an empty history, and compare.
 
     The snapshot counts for every message, whenever it was put. Nothing of the lake changes: the
-    sides are beside its checkpoints, and are taken away again.
+    sides are beside its checkpoints, and are taken away again. Where the lake has set
+    duplicates aside, so do the sides.
 
     Args:
         lake: where the messages are.
@@ -86,6 +89,8 @@ def what_if(
     """
     started = time.monotonic()
     lake.expect(MESSAGES.name)
+    if not copies_set_aside(lake).isEmpty():
+        options = replace(options, duplicates=Duplicates.REJECT)
     heard = tell or (lambda _stage, _done, _total: None)
     place = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
     refuse_lasting(lake.spark, place)
