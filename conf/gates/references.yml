@@ -25,7 +25,7 @@ rules:
       FROM cluster_channels GROUP BY qmgr, channel
       HAVING MIN(clwlrank) <> MAX(clwlrank) OR MIN(clwlprty) <> MAX(clwlprty)
         OR MIN(clwlwght) <> MAX(clwlwght) OR MIN(netprty) <> MAX(netprty)
-        OR MIN(conname) <> MAX(conname)
+        OR MIN(NULLIF(conname, '')) <> MAX(conname)
   - id: namelist
     title: Every name list that an object names is defined.
     why: The object's clusters are not known, so it is missing from all of them.

@@ -158,6 +158,19 @@ def test_what_looks_like_a_name_and_is_none_is_told(gate, change):
     assert gate in complaints(changed(change), GATES)
 
 
+def _failing(gate, *changes):
+    rules = tuple(x for x in GATES.rules if x.words.id == gate)
+    (told,) = judged(changed(*changes), Gates((), rules))
+    assert told.verdict != Verdict.ERROR
+    return told.found.failing
+
+
+@pytest.mark.parametrize(("conname", "found"), [(None, 0), ("other(1414)", 1)])
+def test_a_conname_that_is_not_known_contradicts_none(conname, found):
+    in_l = setting("cluster_channels", {"qmgr": "QM1", "cluster": "L"}, conname=conname)
+    assert _failing("one-attribute-set", in_l) == found
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
