@@ -143,10 +143,11 @@ rules:
     why: One listener answers there, so the other queue manager gets nothing.
     remedy: Correct CONNAME of the CLUSRCVR that was copied.
     runs_on: any
-    # Here and below: without a port it is 1414, and case does not count.
+    # Here and below: without a port it is 1414, and case does not count. Before a port alone
+    # MQ puts the queue manager's own address, which no text tells.
     sql: |
       SELECT MIN(conname) AS conname, MIN(qmgr) || ' and ' || MAX(qmgr) AS detail
-      FROM cluster_channels WHERE conname <> ''
+      FROM cluster_channels WHERE conname <> '' AND conname NOT LIKE '(%'
       GROUP BY REPLACE(REPLACE(LOWER(conname), ' ', ''), '(1414)', '')
       HAVING COUNT(DISTINCT qmgr) > 1
   - id: sender-conname
@@ -160,7 +161,7 @@ rules:
       SELECT s.qmgr, s.channel, s.cluster, s.conname || ', not ' || k.conname AS detail
       FROM cluster_senders s JOIN cluster_channels k
         ON k.channel = s.channel AND k.cluster = s.cluster
-      WHERE s.conname <> '' AND k.conname <> '' AND instr(
+      WHERE s.conname <> '' AND k.conname <> '' AND k.conname NOT LIKE '(%' AND instr(
         ',' || REPLACE(REPLACE(LOWER(k.conname), ' ', ''), '(1414)', '') || ',',
         ',' || REPLACE(REPLACE(LOWER(s.conname), ' ', ''), '(1414)', '') || ','
       ) = 0

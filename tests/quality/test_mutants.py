@@ -171,6 +171,11 @@ def test_a_conname_that_is_not_known_contradicts_none(conname, found):
     assert _failing("one-attribute-set", in_l) == found
 
 
+@pytest.mark.parametrize("gate", ["conname-of-two", "sender-conname"])
+def test_a_conname_that_is_a_port_alone_is_of_each_ones_own_host(gate):
+    assert _failing(gate, setting("cluster_channels", {}, conname="(1415)")) == 0
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
