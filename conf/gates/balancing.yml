@@ -16,11 +16,14 @@ rules:
     severity: warn
     title: The instances of a queue have one CLWLUSEQ.
     why: Applications balance on some queue managers, and put to the local instance on others.
-    remedy: ALTER QLOCAL(Q) CLWLUSEQ to the same word on all.
+    remedy: ALTER QLOCAL(Q) CLWLUSEQ to LOCAL on all, or to ANY on all.
     runs_on: any
     sql: |
-      SELECT queue, cluster, MIN(clwluseq) || ' and ' || MAX(clwluseq) AS detail
-      FROM instances WHERE qtype = 'QLOCAL'
+      WITH in_effect AS (
+        SELECT i.queue, i.cluster, COALESCE(NULLIF(i.clwluseq, 'QMGR'), g.clwluseq) AS clwluseq
+        FROM instances i LEFT JOIN queue_managers_as_seen g ON g.qmgr = i.qmgr AND g.observer = '*'
+        WHERE i.qtype = 'QLOCAL')
+      SELECT queue, cluster, MIN(clwluseq) || ' and ' || MAX(clwluseq) AS detail FROM in_effect
       GROUP BY queue, cluster HAVING COUNT(DISTINCT clwluseq) > 1
   - id: some-put-disabled
     kind: lint

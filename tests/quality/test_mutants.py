@@ -176,6 +176,22 @@ def test_a_conname_that_is_a_port_alone_is_of_each_ones_own_host(gate):
     assert _failing(gate, setting("cluster_channels", {}, conname="(1415)")) == 0
 
 
+_ANY_ON_QM1 = setting("queue_managers", {"qmgr": "QM1"}, clwluseq="ANY")
+
+
+@pytest.mark.parametrize(
+    ("changes", "found"),
+    [
+        ([_ANY_ON_QM1], 2),
+        ([_ANY_ON_QM1, setting("queues", {"qmgr": "QM2"}, clwluseq="ANY")], 0),
+        ([_ANY_ON_QM1, setting("queue_managers", {"qmgr": "QM2"}, observer="QM1")], 0),
+        ([setting("queues", {"qmgr": "QM2"}, clwluseq="LOCAL")], 0),
+    ],
+)
+def test_clwluseq_qmgr_is_that_of_the_queue_manager_where_it_is_known(changes, found):
+    assert _failing("instances-clwluseq", *changes) == found
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
