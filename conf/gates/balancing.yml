@@ -56,13 +56,13 @@ rules:
     remedy: Give the queue that needs the weight a CLUSRCVR and a cluster of its own.
     runs_on: any
     sql: |
-      SELECT i.qmgr, i.channel, i.cluster, 'CLWLWGHT ' || MIN(i.clwlwght) || ' for '
-        || COUNT(DISTINCT i.queue) || ' queues' AS detail
+      SELECT i.qmgr, i.channel, MIN(i.cluster) AS cluster, 'CLWLWGHT ' || MIN(i.clwlwght)
+        || ' for ' || COUNT(DISTINCT i.queue) || ' queues' AS detail
       FROM instances i JOIN (SELECT queue, cluster FROM instances
         GROUP BY queue, cluster HAVING COUNT(DISTINCT qmgr) > 1) s
         ON s.queue = i.queue AND s.cluster = i.cluster
       WHERE i.clwlwght <> 50
-      GROUP BY i.qmgr, i.channel, i.cluster HAVING COUNT(DISTINCT i.queue) > 1
+      GROUP BY i.qmgr, i.channel HAVING COUNT(DISTINCT i.queue) > 1
   - id: rank-behind-stopped
     kind: lint
     severity: warn

@@ -192,6 +192,11 @@ def test_clwluseq_qmgr_is_that_of_the_queue_manager_where_it_is_known(changes, f
     assert _failing("instances-clwluseq", *changes) == found
 
 
+def test_a_weight_serves_the_queues_of_all_clusters_of_its_channel():
+    apart = setting("queues", {"queue": "NEWS.Q"}, cluster="L")
+    assert _failing("weight-of-many-queues", apart, _channels("QM2", clwlwght=75)) == 1
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
