@@ -337,7 +337,8 @@ rules:
       WITH ways AS (
         SELECT DISTINCT a.queue, a.qmgr, a.cluster AS one, b.cluster AS other
         FROM instances a JOIN instances b ON b.queue = a.queue AND b.qmgr = a.qmgr
-          AND b.cluster > a.cluster AND b.channel <> a.channel),
+          AND b.cluster > a.cluster AND b.channel <> a.channel AND b.netprty = a.netprty
+          AND b.channel_rank = a.channel_rank AND b.channel_prty = a.channel_prty),
       alone AS (
         SELECT DISTINCT w.queue, w.qmgr, w.one, w.other FROM ways w JOIN instances i
           ON i.queue = w.queue AND i.qmgr <> w.qmgr AND i.cluster IN (w.one, w.other)

@@ -197,6 +197,12 @@ def test_a_weight_serves_the_queues_of_all_clusters_of_its_channel():
     assert _failing("weight-of-many-queues", apart, _channels("QM2", clwlwght=75)) == 1
 
 
+@pytest.mark.parametrize("attribute", ["netprty", "clwlprty", "clwlrank"])
+def test_a_reserve_in_another_cluster_is_no_double_share(attribute):
+    first = setting("cluster_channels", {"channel": "TO.QM2.L"}, **{attribute: 1})
+    assert _failing("double-share-by-clusters", *LINT["double-share-by-clusters"][0], first) == 0
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
