@@ -453,14 +453,18 @@ rules:
   - id: netprty-alone
     kind: lint
     severity: warn
-    title: NETPRTY is set where a queue manager has several channels in a cluster.
+    title: NETPRTY is set where others have several channels to a queue manager.
     why: It chooses between channels to one queue manager; with one channel it does nothing.
     remedy: ALTER CHANNEL(NAME) CHLTYPE(CLUSRCVR) NETPRTY(0), or define the second channel.
     runs_on: any
     sql: |
-      WITH beside AS (
+      WITH together AS (
+        SELECT x.cluster AS one, y.cluster AS other FROM members x JOIN members y ON y.qmgr = x.qmgr
+        GROUP BY x.cluster, y.cluster HAVING MIN(x.cluster) = MIN(y.cluster) OR COUNT(*) > 1),
+      beside AS (
         SELECT DISTINCT a.qmgr, a.channel FROM cluster_channels a JOIN cluster_channels b
-          ON b.qmgr = a.qmgr AND b.cluster = a.cluster AND b.channel <> a.channel)
+          ON b.qmgr = a.qmgr AND b.channel <> a.channel
+        JOIN together t ON t.one = a.cluster AND t.other = b.cluster)
       SELECT k.qmgr, k.cluster, k.channel, 'NETPRTY ' || k.netprty AS detail
       FROM cluster_channels k
       LEFT JOIN beside b ON b.qmgr = k.qmgr AND b.channel = k.channel

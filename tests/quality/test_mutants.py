@@ -203,6 +203,13 @@ def test_a_reserve_in_another_cluster_is_no_double_share(attribute):
     assert _failing("double-share-by-clusters", *LINT["double-share-by-clusters"][0], first) == 0
 
 
+@pytest.mark.parametrize(("cluster", "found"), [("L", 0), ("ALONE", 1)])
+def test_netprty_chooses_between_clusters_that_another_is_in_too(cluster, found):
+    own = {"channel": "TO.QM2.L", "cluster": cluster, "netprty": 1}
+    second = setting("cluster_channels", {"qmgr": "QM2", "cluster": "L"}, **own)
+    assert _failing("netprty-alone", second) == found
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")
