@@ -210,6 +210,18 @@ def test_netprty_chooses_between_clusters_that_another_is_in_too(cluster, found)
     assert _failing("netprty-alone", second) == found
 
 
+@pytest.mark.parametrize(
+    ("origin", "found"),
+    [
+        ({"source": "QM3.mqsc:4"}, 1),
+        ({"observer": "QM3"}, 0),
+        ({"source": "FR1.txt:7, as FR1 shows it"}, 0),
+    ],
+)
+def test_a_clussdr_is_missed_only_where_definitions_of_channels_were_read(origin, found):
+    assert _failing("receiver-without-sender", adding(qmgr("QM3"), rcvr("QM3", **origin))) == found
+
+
 def test_a_stale_queue_is_told_with_what_is_seen_of_put():
     world = changed(setting("queues", {"observer": "QM1"}, put_enabled=False))
     (told,) = (x for x in judged(world, Gates((), GATES.rules)) if x.gate == "stale-queue")

@@ -256,11 +256,13 @@ _DERIVED: Final = (
         "WHERE k.qmgr IS NULL",
     ),
     View(
-        # Queue managers whose own definitions were read, in a snapshot where manually defined
+        # Queue managers whose own channels' definitions were read, in a snapshot where manual
         # CLUSSDRs were: only of these something that is absent is known to be absent.
         "defined",
         "SELECT DISTINCT qmgr FROM queue_managers_as_seen WHERE observer = '*' "
-        "AND EXISTS (SELECT 1 FROM cluster_senders)",
+        "AND EXISTS (SELECT 1 FROM cluster_senders) AND qmgr IN (SELECT qmgr FROM cluster_senders "
+        "UNION SELECT qmgr FROM cluster_channels_as_seen "
+        "WHERE observer = '*' AND COALESCE(source, '') NOT LIKE '% shows it')",
     ),
     View(
         # Instances of cluster queues with each channel that leads there, one row per channel.
