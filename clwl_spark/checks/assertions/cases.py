@@ -10,11 +10,13 @@ from math import prod
 from typing import Final
 
 from clwl_spark.checks.assertions.answers import KnownChannel, Network
+from clwl_spark.checks.assertions.measure import demand_of
 from clwl_spark.checks.assertions.model import (
     AnyDown,
     Case,
     ChannelStopped,
     ClusterDown,
+    Comparison,
     Condition,
     Crosses,
     GoesTo,
@@ -29,6 +31,7 @@ from clwl_spark.checks.assertions.model import (
 )
 from clwl_spark.checks.assertions.wording import condition_words
 from clwl_spark.errors import did_you_mean
+from clwl_spark.mq.vocabulary import Reason
 
 MOST_CASES: Final = 10_000
 """Cases of one assertion: 100 channels in pairs."""
@@ -100,9 +103,20 @@ def _unknown(statement: Statement, network: Network) -> Iterator[str]:
     for cluster in _clusters(statement):
         if cluster not in network.clusters:
             yield f"no cluster {cluster}: {did_you_mean(cluster, network.clusters)}"
-    if not isinstance(statement.fact, ReasonIs):
+    if not _may_be_nobodys(statement):
         for request in requests_of(statement.fact):
             yield from _unknown_object(request, network)
+
+
+def _may_be_nobodys(statement: Statement) -> bool:
+    """Whether a reason is asked for that tells a name which nobody has from one that works."""
+    fact = statement.fact
+    if not isinstance(fact, ReasonIs):
+        return False
+    unknown = Reason.UNKNOWN_OBJECT_NAME
+    if fact.request.object_qmgr:
+        unknown = Reason.UNKNOWN_REMOTE_Q_MGR
+    return demand_of(statement).comparison is Comparison.EQUAL or fact.reason in (0, unknown)
 
 
 def _unknown_object(request: Request, network: Network) -> Iterator[str]:
