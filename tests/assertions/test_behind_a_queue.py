@@ -25,6 +25,9 @@ FACTS = {
     "reachable(ALONE from ME) when N down": False,
     "reachable(NEAR from ME) when any queue manager down": False,
     "reachable(FAR from ME) when A down": True,
+    # Of OUT nothing is known but that messages are sent there.
+    "share(AWAY from ME to OUT) = 1": True,
+    "share(NEAR from ME to OUT) > 0": False,
 }
 
 
@@ -34,6 +37,7 @@ def results(spark, tmp_path_factory):
         qmgr("ME"), rcvr("ME"), qmgr("A"), rcvr("A"), qmgr("B"), rcvr("B", "M"), qmgr("N"),
         *(queue("ME", x, usage="XMITQ") for x in ("B", "N")),
         remote("ME", "FAR", "Q", "B"), remote("ME", "ALONE", "Q", "N"),
+        remote("ME", "AWAY", "Q", "OUT", xmitq="N"),
         queue("B", "Q"), queue("N", "Q"), queue("A", "NEAR", "K"),
     )  # fmt: skip
     rows = {}

@@ -14,7 +14,7 @@ from clwl_spark.checks.assertions.answers import (
 )
 from clwl_spark.checks.assertions.answers import Network as Names
 from clwl_spark.checks.assertions.model import ChannelStopped, Hit, QmgrDown, Request
-from clwl_spark.mq.vocabulary import ObjectType, Via
+from clwl_spark.mq.vocabulary import ObjectType, Usage, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.studies.separation.apart import Leg, legs_of
@@ -37,7 +37,9 @@ class SnapshotAnswers:
     def network(self) -> Names:
         """What there is."""
         topology: Topology = self._network.topology
-        objects = topology.queues.select(c.QUEUE).distinct().collect()
+        objects = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
+        xmitqs = {x[c.QUEUE] for x in objects if x[c.USAGE] == Usage.XMITQ}
+        beyond = {x[c.RQMNAME] for x in objects if x[c.XMITQ] or x[c.RQMNAME] in xmitqs}
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
         return Names(
             qmgrs=frozenset(qmgrs),
@@ -47,6 +49,7 @@ class SnapshotAnswers:
                 for qmgr, channel, cluster in self._channels.rows
                 if cluster
             ),
+            beyond=frozenset(filter(None, beyond)),
         )
 
     def answer(self, questions: Sequence[Question]) -> Mapping[Question, Answer]:

@@ -28,16 +28,18 @@ class Network(Value):
     """What there is in the snapshot.
 
     Attributes:
-        qmgrs: every queue manager, also those that are only at the other end of a transmission
-            queue.
+        qmgrs: every queue manager of the snapshot.
         objects: names of local, alias and remote queues, whoever defines them; so queue manager
             aliases too.
         channels: the cluster channels.
+        beyond: queue managers that remote queues send to by a transmission queue; no more need
+            be known of them.
     """
 
     qmgrs: frozenset[str]
     objects: frozenset[str]
     channels: frozenset[KnownChannel]
+    beyond: frozenset[str] = frozenset()
 
     @property
     def clusters(self) -> frozenset[str]:

@@ -93,7 +93,7 @@ def _meant(condition: ChannelStopped, network: Network) -> list[KnownChannel]:
 
 def _unknown(statement: Statement, network: Network) -> Iterator[str]:
     """Names that nobody has."""
-    for qmgr in _qmgrs(statement):
+    for qmgr in _qmgrs(statement, network):
         if qmgr not in network.qmgrs:
             yield f"no queue manager {qmgr}: {did_you_mean(qmgr, network.qmgrs)}"
     for channel in _channels(statement):
@@ -184,11 +184,11 @@ def _not_stopped(condition: ChannelStopped, network: Network) -> Iterator[str]:
         )
 
 
-def _qmgrs(statement: Statement) -> Iterator[str]:
-    """Queue managers that a statement names, but for the object queue manager."""
+def _qmgrs(statement: Statement, network: Network) -> Iterator[str]:
+    """Queue managers that a statement names, but for those that may be beyond the snapshot."""
     fact = statement.fact
     yield from dict.fromkeys(x.sender for x in requests_of(fact))
-    if isinstance(fact, Share) and fact.to:
+    if isinstance(fact, Share) and fact.to and fact.to not in network.beyond:
         yield fact.to
     if isinstance(fact, GoesTo):
         yield fact.qmgr
