@@ -107,6 +107,11 @@ def test_all_that_is_wrong_is_told_once():
     )]  # fmt: skip
 
 
+def test_an_unknown_channel_is_not_looked_for_on_a_queue_manager():
+    (said,) = told("reachable(ORDERS from APP1) when channel NONE on APP1 stopped")
+    assert said.startswith("no cluster channel NONE: ")
+
+
 def test_a_channel_of_two_queue_managers_is_stopped_to_both():
     twins = frozenset(
         KnownChannel(channel="TWIN", qmgr=qmgr, cluster="K") for qmgr in ("QM1", "QM2")

@@ -176,8 +176,8 @@ def _not_led(channel: str, qmgr: str, network: Network) -> Iterator[str]:
 def _not_stopped(condition: ChannelStopped, network: Network) -> Iterator[str]:
     if condition.to:
         yield from _not_led(condition.channel, condition.to, network)
-    if condition.on in network.qmgrs and not _meant(condition, network):
-        clusters = {x.cluster for x in network.channels if x.channel == condition.channel}
+    clusters = {x.cluster for x in network.channels if x.channel == condition.channel}
+    if clusters and condition.on in network.qmgrs and not _meant(condition, network):
         yield (
             f"{condition.on} has no sender of channel {condition.channel}, which is in "
             f"{', '.join(sorted(clusters))}: name a queue manager of there"
