@@ -12,6 +12,7 @@ from clwl_spark.cli import main
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.studies.reallocate.events import ChannelEvent
+from clwl_spark.studies.reallocate.explain import explain_message
 from clwl_spark.studies.reallocate.run import reallocate
 from clwl_spark.studies.reallocate.who_waits import NONE_WAITS, SeenSender, WhoWaits, by_status
 from clwl_spark.tables import CHANNEL_EVENTS
@@ -104,11 +105,7 @@ def test_a_channel_that_was_up_has_none_and_the_event_leaves_nothing(lake, capsy
 
 
 def test_a_message_of_a_channel_that_is_up_did_not_wait_and_that_is_why(spark, tmp_path, capsys):
-    known = ("S1", "S2", "S3", "S4", "Q3")
-    rows = {name: [x for x in found if x.get("snapshot_id") in known]
-            for name, found in world().items()}  # fmt: skip
-    puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
-    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    lake = up_to(spark, tmp_path, 4)
     words = ["explain-reallocation", (b"%8d" % 5).hex(), "--lake", lake.root, "--json"]
     capsys.readouterr()
     assert main(words) == 0
@@ -117,6 +114,30 @@ def test_a_message_of_a_channel_that_is_up_did_not_wait_and_that_is_why(spark, t
     assert found["summary"].startswith("It went by TO.QM1. ")
     assert "was up until then, as snapshot S4 has it, so none of its messages" in found["summary"]
     assert "--backlog N" in found["summary"]
+
+
+def up_to(spark, tmp_path, last):
+    """The lake with the snapshots up to the one of this number."""
+    known = [f"S{number}" for number in range(1, last + 1)]
+    rows = {name: [x for x in found if x.get("snapshot_id") in known]
+            for name, found in world().items()}  # fmt: skip
+    puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
+    return routed_lake(spark, tmp_path, rows, puts, SECOND)
+
+
+def explained(lake, number):
+    (found,) = explain_message(lake, b"%8d" % number, None, Ladder(SECOND))
+    return found["summary"]
+
+
+@pytest.mark.parametrize(
+    ("last", "sent", "why"),
+    [(3, 1, f"is down since {moment(2)}"), (5, 5, "had 2 messages left to send")],
+)
+def test_one_that_was_sent_is_not_said_to_wait_because_others_do(spark, tmp_path, last, sent, why):
+    lake = up_to(spark, tmp_path, last)
+    assert explained(lake, sent).startswith(f"It went by TO.QM1. TO.QM1 {why}, as snapshot S{last}")
+    assert explained(lake, sent + 1).startswith("It waits for TO.QM1")
 
 
 def test_a_backlog_that_is_known_is_the_last_so_many(lake):

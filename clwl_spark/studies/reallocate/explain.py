@@ -29,8 +29,14 @@ from clwl_spark.studies.reallocate.situations import (
     STOPPED_STATUS,
     judge,
 )
-from clwl_spark.studies.reallocate.waiting import done_reallocations, identified
-from clwl_spark.studies.reallocate.wording import Happened, in_words, none_waits
+from clwl_spark.studies.reallocate.waiting import (
+    done_reallocations,
+    identified,
+    unsent,
+    waiting_outcomes,
+)
+from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits
+from clwl_spark.studies.reallocate.wording import Happened, in_words, none_waits, sent_before
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
@@ -43,6 +49,7 @@ _CHOSE: Final = (
 )
 _ASKED_AS: Final = "STOPPED"
 """A status to ask who would wait with; who does is a matter of the status before it."""
+_AFTER_ALL: Final = 2**63 - 1
 _SHOWN: Final = ("dest_qmgr", "channel", "status", "eliminated_by", "why")
 Document = dict[str, Any]
 Situation = tuple[str, str, str]
@@ -136,17 +143,8 @@ def _story(lake: Lake, outcome: Row, rows: Sequence[Row], ladder: Ladder) -> Doc
         c.CHANNEL: channel,
         c.XMITQ: xmitq,
     }
-    sender = (outcome[c.QMGR], channel)
-    is_held = bool(own) and own[-1][w.OUTCOME] != w.Reallocation.MOVED.value
-    upto = max(micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in own)))
-    up = None if is_held or channel is None else _up(lake, sender, upto, ladder)
-    if up is None:
-        summary = _summary(outcome, channel, xmitq, own)
-    elif own:
-        summary = f"It was moved to {channel}, which is up, so it has gone by it."
-    else:
-        summary = f"It went by {channel}. {up} (clwl reallocate)."
-    return {**document, "summary": summary, "events": events}
+    gone = None if channel is None else _gone(lake, outcome, channel, own, ladder)
+    return {**document, "summary": gone or _summary(outcome, channel, xmitq, own), "events": events}
 
 
 def _same(row: Row, outcome: Row) -> bool:
@@ -154,26 +152,42 @@ def _same(row: Row, outcome: Row) -> bool:
     return all(row[key] == outcome[key] for key in keys)
 
 
-def _up(lake: Lake, sender: tuple[str, str], since: int, ladder: Ladder) -> str | None:
-    """Why nothing waits for a channel: it is up; None = something may wait for it.
+def _gone(lake: Lake, outcome: Row, channel: str, own: Sequence[Row], ladder: Ladder) -> str | None:
+    """Why it was sent, by the last snapshot; None = it may wait.
 
     Args:
         lake: where it was routed.
-        sender: (qmgr, channel) that it is for.
-        since: from when on.
+        outcome: identified.
+        channel: that it goes by now.
+        own: its rows of `reallocations`, in order.
         ladder: the lake's rules.
 
     Source: SEMANTICS 8 ("Who waits"), P40.
     """
     pins = snapshot_catalog(lake).pins
-    if not pins or ladder.semantics.edition == Edition.FIRST:
+    is_held = bool(own) and own[-1][w.OUTCOME] != w.Reallocation.MOVED.value
+    if not pins or ladder.semantics.edition == Edition.FIRST or is_held:
         return None
-    at, (qmgr, channel) = max(since, pins[-1].valid_from), sender
-    event = ChannelEvent(qmgr, channel, _ASKED_AS, at)
-    if who_waits_at(lake, [event], ladder.semantics.edition)[0].is_known:
-        return None
-    where = f"{moment_text(moment_at(at))}: {channel} of {qmgr}"
-    return none_waits(where, pins[-1].snapshot_id, "this one has gone by it")
+    upto = max(micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in own)))
+    event = ChannelEvent(outcome[c.QMGR], channel, _ASKED_AS, max(upto, pins[-1].valid_from))
+    (waits,) = who_waits_at(lake, [event], ladder.semantics.edition)
+    if waits.is_known:
+        is_left = _is_among(lake, outcome, event.sender, waits)
+        return None if is_left else sent_before(channel, waits, pins[-1].snapshot_id)
+    if own:
+        return f"It was moved to {channel}, which is up, so it has gone by it."
+    where = f"{moment_text(moment_at(event.at))}: {channel} of {event.qmgr}"
+    up = none_waits(where, pins[-1].snapshot_id, "this one has gone by it")
+    return f"It went by {channel}. {up} (clwl reallocate)."
+
+
+def _is_among(lake: Lake, outcome: Row, sender: Sender, waits: WhoWaits) -> bool:
+    """Whether it is one of those that wait for its channel, when all are put."""
+    channels = frame_from_rows(lake.spark, [sender], f"{c.QMGR} string, {c.CHANNEL} string")
+    left = unsent(waiting_outcomes(lake, channels), {sender: waits}, _AFTER_ALL)
+    for name in (w.MESSAGE_KEY, w.DUPLICATE):
+        left = left.where(F.col(name) == outcome[name])
+    return not left.isEmpty()
 
 
 def _summary(outcome: Row, channel: str | None, xmitq: str | None, own: Sequence[Row]) -> str:

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
+from clwl_spark.studies.reallocate.who_waits import WhoWaits
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import moment_at, moment_text
 from clwl_spark.tables.waiting import IneligibleReason, Reallocation
 
 _RANKS: Final = {3: "the channel's CLWLRANK", 4: "the queue's CLWLRANK"}
@@ -79,6 +81,18 @@ def none_waits(where: str, snapshot_id: str, so: str = "nothing was written") ->
         f"{where} was up until then, as snapshot {snapshot_id} has it, so none of its messages "
         f"waits and {so}. If some do wait, say which: --since S (those put after S) or --backlog N "
         "(the last N); in a table of events, columns since and backlog"
+    )
+
+
+def sent_before(channel: str, waits: WhoWaits, snapshot_id: str) -> str:
+    """Of a message that is not among those that wait for its channel by a snapshot's status."""
+    if waits.put_from is None:
+        told, so = f"had {waits.last or 0:,} messages left to send", "is not among the last so many"
+    else:
+        told, so = f"is down since {moment_text(moment_at(waits.put_from))}", "was put before"
+    return (
+        f"It went by {channel}. {channel} {told}, as snapshot {snapshot_id} has it, and this one "
+        f"{so}."
     )
 
 
