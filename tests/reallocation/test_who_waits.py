@@ -140,6 +140,13 @@ def test_one_that_was_sent_is_not_said_to_wait_because_others_do(spark, tmp_path
     assert explained(lake, sent + 1).startswith("It waits for TO.QM1")
 
 
+def test_one_that_an_event_left_has_gone_when_a_later_snapshot_has_its_channel_up(spark, tmp_path):
+    lake = up_to(spark, tmp_path, 4)
+    run(lake, event(5.5), event(9.2, backlog=1))
+    assert explained(lake, 3) == "It waited for TO.QM1, which is up, so it has gone by it."
+    assert explained(lake, 6).startswith("It waits for TO.QM1")
+
+
 def test_a_backlog_that_is_known_is_the_last_so_many(lake):
     summary, nothing = run(lake, event(9.2), event(10))
     assert summary.event.waits == WhoWaits(WaitingBy.STATUS_BACKLOG, last=2)

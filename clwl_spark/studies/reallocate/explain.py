@@ -165,8 +165,10 @@ def _gone(lake: Lake, outcome: Row, channel: str, own: Sequence[Row], ladder: La
     Source: SEMANTICS 8 ("Who waits"), P40.
     """
     pins = snapshot_catalog(lake).pins
+    if not pins or ladder.semantics.edition == Edition.FIRST:
+        return None
     is_held = bool(own) and own[-1][w.OUTCOME] != w.Reallocation.MOVED.value
-    if not pins or ladder.semantics.edition == Edition.FIRST or is_held:
+    if is_held and pins[-1].valid_from <= micros(own[-1][w.AT].astimezone(UTC)):
         return None
     upto = max(micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in own)))
     event = ChannelEvent(outcome[c.QMGR], channel, _ASKED_AS, max(upto, pins[-1].valid_from))
@@ -175,7 +177,8 @@ def _gone(lake: Lake, outcome: Row, channel: str, own: Sequence[Row], ladder: La
         is_left = _is_among(lake, outcome, event.sender, waits)
         return None if is_left else sent_before(channel, waits, pins[-1].snapshot_id)
     if own:
-        return f"It was moved to {channel}, which is up, so it has gone by it."
+        was = "waited for" if is_held else "was moved to"
+        return f"It {was} {channel}, which is up, so it has gone by it."
     where = f"{moment_text(moment_at(event.at))}: {channel} of {event.qmgr}"
     up = none_waits(where, pins[-1].snapshot_id, "this one has gone by it")
     return f"It went by {channel}. {up} (clwl reallocate)."
