@@ -77,6 +77,15 @@ def test_records_are_matched_by_put_seq_or_message_id_and_told_apart_where_not(l
     }
 
 
+def test_a_record_of_a_message_that_was_routed_twice_is_compared_once(lake_of):
+    puts = messages(3, "APP1", "ORDERS")
+    puts.append(puts[-1])
+    records = ways(world(), puts)
+    assert records[2]["channel"] != records[3]["channel"]
+    found = conform(lake_of(world(), puts, records), Wanted())
+    assert (found.seen, found.compared, found.agree) == (4, 4, 4)
+
+
 def test_only_what_a_record_tells_is_compared(lake_of):
     puts = messages(6, "APP1", "ORDERS")
     records = ways(world(), puts)

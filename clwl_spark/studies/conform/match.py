@@ -106,10 +106,11 @@ def matched(lake: Lake, wanted: Wanted = ALL, bounds: Mapping[str, int] | None =
         wanted: which records.
         bounds: only of these queue managers, up to these put_seqs; None = all.
 
-    Grain: one row per record (distinct ones of publications, and of those known by their
-    message_id): qmgr, put_seq, object_name and put_time of the message, or the record where there
-    is none; reason, dest_qmgr, channel of its outcome, of a publication of one copy; `seen_*` what
-    the record tells; `agrees`, null where `why_not` says why the two are not compared.
+    Grain: one row per record (distinct ones where there are publications or duplicates, and of
+    those known by their message_id): qmgr, put_seq, object_name and put_time of the message, or the
+    record where there is none; reason, dest_qmgr, channel of its outcome, of a publication of one
+    copy; `seen_*` what the record tells; `agrees`, null where `why_not` says why the two are not
+    compared.
     """
     records = within(_records(lake, wanted), bounds)
     outcomes = within(lake.read(OUTCOMES.name), bounds).select(
@@ -202,12 +203,13 @@ def _usable(records: DataFrame) -> DataFrame:
 
 
 def _by_seq(lake: Lake, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
-    """Those that tell put_seq: a queue's as they are, a publication's with any of its copies."""
+    """Those that tell put_seq: a queue's as they are; with any outcome, where one has several."""
     known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull()).drop(c.MESSAGE_ID)
     of = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
     routed = of.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
     pairs = _judged(known.join(routed, [c.QMGR, c.PUT_SEQ], "left"))
-    return [_best_copy(pairs) if _has_publications(lake) else pairs.select(*_COLUMNS)]
+    has_copies = _has_publications(lake) or _has_equal_numbers(outcomes)
+    return [_best_copy(pairs) if has_copies else pairs.select(*_COLUMNS)]
 
 
 def _by_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
@@ -278,6 +280,11 @@ def _best_copy(pairs: DataFrame, *more: str) -> DataFrame:
 def _has_publications(lake: Lake) -> bool:
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     return not plans.where(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value).isEmpty()
+
+
+def _has_equal_numbers(outcomes: DataFrame) -> bool:
+    """Whether a put_seq was routed more than once, as it is where duplicates are kept."""
+    return not outcomes.groupBy(c.QMGR, _ROUTED_SEQ).count().where(F.col("count") > 1).isEmpty()
 
 
 def _apart(records: DataFrame) -> DataFrame:
