@@ -73,7 +73,7 @@ def copies_set_aside(lake: Lake) -> DataFrame:
 
 
 def _once(lake: Lake, messages: DataFrame) -> DataFrame:
-    """Messages, with one row of each of which a copy was set aside (CONTRACT, "Duplicates")."""
+    """Messages, with one row of each of which a copy was set aside."""
     again = copies_set_aside(lake)
     if again.isEmpty():
         return messages
