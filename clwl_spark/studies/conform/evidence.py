@@ -19,6 +19,7 @@ from pyspark.sql import functions as F
 from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning.facts import PLAN_COLUMNS, senders
+from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.state.plan_steps import InForce, in_force
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -35,7 +36,7 @@ BEHIND: Final = 10_000
 """Messages behind the first disagreement that are looked at, about."""
 MOST: Final = 1_000_000
 """Messages of a queue manager that are looked at, at the most."""
-TTL: Final = timedelta(hours=24)
+TTL: Final = RouteOptions().binding_ttl
 """The default of the setting `binding_ttl`."""
 SEEN: Final = tuple(f"seen_{name}" for name in TOLD)
 IS_SEEN: Final = "is_seen"
