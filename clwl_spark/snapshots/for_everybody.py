@@ -31,7 +31,7 @@ TABLES_SHOWN: Final = (CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
 
 _NAMES: Final = {CLUSTER_CHANNELS.name: c.CHANNEL, QUEUES.name: c.QUEUE, TOPICS.name: c.TOPIC}
 _PLACES: Final = (c.SOURCE, c.ALTERED)
-_SHOWS_IT: Final = " shows it"
+SHOWS_IT: Final = " shows it"
 NOT_PLACED: Final = ", cluster not shown"
 """Ends the source of a definition whose display left the cluster out."""
 
@@ -81,7 +81,7 @@ class ForEverybody:
 
 def is_shown(source: str | None) -> bool:
     """Whether a row's source says that only a full repository shows it."""
-    return (source or "").endswith(_SHOWS_IT)
+    return (source or "").endswith(SHOWS_IT)
 
 
 def for_everybody(frames: Frames, *, merging: bool) -> ForEverybody:
@@ -180,7 +180,7 @@ def _completed(rows: DataFrame, shown: DataFrame, table: str, *, merging: bool) 
     name = _NAMES[table]
     keys = [c.SNAPSHOT_ID, c.QMGR, name, c.CLUSTER]
     mine = _placed(rows.where(F.col(c.OBSERVER) == EVERYBODY), shown, name)
-    only_shown = F.coalesce(F.col(c.SOURCE).endswith(_SHOWS_IT), F.lit(False))
+    only_shown = F.coalesce(F.col(c.SOURCE).endswith(SHOWS_IT), F.lit(False))
     defined = mine.where(~only_shown).select(c.QMGR, name).distinct()
     snapshots = rows.select(c.SNAPSHOT_ID).distinct()
     known = shown.crossJoin(snapshots).join(
@@ -195,7 +195,7 @@ def _completed(rows: DataFrame, shown: DataFrame, table: str, *, merging: bool) 
     values = {x: _value(x, takes, fills, is_told) for x in _attributes(table)}
     differs = [~value.eqNullSafe(F.col(x)) for x, value in values.items()]
     comes = reduce(lambda left, right: left | right, differs, takes | F.col(_PLACE).isNotNull())
-    source = F.concat(F.col(f"{_BEST}_{c.SOURCE}"), F.lit(", as "), "first", F.lit(_SHOWS_IT))
+    source = F.concat(F.col(f"{_BEST}_{c.SOURCE}"), F.lit(", as "), "first", F.lit(SHOWS_IT))
     values |= {
         c.SNAPSHOT_ID: F.col(c.SNAPSHOT_ID),
         c.OBSERVER: F.lit(EVERYBODY),

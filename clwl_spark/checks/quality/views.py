@@ -21,6 +21,7 @@ from clwl_spark.checks.quality.engines import View
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning import put_authority
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.for_everybody import SHOWS_IT
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import (
@@ -259,10 +260,10 @@ _DERIVED: Final = (
         # Queue managers whose own channels' definitions were read, in a snapshot where manual
         # CLUSSDRs were: only of these something that is absent is known to be absent.
         "defined",
-        "SELECT DISTINCT qmgr FROM queue_managers_as_seen WHERE observer = '*' "
+        "SELECT DISTINCT qmgr FROM queue_managers_as_seen WHERE observer = '*' "  # noqa: S608
         "AND EXISTS (SELECT 1 FROM cluster_senders) AND qmgr IN (SELECT qmgr FROM cluster_senders "
         "UNION SELECT qmgr FROM cluster_channels_as_seen "
-        "WHERE observer = '*' AND COALESCE(source, '') NOT LIKE '% shows it')",
+        f"WHERE observer = '*' AND COALESCE(source, '') NOT LIKE '%{SHOWS_IT}')",
     ),
     View(
         # Instances of cluster queues with each channel that leads there, one row per channel.

@@ -9,11 +9,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType, Edition
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.incident.model import Waiting
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
-from clwl_spark.studies.reallocate.who_waits import UP
+from clwl_spark.studies.reallocate.who_waits import UP, senders_frame
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -171,7 +170,7 @@ def waiting(
     waits = {sender: x for sender, x in told if x.is_known}
     if not waits:
         return []
-    channels = frame_from_rows(lake.spark, list(waits), f"{c.QMGR} string, {c.CHANNEL} string")
+    channels = senders_frame(lake.spark, waits)
     left = unsent(waiting_outcomes(lake, channels, until), waits, until)
     rows = (
         left.where(F.col(PUT_AT) <= until)

@@ -35,6 +35,7 @@ from clwl_spark.studies.reallocate.situations import (
     situations,
 )
 from clwl_spark.studies.reallocate.waiting import SYSTEM_PREFIX, sorted_by, waiting_messages
+from clwl_spark.studies.reallocate.who_waits import senders_frame
 from clwl_spark.tables import OUTCOMES, REALLOCATIONS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
@@ -98,8 +99,7 @@ def reallocation_rows(blocks: DataFrame) -> DataFrame:
 
 def _channels(spark: SparkSession, events: Sequence[Event]) -> DataFrame:
     """The channels of the events, (qmgr, channel)."""
-    pairs = sorted({(x.what.qmgr, x.what.channel) for x in events})
-    return frame_from_rows(spark, pairs, "qmgr string, channel string")
+    return senders_frame(spark, [x.what.sender for x in events])
 
 
 def _plans_of_waiting(lake: Lake, channels: DataFrame) -> DataFrame:

@@ -35,7 +35,7 @@ from clwl_spark.studies.reallocate.waiting import (
     unsent,
     waiting_outcomes,
 )
-from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits
+from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits, senders_frame
 from clwl_spark.studies.reallocate.wording import Happened, in_words, none_waits, sent_before
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
@@ -186,7 +186,7 @@ def _gone(lake: Lake, outcome: Row, channel: str, own: Sequence[Row], ladder: La
 
 def _is_among(lake: Lake, outcome: Row, sender: Sender, waits: WhoWaits) -> bool:
     """Whether it is one of those that wait for its channel, when all are put."""
-    channels = frame_from_rows(lake.spark, [sender], f"{c.QMGR} string, {c.CHANNEL} string")
+    channels = senders_frame(lake.spark, [sender])
     left = unsent(waiting_outcomes(lake, channels), {sender: waits}, _AFTER_ALL)
     for name in (w.MESSAGE_KEY, w.DUPLICATE):
         left = left.where(F.col(name) == outcome[name])

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
@@ -69,6 +70,11 @@ Senders = Mapping[tuple[str, Sender], SeenSender]
 """By snapshot and sender; what a snapshot has no status of is not in it."""
 
 
+def senders_frame(spark: SparkSession, senders: Collection[Sender]) -> DataFrame:
+    """Senders to join with. Grain: one row per distinct (qmgr, channel)."""
+    return frame_from_rows(spark, sorted(set(senders)), "qmgr string, channel string")
+
+
 def as_told(since: int | None, backlog: int | None) -> WhoWaits | None:
     """Who waits by an option; None where none is given.
 
@@ -114,7 +120,7 @@ def senders_seen(
     """
     if not senders:
         return {}
-    asked = frame_from_rows(lake.spark, sorted(set(senders)), "qmgr string, channel string")
+    asked = senders_frame(lake.spark, senders)
     status = F.coalesce(c.STATUS, F.lit(DEFAULT_STATUS))
     rows = (
         lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, snapshot_ids)

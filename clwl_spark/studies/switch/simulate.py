@@ -17,12 +17,11 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import persisted
 from clwl_spark.studies.reallocate.blocks import reallocation_rows, redriven
 from clwl_spark.studies.reallocate.events import ChannelEvent, place_events, who_waits_at
 from clwl_spark.studies.reallocate.waiting import MOVED_AT, unsent, waiting_outcomes
-from clwl_spark.studies.reallocate.who_waits import ALL_WAIT, WhoWaits
+from clwl_spark.studies.reallocate.who_waits import ALL_WAIT, WhoWaits, senders_frame
 from clwl_spark.studies.reallocate.wording import none_waits, some_are_missing
 from clwl_spark.studies.switch.playing import (
     BLOCK_SCHEMA,
@@ -158,7 +157,7 @@ def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: Ladde
     takes it away, `to_xmitq` the queue that it then goes to.
     """
     sender, at = (request.qmgr, request.association.channel), request.looked_at
-    channels = frame_from_rows(lake.spark, [sender], "qmgr string, channel string")
+    channels = senders_frame(lake.spark, [sender])
     arrived = F.coalesce(MOVED_AT, F.unix_micros(c.PUT_TIME))
     found = (
         unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)

@@ -33,7 +33,7 @@ from clwl_spark.studies.reallocate.waiting import (
     outcomes_now,
     waiting_outcomes,
 )
-from clwl_spark.studies.reallocate.who_waits import WhoWaits
+from clwl_spark.studies.reallocate.who_waits import WhoWaits, senders_frame
 from clwl_spark.studies.where.wording import Move, Place, State, summary, way, words
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
@@ -322,8 +322,7 @@ class _Fates:
 
     def _by_its_channel(self, hop: int, row: Mapping[str, Any]) -> DataFrame:
         """What goes by a message's channel, of one number of hops, and was put by the moment."""
-        of = f"{c.QMGR} string, {c.CHANNEL} string"
-        channel = frame_from_rows(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])], of)
+        channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
         there = waiting_outcomes(lake_at(self.lake, hop), channel, self.wanted.at)
         return there.where(F.col(PUT_AT) <= self.wanted.at)
 
