@@ -12,9 +12,6 @@ from clwl_spark.cli.commands.explain_reallocation import ExplainReallocationWord
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, at_work
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.reallocate.explain import explain_message, message_id_of
 
 
@@ -24,7 +21,7 @@ def run(common: Common, options: ExplainReallocationWords) -> int:
     own = {"exit": options.exit}
     needs = schemas.OUTCOMES.name
     with at_work("explain-reallocation", common, own, needs=needs, reads=ROUTED) as work:
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.routed_by()
         stories = explain_message(work.lake, message_id, options.qmgr, ladder)
         work.screen.document(stories)
         work.screen.show(*(_story_text(story) for story in stories))

@@ -13,10 +13,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, at_work
 from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.vocabulary import reason_text
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.studies.incident.find import Question, incident
 from clwl_spark.studies.incident.model import Incident, Put, Way
 from clwl_spark.studies.incident.seen import WhichPuts, last_put
@@ -30,7 +27,7 @@ def run(common: Common, options: IncidentWords) -> int:
     with at_work("incident", common, own, needs=SNAPSHOTS.name, reads=ROUTED) as work:
         asked = WhichPuts(options.object_name, options.qmgr, options.object_type)
         question = question_of(work.lake, asked, options.since, options.until)
-        ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+        ladder = work.routed_by()
         found = incident(work.lake, question, ladder)
         work.screen.document(found.to_json())
         work.screen.show(*_parts(found, options.limit))
@@ -93,6 +90,8 @@ def _to_do(found: Incident) -> list[RenderableType]:
 def _headline(found: Incident, lost: int) -> str:
     waits = sum(x.of_object for x in found.waiting if x.is_down)
     start = f"{found.object_name} since {found.since}: "
+    if failing := {x.reason_after for x in found.puts} - {0}:
+        start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
     if not lost and not waits:
         return f"{start}no way is lost, and nothing waits for a channel that is down"
     ways = "1 way is lost" if lost == 1 else f"{lost:,} ways are lost"
@@ -113,9 +112,13 @@ def _ways(put: Put) -> RenderableType:
     """One put's ways before and after."""
     on = f" on {put.object_qmgr}" if put.object_qmgr else ""
     title = f"{put.qmgr} puts to {put.object_name}{on}"
+    if put.via == Via.CLUSTER:
+        title += " what came by a cluster channel"
     if put.reason_before != put.reason_after:
         ends = (reason_text(x) if x else "a choice" for x in (put.reason_before, put.reason_after))
         title += f": ends with {' and then '.join(ends)}"
+    elif put.reason_after:
+        title += f": ends with {reason_text(put.reason_after)}, as before"
     rows = [
         (
             way.dest_qmgr or "(failed)",

@@ -8,12 +8,9 @@ from clwl_spark.cli.commands.reallocate import ReallocateWords
 from clwl_spark.cli.moments import micros_if, micros_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Work, Writes, at_work
+from clwl_spark.cli.work import ROUTED, Writes, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
-from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_told, read_events
 from clwl_spark.studies.reallocate.run import WRITTEN, ReallocationSummary, reallocate
 from clwl_spark.tables.moments import moment_at, moment_text
@@ -28,7 +25,7 @@ def run(common: Common, options: ReallocateWords) -> int:
     needs, writes = schemas.OUTCOMES.name, Writes([x.name for x in WRITTEN])
     with at_work("reallocate", common, own, needs=needs, reads=ROUTED, writes=writes) as work:
         events = [single] if single else read_events(work.lake, str(options.events))
-        summary = reallocate(work.lake, events, _ladder(work))
+        summary = reallocate(work.lake, events, work.routed_by())
         structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
         work.screen.document(summary.to_json())
         told = own_opens_told(own_opens(work.lake))
@@ -84,8 +81,3 @@ def _single(options: ReallocateWords) -> ChannelEvent | None:
     event = ChannelEvent(qmgr, channel, status.upper(), when, since, options.backlog)
     check_told(event.at, event.since, event.backlog)
     return event
-
-
-def _ladder(work: Work) -> Ladder:
-    """The lake's rules."""
-    return Ladder(semantics_of(work.lake), load_exit(work.settings.exit))

@@ -78,6 +78,10 @@ class Work:
         """The rules of these semantics, with the exit of the settings."""
         return Ladder(self.semantics(), load_exit(self.settings.exit))
 
+    def routed_by(self) -> Ladder:
+        """The rules that the lake's messages were routed by, with the exit of the settings."""
+        return Ladder(semantics_of(self.lake), load_exit(self.settings.exit))
+
 
 @dataclass(frozen=True, slots=True)
 class Writes:

@@ -12,11 +12,8 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, Work, Writes, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.defined import UnknownQueueManagerError
-from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.reallocate.events import check_told
 from clwl_spark.studies.switch.associations import Association, associations
 from clwl_spark.studies.switch.beside import beside_told
@@ -69,7 +66,7 @@ def _play(work: Work, options: XmitqWords, snapshot_id: str, found: list[Associa
             f"goes on with {found[0].current or found[0].next}; leave --start-at out"
         )
     request = _request(options, snapshot_id, pending[0])
-    ladder = Ladder(semantics_of(work.lake), load_exit(work.settings.exit))
+    ladder = work.routed_by()
     summary = simulate(work.lake, request, ladder)
     told = [*([pending[0].text] if pending[0].text else []), *steps_told(summary)]
     told += beside_told([(pending[0].channel, pending[0].beside)])

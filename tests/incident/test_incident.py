@@ -357,6 +357,22 @@ def test_what_is_put_by_an_alias_is_counted_also_where_it_fails(spark, tmp_path)
     assert found.until == "2024-05-06T13:40:00Z"
 
 
+def test_what_came_by_a_cluster_channel_is_expected_to_stay(spark, tmp_path):
+    hosts = [queue(x, "ORDERS", "K", clwluseq="ANY") for x in ("APP1", "SRV1")]
+    (put,) = changed_world(spark, tmp_path, hosts, hosts, "ORDERS", via="CLUSTER").puts
+    assert (put.via, put.ways) == ("CLUSTER", [Way("APP1", "", 1.0, 1.0, 0, 2)])
+
+
+def test_puts_that_fail_are_told_first_and_with_their_reason(spark, tmp_path, capsys):
+    shut = [queue("APP1", "ORDERS", put_enabled=False)]
+    (put,) = changed_world(spark, tmp_path, shut, shut, "ORDERS").puts
+    assert put.ways == [Way("", "", 1.0, 1.0, 0, 2)]
+    assert main(["incident", "--lake", str(tmp_path), "--object", "ORDERS", "--since", AT]) == 0
+    said = " ".join(capsys.readouterr().out.split())
+    assert f"{AT}: puts fail with 2051" in said
+    assert "APP1 puts to ORDERS: ends with 2051" in said
+
+
 def test_each_channel_that_is_down_has_its_own_backlog_or_moment(spark, tmp_path):
     senders = {"APP1": {"backlog": 1}, "APP2": {"backlog": 3}, "APP3": {}}
     there = [*(rcvr(x) for x in (*senders, "SRV1")), queue("SRV1", "ORDERS", "K")]

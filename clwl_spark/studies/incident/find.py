@@ -151,16 +151,15 @@ def _asked(found: Sequence[Count], puts: WhichPuts) -> dict[Asked, list[Count]]:
             f"no message to {puts.object_name} was routed around that time: name a queue "
             "manager with --from to compare what its puts would do, or route the messages first"
         )
-    return {(puts.qmgr, puts.object_type or ObjectType.QUEUE.value, puts.object_name, ""): []}
+    object_type = puts.object_type or ObjectType.QUEUE.value
+    return {(puts.qmgr, object_type, puts.object_name, "", Via.LOCAL.value): []}
 
 
 def _sides(
     topology: Topology, asked: Collection[Asked], snapshots: tuple[str, str], ladder: Ladder
 ) -> dict[Asked, tuple[Planned, Planned]]:
     """Each put in both snapshots, planned in one pass."""
-    requests = {
-        (x, name): Request(name, *x, Via.LOCAL.value, None) for x in asked for name in snapshots
-    }
+    requests = {(x, name): Request(name, *x, None) for x in asked for name in snapshots}
     plans = planned(sorted(set(requests.values())), topology, ladder)
     before, after = snapshots
     return {x: (plans[requests[x, before]], plans[requests[x, after]]) for x in asked}
@@ -202,7 +201,7 @@ def _put(
             )
         )
     ways.sort(key=_order)
-    return Put(*asked, sides[0].plan[c.REASON], sides[1].plan[c.REASON], ways)
+    return Put(*asked[:-1], plans[0][c.REASON], plans[1][c.REASON], ways, via=asked[-1])
 
 
 def _order(way: Way) -> tuple[bool, float, float, str, str]:
@@ -213,7 +212,9 @@ def _order(way: Way) -> tuple[bool, float, float, str, str]:
 def _shares(side: Planned, qmgr: str) -> dict[_Key, float]:
     """The share of each way; where nothing is chosen, all go one way by no channel."""
     plan = side.plan
-    if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+    if plan[c.REASON] != 0:
+        return {("", ""): 1.0}
+    if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
         return {(to, ""): 1.0} if to else {}
     found: dict[_Key, float] = {}
@@ -229,7 +230,7 @@ def _key(row: Mapping[str, Any]) -> _Key:
 
 def _verdicts(side: Planned, qmgr: str, ladder: Ladder) -> dict[_Key, str]:
     """Why candidates are no routes; of several with one destination and channel the last to go."""
-    whys = reasons_why(side.candidates, qmgr, Via.LOCAL.value, ladder.algorithm)
+    whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], ladder.algorithm)
     return {
         _key(x): verdict_text(x, why)
         for x, why in zip(side.candidates, whys, strict=True)

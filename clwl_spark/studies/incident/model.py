@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.studies.reallocate.who_waits import UP
 
 
@@ -52,6 +52,7 @@ class Put:
         reason_before: 0, or the MQRC of a put in the snapshot before.
         reason_after: in the snapshot after.
         ways: those that are lost first, then by share; those that nothing went or goes by left out.
+        via: LOCAL, or CLUSTER for messages that came to `qmgr` by a cluster channel.
     """
 
     qmgr: str
@@ -61,6 +62,7 @@ class Put:
     reason_before: int
     reason_after: int
     ways: Sequence[Way]
+    via: str = Via.LOCAL.value
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType, Edition
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType, Edition, Via
 from clwl_spark.studies.incident.model import Waiting
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
@@ -16,10 +16,10 @@ from clwl_spark.studies.reallocate.who_waits import UP, senders_frame
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-Asked = tuple[str, str, str, str]
-"""Queue manager, object type, object name and object queue manager of a put."""
+Asked = tuple[str, str, str, str, str]
+"""Queue manager, object type, object name, object queue manager and via of a put."""
 
-ASKED: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+ASKED: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 _IS_AFTER: Final = "is_after"
 
 
@@ -87,7 +87,7 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
     grouped = rows.groupBy(*keys, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
         Count(
-            (row[c.QMGR], row[c.OBJECT_TYPE], row[c.OBJECT_NAME], row[c.OBJECT_QMGR]),
+            tuple(row[x] for x in ASKED),
             row[c.DEST_QMGR] or "",
             row[c.CHANNEL] or "",
             row[c.REASON],
@@ -100,12 +100,14 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
 
 
 def _outcomes_of(lake: Lake, puts: WhichPuts) -> DataFrame:
-    """The object's outcomes; where a put failed, its plan says what an alias led to."""
-    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT)
-    leading = plans.where(F.col(c.RESOLVED_OBJECT) == puts.object_name).distinct()
+    """The object's outcomes; plans say how they came, and what the alias of a failed put led to."""
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
+    is_leading = F.col(c.RESOLVED_OBJECT) == puts.object_name
+    telling = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
     return (
         lake.read_or_empty(OUTCOMES.name)
-        .join(F.broadcast(leading), c.PLAN_ID, "left")
+        .join(F.broadcast(telling), c.PLAN_ID, "left")
+        .fillna({c.VIA: Via.LOCAL.value})
         .withColumn(c.DEST_OBJECT, F.coalesce(c.DEST_OBJECT, c.RESOLVED_OBJECT))
         .where(_is_of(puts))
     )
