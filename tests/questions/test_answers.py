@@ -221,7 +221,7 @@ def test_five_points_are_not_more_than_five_whatever_the_last_bits_are(deviation
     )
     connection.execute(
         "CREATE VIEW bindings_per_hour AS SELECT 'QUEUE' AS object_type, 'Q' AS object_name, "
-        "'' AS object_qmgr, 0 AS bound, 1 AS messages"
+        "'' AS object_qmgr, 1 AS choices, 1 AS routed"
     )
     assert len(rows_of(connection, all_questions()["unbalanced"].sql)) == count
 
@@ -230,6 +230,20 @@ def asked_of(name, **rows):
     """A question's rows in DuckDB, of tables with these rows."""
     given = {x: pa.Table.from_pylist(y, TABLES[x].arrow(TABLES[x].names)) for x, y in rows.items()}
     return rows_of(with_views(duck(given)), all_questions()[name].sql)
+
+
+def test_puts_that_fail_make_no_choice_and_hide_no_binding():
+    put = {"qmgr": "A", "object_type": "QUEUE", "object_name": "Q", "object_qmgr": "", "plan_id": 1}
+    went = [("B", False), *[("B", True)] * 8, ("C", False)]
+    routed = [{**put, "reason": 0, "dest_qmgr": x, "bound": y} for x, y in went]
+    route = {"plan_id": 1, "clwlwght": 50, "is_local": False}
+    rows = {
+        "route_plans": [{**put, "reason": 0}],
+        "route_candidates": [{**route, "dest_qmgr": x, "channel": f"TO.{x}"} for x in "BC"],
+        "outcomes": routed + [{**put, "plan_id": 2, "reason": 2051, "bound": False}] * 90,
+    }
+    assert [x["messages_per_choice"] for x in asked_of("pinned", **rows)] == [5]
+    assert {x["bound_share"] for x in asked_of("unbalanced", **rows)} == {0.8}
 
 
 def test_what_is_bound_counts_in_the_balance_also_where_no_route_is_left():

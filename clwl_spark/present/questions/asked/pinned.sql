@@ -11,7 +11,7 @@ WITH spread AS (
 ),
 bindings AS (
   SELECT qmgr, object_type, object_name, object_qmgr, CAST(sum(messages) AS BIGINT) AS messages,
-    CAST(sum(bound) AS BIGINT) AS bound
+    CAST(sum(bound) AS BIGINT) AS bound, sum(routed) AS routed, sum(choices) AS choices
   FROM bindings_per_hour
   GROUP BY qmgr, object_type, object_name, object_qmgr
 )
@@ -23,7 +23,7 @@ SELECT
   b.messages,
   b.bound,
   b.bound / CAST(b.messages AS DOUBLE) AS bound_share,
-  b.messages / CAST(nullif(b.messages - b.bound, 0) AS DOUBLE) AS messages_per_choice,
+  b.routed / CAST(nullif(b.choices, 0) AS DOUBLE) AS messages_per_choice,
   s.largest_deviation
 FROM bindings AS b
 JOIN spread AS s ON s.object_type = b.object_type AND s.object_name = b.object_name

@@ -5,7 +5,7 @@
 --   or CLWLMRUC leaves destinations out.
 WITH bindings AS (
   SELECT object_type, object_name, object_qmgr,
-    sum(bound) / CAST(sum(messages) AS DOUBLE) AS bound_share
+    sum(routed - choices) / CAST(nullif(sum(routed), 0) AS DOUBLE) AS bound_share
   FROM bindings_per_hour
   GROUP BY object_type, object_name, object_qmgr
 )

@@ -10,6 +10,8 @@
 -- column bound_share: bound of messages, 0 to 1
 -- column out_of_order: Those whose put_seq came after a greater one
 -- column out_of_order_share: out_of_order of messages, 0 to 1
+-- column routed: Those of messages whose reason is 0
+-- column choices: Those of routed that are not bound
 SELECT
   qmgr,
   object_type,
@@ -20,6 +22,8 @@ SELECT
   count(*) FILTER (WHERE bound) AS bound,
   count(*) FILTER (WHERE bound) / CAST(count(*) AS DOUBLE) AS bound_share,
   count(*) FILTER (WHERE out_of_order) AS out_of_order,
-  count(*) FILTER (WHERE out_of_order) / CAST(count(*) AS DOUBLE) AS out_of_order_share
+  count(*) FILTER (WHERE out_of_order) / CAST(count(*) AS DOUBLE) AS out_of_order_share,
+  count(*) FILTER (WHERE reason = 0) AS routed,
+  count(*) FILTER (WHERE reason = 0 AND NOT bound) AS choices
 FROM outcomes
 GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time)
