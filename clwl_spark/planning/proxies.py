@@ -40,7 +40,7 @@ def subscribed(
         F.col(c.TOPICSTR).alias(PATTERN),
         c.WSCHEMA,
     )
-    found = matching(asked.join(proxies, list(VIEW_KEY))).select(c.PLAN_ID, c.QMGR).distinct()
+    found = matching(asked, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
     if edition == Edition.FIRST or _are_none(topology, SubType.USER):
         return found
     if _are_none(topology, SubType.PROXY):
@@ -69,7 +69,7 @@ def handed_to(arrived: DataFrame, topology: Topology, keep: Materialize) -> Data
     sub_name, topicstr, dest, dest_qmgr).
     """
     users = _users(topology, c.SUB_NAME, c.DEST, c.DEST_QMGR)
-    met = _with_reach(arrived.join(users, [c.SNAPSHOT_ID, c.QMGR]), topology, keep)
+    met = _with_reach(arrived, users, topology, keep)
     told = (c.SUB_NAME, F.col(PATTERN).alias(c.TOPICSTR), c.DEST, c.DEST_QMGR)
     getting = met.where(F.col(c.IS_LOCAL) | (F.col(REACH) == Reach.ALL.value))
     return getting.select(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL, *told)
@@ -78,7 +78,7 @@ def handed_to(arrived: DataFrame, topology: Topology, keep: Materialize) -> Data
 def _by_users(reached: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
     """(plan_id, qmgr) of those with a user subscription, of effective scope ALL, that matches."""
     users = _users(topology).distinct()
-    met = _with_reach(reached.drop(VIEWER).join(users, [c.SNAPSHOT_ID, c.QMGR]), topology, keep)
+    met = _with_reach(reached.drop(VIEWER), users, topology, keep)
     return met.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()
 
 
@@ -89,9 +89,12 @@ def _users(topology: Topology, *more: str) -> DataFrame:
     return users.select(c.SNAPSHOT_ID, c.QMGR, pattern, c.WSCHEMA, c.SUB_SCOPE, *more)
 
 
-def _with_reach(pairs: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
+def _with_reach(
+    arrived: DataFrame, users: DataFrame, topology: Topology, keep: Materialize
+) -> DataFrame:
     """The pairs of publication and subscription that match, with the effective scope `reach`."""
-    return with_scopes(matching(pairs).drop(c.WSCHEMA), topology, keep)
+    pairs = matching(arrived, users, (c.SNAPSHOT_ID, c.QMGR))
+    return with_scopes(pairs.drop(c.WSCHEMA), topology, keep)
 
 
 def with_scopes(held: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:

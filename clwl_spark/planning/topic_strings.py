@@ -4,7 +4,7 @@ Source: SEMANTICS 9, P17, P19.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -16,6 +16,7 @@ from clwl_spark.mq.vocabulary import WildcardSchema
 from clwl_spark.tables import columns as c
 
 PATTERN: Final = "pattern"
+STEM: Final = "stem"
 _CHARACTERS: Final = {"*": ".*", "?": "."}
 """Wildcards of WSCHEMA(CHAR) as regular expressions."""
 
@@ -36,9 +37,28 @@ def topic_matches(pattern: str, wschema: str, topic: str) -> bool:
     return _levels_match(pattern.split("/"), topic.split("/"))
 
 
-def matching(pairs: DataFrame) -> DataFrame:
-    """The rows of (object_name, pattern, wschema, ...) whose pattern matches the object's name."""
+def matching(published: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
+    """The pairs of a publication and a subscription whose pattern matches its topic string.
+
+    A pattern is tried only on strings that begin with its levels before the first wildcard: there
+    may be as many subscriptions as strings.
+
+    Args:
+        published: (object_name = topic string, ...).
+        subscriptions: (pattern, wschema, ...).
+        on: the columns that both have, and that are equal in a pair.
+    """
+    above = published.withColumn(STEM, F.explode(ancestors(stem_of(c.OBJECT_NAME))))
+    pairs = above.join(subscriptions.withColumn(STEM, stem_of(PATTERN)), [*on, STEM]).drop(STEM)
     return pairs.mapInPandas(_matching_rows, pairs.schema)
+
+
+def stem_of(column: str) -> Column:
+    """A string's levels before the first that may have a wildcard, with a `/` before each.
+
+    So '' is the stem of what begins with a wildcard, and among the `ancestors` of any stem.
+    """
+    return F.regexp_replace(F.concat(F.lit("/"), F.col(column)), "(?s)/[^/]*[+#*?].*", "")
 
 
 def ancestors(topic: Column) -> Column:

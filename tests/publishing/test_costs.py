@@ -9,7 +9,9 @@ import pytest
 from pyspark.sql import functions as F
 from worlds import frame
 
+from clwl_spark.planning import topic_strings
 from clwl_spark.planning.topic_strings import topic_matches
+from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.topics.conflicts import cluster_definitions, conflicts
 from clwl_spark.studies.topics.costs import summed, topic_costs
 from clwl_spark.studies.topics.scopes import topic_scopes
@@ -255,3 +257,37 @@ def test_a_string_by_characters_reaches_below_a_topic_as_trying_says():
         topic = "".join(rng.choice("ab/") for _ in range(rng.randint(1, 3)))
         tried = any(topic_matches(pattern, "CHAR", topic + x) for x in below)
         assert reaches_below(pattern, "CHAR", topic) == tried, (pattern, topic)
+
+
+def strings_of(levels):
+    return ["/".join(x) for n in (1, 2, 3) for x in itertools.product(levels, repeat=n)]
+
+
+PATTERNS = list(itertools.product(strings_of(("", "a", "+", "#", "a*", "?")), ("TOPIC", "CHAR")))
+STRINGS = strings_of(("", "a", "a*"))
+VANS = [f"vans/{n}" for n in range(100)]
+
+
+def paired(spark, pair, column, strings, patterns):
+    """(pattern, wschema, string) that a function of strings and subscriptions brings together."""
+    one = frame_from_rows(spark, [("K", x) for x in strings], f"k string, {column} string")
+    rows = [("K", *x) for x in patterns]
+    other = frame_from_rows(spark, rows, "k string, pattern string, wschema string")
+    found = pair(one, other, ["k"]).select("pattern", "wschema", column)
+    return sorted(map(tuple, found.collect()))
+
+
+@pytest.mark.parametrize(
+    ("module", "pair", "test", "column"),
+    [(topic_strings, "matching", "topic_matches", "object_name")],
+)
+def test_a_pattern_finds_all_its_strings_and_is_not_tried_on_all(
+    spark, monkeypatch, module, pair, test, column
+):
+    pair, fits = getattr(module, pair), getattr(module, test)
+    expected = sorted((*x, y) for x in PATTERNS for y in STRINGS if fits(*x, y))
+    assert paired(spark, pair, column, STRINGS, PATTERNS) == expected
+    tried = []
+    monkeypatch.setattr(module, test, lambda *x: tried.append(x) or True)
+    assert len(paired(spark, pair, column, VANS, [(f"{x}/#", "TOPIC") for x in VANS])) == len(VANS)
+    assert len(tried) <= len(VANS)
