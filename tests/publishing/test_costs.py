@@ -12,6 +12,7 @@ from worlds import frame
 from clwl_spark.planning import topic_strings
 from clwl_spark.planning.topic_strings import topic_matches
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.studies.topics import strings as reached
 from clwl_spark.studies.topics.conflicts import cluster_definitions, conflicts
 from clwl_spark.studies.topics.costs import summed, topic_costs
 from clwl_spark.studies.topics.scopes import topic_scopes
@@ -279,7 +280,11 @@ def paired(spark, pair, column, strings, patterns):
 
 @pytest.mark.parametrize(
     ("module", "pair", "test", "column"),
-    [(topic_strings, "matching", "topic_matches", "object_name")],
+    [
+        (topic_strings, "matching", "topic_matches", "object_name"),
+        (reached, "reaching", "reaches_below", "topicstr"),
+    ],
+    ids=["publications", "topics"],
 )
 def test_a_pattern_finds_all_its_strings_and_is_not_tried_on_all(
     spark, monkeypatch, module, pair, test, column

@@ -241,11 +241,9 @@ def asked_strings(topics: DataFrame, members: DataFrame, subscriptions: DataFram
     nearest = F.max(F.when(is_below, F.length(string))).over(
         Window.partitionBy(*OF_CLUSTER, c.QMGR, PATTERN, c.WSCHEMA)
     )
-    pairs = strings.join(members, [c.SNAPSHOT_ID, c.QMGR]).join(
-        topics.select(*OF_TOPIC, c.TOPICSTR, _AT_HOME), list(OF_CLUSTER)
-    )
+    asking = strings.join(members, [c.SNAPSHOT_ID, c.QMGR])
     return (
-        reaching(pairs)
+        reaching(topics.select(*OF_TOPIC, c.TOPICSTR, _AT_HOME), asking, OF_CLUSTER)
         .withColumn("nearest", nearest)
         .where(F.length(string) >= F.coalesce("nearest", F.lit(0)))
         .withColumn(STAYS, ~F.col("goes") & ~(F.col("follows") & ~F.col(_AT_HOME)))

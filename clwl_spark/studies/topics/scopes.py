@@ -102,9 +102,6 @@ def _held(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> Da
     """
     proxies = subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value)
     told = (x.alias(name) for name, x in pattern_of(subscriptions).items())
-    pairs = (
-        proxies.select(c.SNAPSHOT_ID, c.QMGR, *told)
-        .join(members, [c.SNAPSHOT_ID, c.QMGR])
-        .join(topics.select(*OF_TOPIC, c.TOPICSTR), list(OF_CLUSTER))
-    )
-    return reaching(pairs).groupBy(*OF_TOPIC).agg(F.count(F.lit(1)).alias("held"))
+    held = proxies.select(c.SNAPSHOT_ID, c.QMGR, *told).join(members, [c.SNAPSHOT_ID, c.QMGR])
+    pairs = reaching(topics.select(*OF_TOPIC, c.TOPICSTR), held, OF_CLUSTER)
+    return pairs.groupBy(*OF_TOPIC).agg(F.count(F.lit(1)).alias("held"))

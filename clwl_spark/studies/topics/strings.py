@@ -1,14 +1,15 @@
 """What is a topic string to publish to, and what a subscription's string covers."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import pandas as pd
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import WildcardSchema
-from clwl_spark.planning.topic_strings import PATTERN, topic_matches
+from clwl_spark.planning.topic_strings import PATTERN, STEM, ancestors, stem_of, topic_matches
 from clwl_spark.tables import columns as c
 
 LONGEST: Final = 10_240
@@ -36,8 +37,22 @@ def check_topic_string(text: str) -> None:
         raise UsageError(f"{shown!r} is no topic string: {fault}; give one like news/sport")
 
 
-def reaching(pairs: DataFrame) -> DataFrame:
-    """The rows of (pattern, wschema, topicstr, ...) whose pattern can match the topic or below."""
+def reaching(topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
+    """The pairs of a topic and a subscription whose pattern can match the topic or below.
+
+    Only those are tried of which one begins with the other, as far as they have no wildcard.
+
+    Args:
+        topics: (topicstr, ...).
+        subscriptions: (pattern, wschema, ...).
+        on: the columns that both have, and that are equal in a pair.
+    """
+    topic, pattern, key = stem_of(c.TOPICSTR), stem_of(PATTERN), [*on, STEM]
+    above = topics.withColumn(STEM, F.explode(ancestors(topic)))
+    from_above = above.join(subscriptions.withColumn(STEM, pattern), key)
+    below = subscriptions.withColumn(STEM, F.explode(ancestors(pattern)))
+    from_below = topics.withColumn(STEM, topic).join(below.where(F.col(STEM) != pattern), key)
+    pairs = from_above.unionByName(from_below).drop(STEM)
     return pairs.mapInPandas(_reaching_rows, pairs.schema)
 
 
