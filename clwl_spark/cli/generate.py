@@ -16,15 +16,17 @@ from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.settings import duration, moment
 from clwl_spark.snapshots.write import write_topology
 from clwl_spark.studies.synthetic import GenerateSpec, messages, topology
+from clwl_spark.studies.synthetic.topology import GENERATED
+from clwl_spark.tables import columns as c
 
 
 def run(common: Common, options: GenerateWords) -> int:
-    """Generate into a lake that has no messages yet, and return the exit code."""
+    """Generate into a lake that has no messages and no cluster yet, and return the exit code."""
     spec = generate_spec(options)
     with at_work("generate", common) as work:
         started = time.monotonic()
         lake = work.lake
-        _refuse_messages(lake)
+        _refuse_used(lake)
         lake.create((schemas.SNAPSHOTS, *schemas.TOPOLOGY, schemas.MESSAGES))
         with work.screen.progress("generate") as tell:
             tell("topology", 0, 1)
@@ -62,10 +64,17 @@ def generate_spec(options: GenerateWords) -> GenerateSpec:
     return GenerateSpec(**words)
 
 
-def _refuse_messages(lake: Lake) -> None:
-    """Messages are numbered from 1 on, so two generations would not fit together."""
+def _refuse_used(lake: Lake) -> None:
+    """Refuse a lake with messages, or with snapshots that were not generated.
+
+    Messages are numbered from 1 on, so two generations would not fit together; and a snapshot would
+    be replaced by one of its name, or be followed by a made-up cluster.
+    """
     if not lake.read_or_empty(schemas.MESSAGES.name).isEmpty():
         raise LakeStateError(f"lake {lake.root} has messages already: give another --lake")
+    heads = lake.read_or_empty(schemas.SNAPSHOTS.name)
+    if not heads.where(~heads[c.SOURCE].eqNullSafe(GENERATED)).isEmpty():
+        raise LakeStateError(f"lake {lake.root} has snapshots already: give another --lake")
 
 
 def _table(summary: dict[str, Any]) -> Table:

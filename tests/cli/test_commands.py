@@ -5,13 +5,14 @@ import subprocess
 import sys
 
 import pytest
-from worlds import World
+from worlds import World, put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.cli import route as route_command
 from clwl_spark.cli.samples import samples_folder
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.ledger.run_record import RunSummary
+from clwl_spark.tables import SNAPSHOTS
 
 SIZES = ["--qmgrs", "6", "--queues", "4", "--instances", "2", "--messages", "300"]
 
@@ -32,6 +33,14 @@ def lake(spark, tmp_path_factory):  # noqa: ARG001  (its session is used)
 def test_a_lake_is_generated_once(capsys, lake):
     assert main(["generate", "--lake", str(lake), *SIZES]) == 2
     assert "has messages already: give another --lake" in capsys.readouterr().err
+
+
+def test_a_cluster_that_was_ingested_is_not_generated_over(capsys, spark, tmp_path):
+    lake = Lake(spark, str(tmp_path))
+    lake.create([SNAPSHOTS])
+    put_rows(lake, "snapshots", [{"snapshot_id": "S1", "source": "exports"}])
+    assert main(["generate", "--lake", lake.root, *SIZES]) == 2
+    assert "has snapshots already: give another --lake" in capsys.readouterr().err
 
 
 def test_route_prints_one_document_and_logs_to_standard_error(capsys, lake):

@@ -13,6 +13,8 @@ from clwl_spark.studies.synthetic.shaping import observed, shaped, snapshot_name
 from clwl_spark.studies.synthetic.spec import GenerateSpec
 from clwl_spark.tables import columns as c
 
+GENERATED: Final = "generate"
+"""The source of the snapshots."""
 _BAD_STATUSES: Final = tuple(word for word, tier in v.STATUS_TIERS.items() if tier > 1)
 _REPOSITORIES: Final = 2
 _RUNNING: Final = 0.5
@@ -46,7 +48,7 @@ def snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         c.SNAPSHOT_ID: snapshot_name(spec),
         c.VALID_FROM: F.timestamp_micros(start + offset),
         c.STATUS: F.lit(v.SnapshotStatus.VALID.value),
-        c.SOURCE: F.lit("generate"),
+        c.SOURCE: F.lit(GENERATED),
         c.LOADED_AT: F.timestamp_micros(start + offset),
     }
     frame = d.grid(spark, {d.SNAPSHOT_NO: spec.snapshots})
