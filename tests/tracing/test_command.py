@@ -23,6 +23,7 @@ def outside():
         queue("QMB", "Q", "K"),
         topic("QMA", "NEWS", "/news", clroute="TOPICHOST"),
     )
+    world["subscriptions"] = [{"qmgr": "QMA", "sub_name": "NEWS", "topicstr": "/news"}]
     return {table: rows for table, rows in world.items() if table != "snapshots"}
 
 

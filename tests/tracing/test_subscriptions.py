@@ -77,6 +77,7 @@ def test_a_reader_sees_them(lake, capsys):
     shown = " ".join(capsys.readouterr().out.split())
     assert "/news/today from PUBLISH (by cluster)" in shown
     assert "NEWS READER2 /news/# NEWS.IN" in shown
+    assert "subscriptions on 3 queue managers" in shown
     assert main([*words, "--json"]) == 0
     told = json.loads(capsys.readouterr().out)["subscriptions"]
     assert told[0] == {
@@ -86,7 +87,9 @@ def test_a_reader_sees_them(lake, capsys):
     nowhere = [*words]
     nowhere[nowhere.index("/news/today")] = "/other"
     assert main(nowhere) == 0
-    assert "No subscription in the snapshot matches" in capsys.readouterr().out
+    shown = capsys.readouterr().out
+    assert "No subscription in the snapshot matches" in shown
+    assert "subscriptions on no queue manager" in shown
 
 
 def test_the_report_follows_publications_to_their_subscriptions(lake):

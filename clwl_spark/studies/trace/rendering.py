@@ -38,13 +38,21 @@ def headline(trace: Trace) -> str:
 def _ends_told(trace: Trace) -> str:
     """How many queues a put comes to; of a publication, on how many queue managers it is wanted."""
     queues = {(x.qmgr, x.object_name) for x in trace.ends if x.end == End.QUEUE}
-    qmgrs = {x.qmgr for x in trace.ends if x.end == End.TOPIC}
+    # What is sent to a queue manager was asked for; what stays may be wanted by nobody.
+    qmgrs = {x.qmgr for x in trace.subscriptions} | {
+        x.qmgr for hop in trace.hops for x, _ in hop.endings if _is_sent(x, hop)
+    }
     parts = []
     if queues or trace.request.place.object_type != ObjectType.TOPIC:
         parts.append(_counted(len(queues), "final queue"))
     if not parts or qmgrs:
         parts.append(f"subscriptions on {_counted(len(qmgrs), 'queue manager')}")
     return " and ".join(parts)
+
+
+def _is_sent(ending: Ending, hop: Hop) -> bool:
+    """Whether it is that of a publication which goes to another queue manager."""
+    return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
 
 def render(trace: Trace) -> RenderableType:
@@ -115,8 +123,7 @@ def _lines(hop: Hop) -> list[tuple[str, str, str]]:
         for place, share in hop.onward
     ]
     for ending, share in hop.endings:
-        is_sent = ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
-        channel = over.get((ending.qmgr, False)) if is_sent else None
+        channel = over.get((ending.qmgr, False)) if _is_sent(ending, hop) else None
         lines.append((f"{share:.1%}", _ending_text(ending), channel or ""))
     return lines
 
