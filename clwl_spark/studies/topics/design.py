@@ -167,8 +167,9 @@ def _met(definitions: DataFrame, string: str, snapshot_id: str) -> frozenset[Nam
             f"no cluster topic at or above '{string}' in snapshot {snapshot_id}: publications to "
             "it stay on their queue manager; leave out --topic to see all topics"
         )
-    longest = max(len(row[c.TOPICSTR]) for row in rows)
-    return frozenset(_name(row.asDict()) for row in rows if len(row[c.TOPICSTR]) == longest)
+    # All are above one string: the last in order is the longest.
+    longest = dict(sorted((row[c.CLUSTER], row[c.TOPICSTR]) for row in rows))
+    return frozenset(_name(x.asDict()) for x in rows if x[c.TOPICSTR] == longest[x[c.CLUSTER]])
 
 
 def _name(row: Row) -> Name:
