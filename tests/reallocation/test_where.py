@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 from reallocation.test_who_waits import event, half, moment, run, waited, world
 from scenario_files import START
-from small_worlds import alias, at, message, qmgr, queue, rcvr, sender, snapshot, tables
+from small_worlds import alias, at, message, qmgr, queue, rcvr, sender, snapshot, tables, topic
 from tracing.way_files import definitions, lake_of
 from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
@@ -212,6 +212,17 @@ def test_it_goes_on_hop_by_hop_until_it_waits(spark, tmp_path):
         (waits,) = where_is(lake, wanted, Edition.SECOND)
         assert [x["state"] for x in waits["hops"][:2]] == ["SENT", "WAITS"]
         assert f"this one is number {told}" in waits["hops"][1]["why"]
+
+
+def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_path):
+    there = (qmgr("GATE"), *(rcvr(x) for x in ("GATE", "QM1", "QM2")))
+    news = topic("GATE", "NEWS", "news", proxysub="FORCE")
+    puts = [message("GATE", "news", object_type="TOPIC", put_time=half(1))]
+    rows = tables(snapshot("S1", 0), *at("S1", *there, news))
+    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    (found,) = where_is(lake, Wanted(micros(half(2)), None, "GATE", 1), Edition.SECOND)
+    chosen_from = [[x["channel"] for x in hop["chosen_from"]] for hop in found["hops"]]
+    assert chosen_from == [["TO.QM1"], ["TO.QM2"]]
 
 
 def test_every_copy_that_was_sent_is_told():

@@ -273,13 +273,15 @@ class _Fates:
         return self._by_channel(place) if row[c.CHANNEL] else place.ending(State.ON_XMITQ)
 
     def _routes(self, here: Lake, row: _Row) -> list[_Row]:
-        """What it was chosen from."""
+        """What it was chosen from; each copy of a publication has a choice of its own."""
         if not row[c.CHANNEL] and not row[c.IS_LOCAL]:
             return []
         candidates = here.read(ROUTE_CANDIDATES.name)
         of_plan = candidates.where(F.col(c.PLAN_ID) == row[c.PLAN_ID])
-        left = of_plan.where(F.col(c.ELIMINATED_BY).isNull()).select(*_CHOSE)
-        return [x.asDict() for x in left.orderBy(*_CHOSE).collect()]
+        left = of_plan.where(F.col(c.ELIMINATED_BY).isNull()).select(c.CHOICE, *_CHOSE)
+        routes = left.orderBy(*_CHOSE).collect()
+        choice = next((x[c.CHOICE] for x in routes if x[c.DEST_QMGR] == row[c.DEST_QMGR]), 0)
+        return [{name: x[name] for name in _CHOSE} for x in routes if x[c.CHOICE] == choice]
 
     def _by_channel(self, place: Place) -> Place:
         """Whether it waits for its channel."""
