@@ -135,6 +135,11 @@ def test_a_fact_holds_or_not(fact, answer, holds):
             "100% of the messages come to a queue",
         ),
         (
+            "not reachable(topic 'news' from APP1)",
+            Answer(way=Way(ends=(End(qmgr="APP1", share=1),))),
+            "100% of the messages come to the end of their way, whether anybody subscribes or not",
+        ),
+        (
             "destinations(ORDERS from APP1) < 10",
             MANY,
             "10 destinations: Q0, Q1, Q2, Q3, Q4, Q5, Q6, Q7 and 2 more",

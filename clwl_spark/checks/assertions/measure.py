@@ -182,7 +182,7 @@ def _destinations(answer: Answer) -> Figure:
 def _of_way(fact: Fact, way: Way) -> Figure:
     match fact:
         case Reachable():
-            return _arriving(way)
+            return _arriving(way, is_topic=fact.request.is_topic)
         case Crosses():
             crossed = first_names(sorted(way.clusters)) or "no cluster"
             return Figure(fact.cluster in way.clusters, f"messages cross {crossed}")
@@ -199,9 +199,10 @@ def _hops(way: Way) -> Figure:
     return Figure(way.hops, _counted(way.hops, "hop"))
 
 
-def _arriving(way: Way) -> Figure:
+def _arriving(way: Way, *, is_topic: bool) -> Figure:
     arriving = sum(x.share for x in way.ends if not x.missed)
-    said = [f"{percent(arriving)} of the messages come to a queue"]
+    goal = "the end of their way, whether anybody subscribes or not" if is_topic else "a queue"
+    said = [f"{percent(arriving)} of the messages come to {goal}"]
     missed = [x for x in way.ends if x.missed]
     said += [f"{percent(x.share)} end on {x.qmgr}: {x.missed}" for x in missed[:_LISTED]]
     left = 1 - sum(x.share for x in way.ends)
