@@ -116,7 +116,7 @@ def _wanted_by_users(publications: DataFrame, differences: Differences) -> DataF
     of_users = differences.rows("subscriptions").where(F.col(c.SUBTYPE) == SubType.USER.value)
     wanting = of_users.select(c.SNAPSHOT_ID, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
     asked = publications.select(c.PLAN_ID, c.SNAPSHOT_ID, c.OBJECT_NAME)
-    return matching(asked.join(wanting.distinct(), c.SNAPSHOT_ID))
+    return matching(asked, wanting.distinct(), [c.SNAPSHOT_ID])
 
 
 def _publishers(differences: Differences) -> DataFrame:

@@ -97,5 +97,5 @@ def _subscriptions(topology: Topology, strings: Collection[str]) -> frozenset[tu
     patterns = there.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
     rows = [(x,) for x in sorted(strings)]
     published = frame_from_rows(there.sparkSession, rows, f"{c.OBJECT_NAME} string")
-    found = matching(patterns.distinct().crossJoin(published)).select(c.QMGR, c.SUB_NAME)
+    found = matching(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
     return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in found.distinct().collect())
