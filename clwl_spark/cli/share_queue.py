@@ -23,12 +23,16 @@ Entries = dict[str, Any]
 def run(common: Common, options: ShareQueueWords) -> int:
     """Simulate the group that file, options and lake tell, and return the exit code."""
     entries = entries_of(options)
-    if common.lake is None and common.catalog is None:
+    settings = settings_of(common)
+    is_named = bool(entries.get("name") and entries.get("queue"))
+    # Settings name a lake for all commands, also for those that have nothing to look up there.
+    looks_up = is_named or common.lake or common.catalog or options.snapshot is not None
+    if not (looks_up and (settings.lake or settings.catalog)):
         if options.snapshot is not None:
             raise UsageError("--snapshot names a snapshot of a lake: give --lake DIR too")
-        _simulate(screen_of(common, settings_of(common), "share-queue"), entries, options)
+        _simulate(screen_of(common, settings, "share-queue"), entries, options)
         return 0
-    if not entries.get("name") or not entries.get("queue"):
+    if not is_named:
         raise UsageError("--lake: name what to look up there with --group QSG and --queue Q")
     with at_work("share-queue", common, needs="snapshots") as work:
         found = members_of(work.lake, entries["name"], entries["queue"], options.snapshot)

@@ -96,8 +96,13 @@ def lake(spark, tmp_path_factory):
     )
 
 
-def test_members_come_from_the_lake(capsys, lake):
-    words = ["--lake", lake.root, "--group", "QSGP", "--queue", "ORDERS", "--runs", "10"]
+def test_a_lake_of_the_settings_is_not_needed_where_nothing_is_looked_up(capsys):
+    assert document(capsys, [*OPTIONS, "--set", "lake=nowhere"]) == document(capsys, OPTIONS)
+
+
+@pytest.mark.parametrize("option", ["--lake=", "--set=lake="])
+def test_members_come_from_the_lake(capsys, lake, option):
+    words = [f"{option}{lake.root}", "--group", "QSGP", "--queue", "ORDERS", "--runs", "10"]
     answer = document(capsys, [*words, "--get", "MQP2=1", "--put", "MQP3=10"])
     members = [(x["qmgr"], x["getters"]) for x in answer["queue_managers"]]
     assert members == [("MQP1", 0), ("MQP2", 1), ("MQP3", 0)]
