@@ -34,6 +34,8 @@ WORLD = (
     alias("GATE", "IN.SAFE", "SAFE", cluster="IN"),
     remote("GATE", "AWAY", "X", "FAR", xmitq="TO.FAR"),
     queue("GATE", "TO.FAR", usage="XMITQ"),
+    # Two queue managers behind one transmission queue.
+    *(remote("SPLIT", f"AT.{x}", "X", x, xmitq="TO.HUB") for x in ("EAST", "WEST")),
     # GATE's channel still is where it was before XMIT.OWN was defined.
     sender("GATE", "QM1", "RUNNING", "OWN.QM1", xmitq=NEAR),
 )

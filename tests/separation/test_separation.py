@@ -86,6 +86,12 @@ def test_a_queue_that_is_alone_has_nobody_beside_it(lake):
     }  # fmt: skip
 
 
+def test_queues_on_a_transmission_queue_that_definitions_name_share_its_channel(lake):
+    question = SeparationQuestion(qmgr="SPLIT", objects=["AT.EAST"])
+    (east,) = separation_of(lake, question, Ladder()).queues
+    assert (east["on_channel_names"], east["on_xmitq"]) == (["AT.WEST"], 0)
+
+
 def test_lists_are_as_long_as_is_asked_for(lake):
     found = separation_of(lake, SeparationQuestion(qmgr="APP", limit=1), Ladder())
     assert (len(found.lines), len(found.queues)) == (1, 1)

@@ -137,8 +137,10 @@ def _members(found: Found) -> DataFrame:
 def _others(of_shown: DataFrame, ways: DataFrame) -> DataFrame:
     """The others on the transmission queues of a few queues: counts and first names, by queue."""
     on_xmitq = of_shown.select(c.QUEUE, c.XMITQ).distinct()
-    theirs = ways.select(F.col(c.QUEUE).alias(_OTHER), *WAY)
-    same = of_shown.select(c.QUEUE, *WAY).withColumn(_SAME_CHANNEL, F.lit(1))
+    # One channel serves a transmission queue that definitions name, for whomever the messages are.
+    to = F.when(F.col(c.CHANNEL) != "", F.col(c.DEST_QMGR)).otherwise("").alias(c.DEST_QMGR)
+    theirs = ways.select(F.col(c.QUEUE).alias(_OTHER), c.XMITQ, c.CHANNEL, to)
+    same = of_shown.select(c.QUEUE, c.XMITQ, c.CHANNEL, to, F.lit(1).alias(_SAME_CHANNEL))
     pairs = (
         on_xmitq.join(theirs, c.XMITQ)
         .where(F.col(_OTHER) != F.col(c.QUEUE))
