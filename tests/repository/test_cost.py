@@ -27,6 +27,7 @@ SIZES = st.fixed_dictionaries(
         "opened": st.integers(0, 3),
         "instances": st.integers(1, 5),
         "topics": st.integers(0, 2),
+        "own_topics": st.integers(0, 2),
         "using": st.booleans(),
     }
 )
@@ -47,6 +48,7 @@ def test_the_formula_is_what_the_simulation_counts(sizes):
         event("1d", "define", host, queue=f"USED{n}") for n in range(opened) for host in hosts
     ]
     events += [event("1d", "define", "FR0", topic=f"T{n}") for n in range(topics)]
+    events += [event("1d", "define", "X", topic=f"T{n}") for n in range(sizes["own_topics"])]
     opens = [event("3d", "open", "X", queue=f"USED{n}") for n in range(opened)]
     if sizes["using"]:
         events += [event("1d", "open", x, queue=f"OWN{n}") for x in others for n in range(own)]
@@ -61,7 +63,8 @@ def test_the_formula_is_what_the_simulation_counts(sizes):
             opened=opened,
             instances=opened * len(hosts),
             hosts=len(set(hosts) & set(others)) if opened else 0,
-            topics=topics,
+            topics=topics + sizes["own_topics"],
+            own_topics=sizes["own_topics"],
         )
     )
     at_once = counted(events + [event("2d", "open", "X", queue=f"USED{n}") for n in range(opened)],

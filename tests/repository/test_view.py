@@ -153,6 +153,12 @@ def test_refresh_is_estimated_from_what_the_snapshot_shows(look):
     }  # fmt: skip
 
 
+def test_a_refresh_tells_all_of_the_own_topics(look):
+    (cost,) = look("QM1", 1).refresh
+    # Its CLUSRCVR, ORDERS and NEWS go to FR1 and on to QM2; it is told of these two.
+    assert (cost["publications"], cost["notices"], cost["welcome"]) == (3, 3, 2)
+
+
 def test_a_host_that_is_full_in_another_cluster_alone_has_to_be_asked_for(spark, tmp_path):
     seen = (rcvr("FR1", qmtype="REPOS"), rcvr("QM2"), queue("QM2", "Q", "K"))
     seen += (rcvr("QM2", "L", "L.QM2", qmtype="REPOS"),)

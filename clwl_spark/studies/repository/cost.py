@@ -14,10 +14,11 @@ Architecture" 1 to 11, "First MQOPEN of a Queue", "Considerations for Full Repos
     answers      = T * (i + d)          with i instances in all: queues, then their queue managers
 
 With at least one cluster topic, every queue manager has to know every other one and all P topics:
-S = N - F - 1, each of the two also tells X of the N - F - 1 partial repositories and P topics, and
-d = 0 since nobody has to be asked for. So the cost of one REFRESH grows with the users of X in a
-cluster of queues, and with N in a publish/subscribe cluster; that of one on every partial
-repository with N times as much.
+S = N - F - 1, each of the two also tells X of the N - F - 1 partial repositories and of the topics
+of others, and d = 0 since nobody has to be asked for. A topic counts once for each of its hosts;
+those of X are among `own`, and all S are told of each. So the cost of one REFRESH grows with the
+users of X in a cluster of queues, and with N in a publish/subscribe cluster; that of one on every
+partial repository with N times as much.
 """
 
 from dataclasses import dataclass
@@ -40,7 +41,8 @@ class RefreshCase:
         opened: q, cluster queues that its programs open again.
         instances: i, instances of these on other queue managers, over all of the queues.
         hosts: d, partial repositories among those that host them.
-        topics: P, topics of the cluster; 0 = it is no publish/subscribe cluster.
+        topics: P, topics of the cluster, once for each host; 0 = it is no publish/subscribe one.
+        own_topics: those of them that it hosts.
     """
 
     qmgrs: int
@@ -52,6 +54,7 @@ class RefreshCase:
     instances: int = 0
     hosts: int = 0
     topics: int = 0
+    own_topics: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,16 +96,16 @@ def refresh_cost(case: RefreshCase) -> RefreshCost:
             "repositories: give at least one full and one partial one"
         )
     turned_to = min(SUBSCRIBED_AT, case.full)
-    own = 1 + case.own_queues
+    own = 1 + case.own_queues + case.own_topics
     other_partials = case.qmgrs - case.full - 1
     pushed = case.topics > 0
     users = other_partials if pushed else case.users
     asked_for = 0 if pushed else case.hosts
-    told = case.full + (other_partials + case.topics if pushed else 0)
+    told = case.full + (other_partials + case.topics - case.own_topics if pushed else 0)
     return RefreshCost(
         publications=own * turned_to,
         between_full=own * (case.full - 1),
-        notices=turned_to * (users + case.own_queues * case.users_of_each),
+        notices=turned_to * (users * (1 + case.own_topics) + case.own_queues * case.users_of_each),
         welcome=turned_to * told,
         subscriptions=turned_to * (case.opened + asked_for),
         answers=turned_to * (case.instances + asked_for),

@@ -300,15 +300,19 @@ def _refresh(
     current: DataFrame, known: Sequence[Row], qmgr: str, clusters: dict[str, str]
 ) -> list[Row]:
     """What REFRESH CLUSTER costs at most in each cluster: everybody else knows all of it."""
+    is_own = F.col(c.QMGR) == qmgr
     # Told where it is a partial one: its own row says so, whatever others have of it.
-    is_full = (F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value) & (F.col(c.QMGR) != qmgr)
+    is_full = (F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value) & ~is_own
     counted = (
         current.where(F.col(c.CLUSTER).isin(list(clusters)))
         .groupBy(c.CLUSTER)
         .agg(
             F.count_distinct(_of_kind(Kind.QMGR, c.QMGR)).alias("qmgrs"),
             F.count_distinct(F.when(is_full, F.col(c.QMGR))).alias("full"),
-            F.count_distinct(_of_kind(Kind.TOPIC, NAME)).alias("topics"),
+            F.count_distinct(F.concat(_of_kind(Kind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
+                "topics"
+            ),
+            F.count_distinct(F.when(is_own, _of_kind(Kind.TOPIC, NAME))).alias("own_topics"),
         )
     )
     found = {row[0]: row.asDict() for row in counted.collect()}
@@ -348,4 +352,5 @@ def _case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> Refresh
         instances=len(opened),
         hosts=len({row[c.QMGR] for row in opened} - full),
         topics=counts["topics"],
+        own_topics=counts["own_topics"],
     )
