@@ -113,6 +113,7 @@ def test_one_object_is_looked_for_everywhere(look):
 
     assert why("FAR") == [("QM3", "OTHER_CLUSTER")]
     assert why("PRIVATE", "QM1") == [("QM2", "NOT_SHARED")]
+    assert why("PRIVATE") == [("QM2", "NOT_SHARED")]
     orders = look("QM2", 1, "ORDERS")
     assert orders.missing == []
     assert names(orders.known) == [("QUEUE", "ORDERS", "QM1")]

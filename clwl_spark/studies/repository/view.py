@@ -136,9 +136,10 @@ def repository_view(
     past = objects(lake, list(times), qmgr).join(_times(lake, times), c.SNAPSHOT_ID)
     sees = inline(seen(current, looking))
     whole = whole_kinds(lake, snapshot, qmgr)
-    known = _rows(sees.unionByName(_own(current, qmgr, [*clusters])), moment)
+    has = sees.unionByName(_own(current, qmgr, [*clusters]))
+    known = _rows(has, moment)
     wanted = F.lit(True) if name is None else (F.col(NAME) == name) | (F.col(c.QMGR) == name)
-    unseen = _unseen(current.where(wanted), sees, qmgr, None if name else list(clusters))
+    unseen = _unseen(current.where(wanted), has, None if name else list(clusters))
     missing = _missing(inline(unseen), past, qmgr, list(clusters))
     lacking = _rows(missing, moment)
     if name is not None:
@@ -202,17 +203,15 @@ def _own(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
     return mine.groupBy(*OBJECT).agg(best.alias("row")).select(*OBJECT, "row.*")
 
 
-def _unseen(
-    current: DataFrame, sees: DataFrame, qmgr: str, clusters: list[str] | None
-) -> DataFrame:
-    """Others' objects that are defined and not seen: in these clusters, or all for None.
+def _unseen(current: DataFrame, has: DataFrame, clusters: list[str] | None) -> DataFrame:
+    """Objects that are defined and not in the repository: in these clusters, or all for None.
 
     Grain: one row per object.
     """
-    defined = current.where((F.col(c.OBSERVER) == EVERYBODY) & (F.col(c.QMGR) != qmgr))
+    defined = current.where(F.col(c.OBSERVER) == EVERYBODY)
     if clusters is not None:
         defined = defined.where(F.col(c.CLUSTER).isin(clusters))
-    return defined.select(*OBJECT).join(sees.select(*OBJECT), list(OBJECT), "left_anti")
+    return defined.select(*OBJECT).join(has.select(*OBJECT), list(OBJECT), "left_anti")
 
 
 def _missing(unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
