@@ -104,6 +104,7 @@ DEFINE QALIAS(TYPES) TARGET(Q) CLUSTER(K)
 DEFINE QALIAS(AIMS) TARGET(X.LOCAL) CLUSTER(K)
 DEFINE QLOCAL(X.LOCAL)
 DEFINE QLOCAL(WIDE) CLUSNL(BOTH)
+DEFINE QLOCAL(NORTH) CLUSTER(SALES_NORTHERN_REGION)
 * Queue manager name: QM3
 DEFINE CHANNEL(TO.QM3) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('qm3(1414)') CLWLRANK(5)
 DEFINE QLOCAL(TYPES) CLUSTER(K)
@@ -197,6 +198,11 @@ def test_a_queue_that_is_in_one_of_two_clusters_comes_into_the_other(mixed):
         "ALTER QLOCAL(WIDE) CLUSTER(' ') CLUSNL(K.SALES_NORTHERN_REGION)",
     ]
     assert found["share"] == pytest.approx(0.5)
+
+
+def test_a_channel_that_the_new_host_has_in_another_cluster_is_not_defined_again(mixed):
+    found = new_host(mixed, Place("QM5", "NORTH"), "QM4", "S", Ladder(), tries=False)
+    assert found.on_new[0].command.startswith("DEFINE CHANNEL(TO.QM41) CHLTYPE(CLUSRCVR)")
 
 
 def test_why_a_new_host_gets_nothing_is_said(mixed, capsys):

@@ -221,7 +221,7 @@ def membership(
         hosts: the hosts now.
         clusters: that it has to be in.
         channels: cluster, qmgr, channel, qmtype, suspended and CLWL attributes of CLUSRCVRs, by
-            everybody's view.
+            everybody's view: of these clusters, and all of the new host, whose names are taken.
     """
     needs: list[Need] = []
     own: dict[str, list[Row]] = {}

@@ -109,9 +109,8 @@ def new_host(
     known = topology.queues.where(F.col(c.QUEUE).isin(sorted(way.names)))
     rows = _owned(known, c.QUEUE)
     used = _clusters(way, rows)
-    channels = _owned(
-        topology.cluster_channels.where(F.col(c.CLUSTER).isin(sorted(used))), c.CHANNEL
-    )
+    counts = F.col(c.CLUSTER).isin(sorted(used)) | (F.col(c.QMGR) == new)
+    channels = _owned(topology.cluster_channels.where(counts), c.CHANNEL)
     own = [*membership(new, way.hosts, used, channels), *copies(way, rows, new)]
     elsewhere = changes(way, rows)
     touched = {new, *(x.qmgr for x in elsewhere)}
