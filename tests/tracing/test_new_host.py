@@ -233,6 +233,12 @@ def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
     assert need.command == f"DEFINE {qtype}(Q){target} CLUSTER(K){words}"
 
 
+def test_an_alias_that_leads_elsewhere_on_the_new_host_is_to_lead_where_the_others_do():
+    rows = [shared_queue("QM1", qtype="QALIAS"), shared_queue("NEW", qtype="QALIAS", target="X")]
+    (need,) = copies(Way(frozenset({"QM1"}), frozenset({"Q"}), frozenset()), rows, "NEW")
+    assert need.command == "ALTER QALIAS(Q) TARGET(T)"
+
+
 def test_a_new_queue_is_ranked_as_high_as_any():
     """What has less gets nothing beside them (rules 4 and 14)."""
     hosts = ("QM1", "QM2", "QM3")

@@ -159,6 +159,15 @@ def _copy(
         instead = "CLUSTER(' ') " if have else ""
         command = f"ALTER {qtype}({named(queue)}) {instead}{words}"
         yield Need(new, command, f"it is there, and not shared in {', '.join(clusters)}")
+    yield from _altered(new, own, of)
+
+
+def _altered(new: str, own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
+    """What keeps messages from the queue in a definition that the new host has already."""
+    queue, qtype = of[0][c.QUEUE], of[0][c.QTYPE]
+    if own and qtype == QueueType.QALIAS and own[0][c.TARGET] != of[0][c.TARGET]:
+        why = f"it leads to {own[0][c.TARGET]} there: mind those who use it"
+        yield Need(new, f"ALTER QALIAS({named(queue)}) TARGET({named(of[0][c.TARGET])})", why)
     best = {x: max(row[x] for row in of) for _, x in _DECISIVE}
     below = [f"{x}({best[y]})" for x, y in _DECISIVE if any(row[y] < best[y] for row in own)]
     if below:
