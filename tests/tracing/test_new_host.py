@@ -104,6 +104,7 @@ DEFINE QALIAS(TYPES) TARGET(Q) CLUSTER(K)
 DEFINE QALIAS(AIMS) TARGET(X.LOCAL) CLUSTER(K)
 DEFINE QLOCAL(X.LOCAL)
 DEFINE QLOCAL(WIDE) CLUSNL(BOTH)
+DEFINE QALIAS(TO.WIDE) TARGET(WIDE) CLUSNL(BOTH)
 DEFINE QLOCAL(NORTH) CLUSTER(SALES_NORTHERN_REGION)
 * Queue manager name: QM3
 DEFINE CHANNEL(TO.QM3) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('qm3(1414)') CLWLRANK(5)
@@ -203,6 +204,12 @@ def test_a_queue_that_is_in_one_of_two_clusters_comes_into_the_other(mixed):
 def test_a_channel_that_the_new_host_has_in_another_cluster_is_not_defined_again(mixed):
     found = new_host(mixed, Place("QM5", "NORTH"), "QM4", "S", Ladder(), tries=False)
     assert found.on_new[0].command.startswith("DEFINE CHANNEL(TO.QM41) CHLTYPE(CLUSRCVR)")
+
+
+def test_a_name_list_of_two_queues_is_defined_once(mixed):
+    found = new_host(mixed, Place("QM1", "TO.WIDE"), "NEW", "S", Ladder(), tries=False)
+    kinds = [x.command.partition("(")[0] for x in found.on_new[-3:]]
+    assert kinds == ["DEFINE NAMELIST", "DEFINE QALIAS", "DEFINE QLOCAL"]
 
 
 def test_why_a_new_host_gets_nothing_is_said(mixed, capsys):

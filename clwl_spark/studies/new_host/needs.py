@@ -126,7 +126,7 @@ def copies(way: Way, rows: Sequence[Row], new: str) -> list[Need]:
         is_shared = any(row[c.CLUSTER] for row in of)
         if is_shared or queue not in unused:
             needs += _copy(new, there.get(queue, []), of, way.hosts, found[queue])
-    return list(dict.fromkeys(needs))
+    return needs
 
 
 def _copy(
@@ -249,8 +249,7 @@ def membership(
         words = [f"DEFINE CHANNEL({named(receiver)}) CHLTYPE(CLUSRCVR) CONNAME('...')"]
         words += [f"CLUSTER({named(cluster)})", *_decisive(of, {})]
         needs.append(Need(new, " ".join(words), f"{new} is not in cluster {cluster}"))
-    # A channel in several clusters has one need.
-    return list(dict.fromkeys([*needs, *_first_contacts(new, absent, channels)]))
+    return [*needs, *_first_contacts(new, absent, channels)]
 
 
 def _as_good(own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:

@@ -111,7 +111,7 @@ def new_host(
     used = _clusters(way, rows)
     counts = F.col(c.CLUSTER).isin(sorted(used)) | (F.col(c.QMGR) == new)
     channels = _owned(topology.cluster_channels.where(counts), c.CHANNEL)
-    own = [*membership(new, way.hosts, used, channels), *copies(way, rows, new)]
+    own = _once([*membership(new, way.hosts, used, channels), *copies(way, rows, new)])
     elsewhere = changes(way, rows)
     touched = {new, *(x.qmgr for x in elsewhere)}
     found = NewHost(
@@ -128,6 +128,14 @@ def new_host(
         return found
     share, why = tried(lake, request, new, [x.command for x in own if x.command])
     return replace(found, share=share, why_nothing=why)
+
+
+def _once(needs: Sequence[Need]) -> list[Need]:
+    """Each command where it is first needed: MQ refuses to define a name list again."""
+    first: dict[str, Need] = {}
+    for need in needs:
+        first.setdefault(need.command or need.why, need)
+    return list(first.values())
 
 
 def _owned(table: DataFrame, name: str) -> list[Row]:
