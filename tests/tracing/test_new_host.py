@@ -11,7 +11,8 @@ from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.studies.new_host.needs import Way, copies, membership
+from clwl_spark.studies.new_host.joining import membership
+from clwl_spark.studies.new_host.needs import Way, copies
 from clwl_spark.studies.new_host.run import new_host
 from clwl_spark.studies.trace.places import Place
 
@@ -270,6 +271,18 @@ def test_the_best_of_several_channels_is_the_one_that_has_to_be_as_good():
         assert [x.command for x in needs] == [rank, RESUMED]
         needs = membership("NEW", ["QM1"], ["K"], [good, *rows, *hosts])
         assert [x.command for x in needs] == [RESUMED]
+
+
+def test_a_cluster_sender_that_the_new_host_has_comes_into_the_cluster():
+    """The full repository has one CLUSRCVR for both clusters, whose name a CLUSSDR has to have."""
+    channels = [receiver("FR", "TO.FR", qmtype="REPOS"), receiver("NEW", "TO.NEW", cluster="J")]
+    needs = membership("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "J"}])
+    assert [x.command for x in needs[1:]] == [
+        "DEFINE NAMELIST(J.K) NAMES(J,K)",
+        "ALTER CHANNEL(TO.FR) CHLTYPE(CLUSSDR) CLUSTER(' ') CLUSNL(J.K)",
+    ]
+    needs = membership("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "K"}])
+    assert len(needs) == 1
 
 
 def receiver(qmgr, channel, **set_to):

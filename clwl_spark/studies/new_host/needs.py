@@ -11,15 +11,9 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import chain, count
 from typing import Any, Final
 
-from clwl_spark.mq.vocabulary import (
-    CHANNEL_NAME_LENGTH,
-    NAME_LENGTH,
-    QmType,
-    QueueType,
-)
+from clwl_spark.mq.vocabulary import NAME_LENGTH, QueueType
 from clwl_spark.snapshots.spelling import named
 from clwl_spark.tables import columns as c
 
@@ -149,7 +143,7 @@ def _copy(
         return
     have = {row[c.CLUSTER] for row in own} - {""}
     shared = sorted({*clusters, *have})
-    words, lists = _shared(shared)
+    words, lists = shared_in(shared)
     if not own:
         yield from (Need(new, x, f"the clusters of {queue}") for x in lists)
         yield Need(new, _define(of, new, words), _told_like(of, hosts, every))
@@ -168,8 +162,8 @@ def _altered(new: str, own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
     if own and qtype == QueueType.QALIAS and own[0][c.TARGET] != of[0][c.TARGET]:
         why = f"it leads to {own[0][c.TARGET]} there: mind those who use it"
         yield Need(new, f"ALTER QALIAS({named(queue)}) TARGET({named(of[0][c.TARGET])})", why)
-    best = {x: max(row[x] for row in of) for _, x in _DECISIVE}
-    below = [f"{x}({best[y]})" for x, y in _DECISIVE if any(row[y] < best[y] for row in own)]
+    best = {x: max(row[x] for row in of) for _, x in DECISIVE}
+    below = [f"{x}({best[y]})" for x, y in DECISIVE if any(row[y] < best[y] for row in own)]
     if below:
         why = "hosts have it, and what has less gets nothing beside them"
         yield Need(new, f"ALTER {qtype}({named(queue)}) {' '.join(below)}", why)
@@ -177,7 +171,7 @@ def _altered(new: str, own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
         yield Need(new, f"ALTER {qtype}({named(queue)}) PUT(ENABLED)", "puts to it are disabled")
 
 
-def _shared(clusters: Sequence[str]) -> tuple[str, list[str]]:
+def shared_in(clusters: Sequence[str]) -> tuple[str, list[str]]:
     """CLUSTER or CLUSNL, and the name list that goes with it."""
     if len(clusters) < 2:  # noqa: PLR2004  (one is no list)
         return (f"CLUSTER({named(clusters[0])})" if clusters else ""), []
@@ -218,93 +212,6 @@ def changes(way: Way, rows: Sequence[Row]) -> list[Need]:
             for row in _of_hosts(way, rows)
         ]  # fmt: skip
     return needs
-
-
-def membership(
-    new: str, hosts: Collection[str], clusters: Collection[str], channels: Sequence[Row]
-) -> list[Need]:
-    """What makes the new host a member of the clusters, to whom as much is sent as to the others.
-
-    Args:
-        new: the queue manager.
-        hosts: the hosts now.
-        clusters: that it has to be in.
-        channels: cluster, qmgr, channel, qmtype, suspended and CLWL attributes of CLUSRCVRs, by
-            everybody's view: of these clusters, and all of the new host, whose names are taken.
-    """
-    needs: list[Need] = []
-    own: dict[str, list[Row]] = {}
-    for row in channels:
-        if row[c.QMGR] == new:
-            own.setdefault(row[c.CLUSTER], []).append(row)
-    taken = {row[c.CHANNEL] for row in channels}
-    absent = [x for x in sorted(clusters) if x not in own]
-    for cluster in sorted(clusters):
-        of = [row for row in channels if row[c.QMGR] in hosts and row[c.CLUSTER] == cluster]
-        if cluster in own:
-            needs += _as_good(own[cluster], of)
-            continue
-        receiver = _channel_name(cluster, new, taken)
-        taken.add(receiver)
-        words = [f"DEFINE CHANNEL({named(receiver)}) CHLTYPE(CLUSRCVR) CONNAME('...')"]
-        words += [f"CLUSTER({named(cluster)})", *_decisive(of, {})]
-        needs.append(Need(new, " ".join(words), f"{new} is not in cluster {cluster}"))
-    return [*needs, *_first_contacts(new, absent, channels)]
-
-
-def _as_good(own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
-    """What keeps messages from a queue manager that has channels in the cluster already.
-
-    One good channel is enough: the one counts that lacks least, of equals the highest. Suspended is
-    the queue manager, whichever of its channels shows it.
-    """
-    best = min(
-        own, key=lambda x: (len(_decisive(of, x)), -x[c.CLWLRANK], -x[c.CLWLPRTY], x[c.CHANNEL])
-    )
-    start = f"ALTER CHANNEL({named(best[c.CHANNEL])}) CHLTYPE(CLUSRCVR)"
-    words = _decisive(of, best)
-    if words:
-        why = "the channels of the hosts have it, and what has less gets nothing beside them"
-        yield Need(best[c.QMGR], " ".join([start, *words]), why)
-    if any(row[c.SUSPENDED] for row in own):
-        command = f"RESUME QMGR CLUSTER({named(best[c.CLUSTER])})"
-        yield Need(best[c.QMGR], command, "it is suspended there")
-
-
-def _decisive(of: Sequence[Row], own: Row) -> list[str]:
-    """Attributes in which the hosts' channels are above a channel, or above MQ's default."""
-    best = {x: max((row[x] for row in of), default=0) for _, x in _DECISIVE}
-    return [f"{name}({best[x]})" for name, x in _DECISIVE if best[x] > own.get(x, 0)]
-
-
-def _channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
-    """A name for the new host's CLUSRCVR that nobody has: at most 20 characters."""
-    names = (f"{cluster}.{new}", f"TO.{new}")
-    short = new[: CHANNEL_NAME_LENGTH - 4]
-    numbered = (f"TO.{short}{number}" for number in count(1))
-    fitting = (x for x in names if len(x) <= CHANNEL_NAME_LENGTH)
-    return next(x for x in chain(fitting, numbered) if x not in taken)
-
-
-def _first_contacts(new: str, clusters: Sequence[str], channels: Sequence[Row]) -> Iterator[Need]:
-    """The CLUSSDRs to full repositories of clusters, if any are known."""
-    to: dict[tuple[str, str, str], list[str]] = {}
-    for cluster in clusters:
-        full = sorted(
-            (row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "...")
-            for row in channels
-            if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
-        )
-        if full:
-            to.setdefault(full[0], []).append(cluster)
-        else:
-            why = f"a CLUSSDR to a full repository of {cluster}: none is known"
-            yield Need(new, "", why)
-    for (qmgr, channel, conname), of in to.items():
-        words, lists = _shared(of)
-        yield from (Need(new, x, f"the clusters of {channel}") for x in lists)
-        command = f"DEFINE CHANNEL({named(channel)}) CHLTYPE(CLUSSDR) CONNAME('{conname}') {words}"
-        yield Need(new, command, f"its first contact, full repository {qmgr}")
 
 
 def _naming_one(way: Way, rows: Iterable[Row]) -> list[Row]:
@@ -367,9 +274,9 @@ def _told_like(of: Sequence[Row], hosts: Collection[str], every: Sequence[Row]) 
 
 
 _NAMED: Final = 4
-_DECISIVE: Final = (("CLWLRANK", c.CLWLRANK), ("CLWLPRTY", c.CLWLPRTY))
+DECISIVE: Final = (("CLWLRANK", c.CLWLRANK), ("CLWLPRTY", c.CLWLPRTY))
 _CARRIED: Final[tuple[tuple[str, str], ...]] = (
-    *_DECISIVE,
+    *DECISIVE,
     ("CLWLUSEQ", c.CLWLUSEQ),
     ("DEFBIND", c.DEFBIND),
 )

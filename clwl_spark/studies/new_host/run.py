@@ -13,6 +13,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.views import VIEWER, own_rows
+from clwl_spark.studies.new_host.joining import membership
 from clwl_spark.studies.new_host.needs import (
     DESIGN_TEXTS,
     Design,
@@ -22,11 +23,11 @@ from clwl_spark.studies.new_host.needs import (
     changes,
     copies,
     design_of,
-    membership,
 )
 from clwl_spark.studies.new_host.trial import tried
 from clwl_spark.studies.trace.places import Place
 from clwl_spark.studies.trace.trace import Trace, TraceRequest, trace
+from clwl_spark.tables import CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import End
 
@@ -111,7 +112,10 @@ def new_host(
     used = _clusters(way, rows)
     counts = F.col(c.CLUSTER).isin(sorted(used)) | (F.col(c.QMGR) == new)
     channels = _owned(topology.cluster_channels.where(counts), c.CHANNEL)
-    own = _once([*membership(new, way.hosts, used, channels), *copies(way, rows, new)])
+    defined = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
+    of_new = defined.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != ""))
+    senders = [row.asDict() for row in of_new.collect()]
+    own = _once([*membership(new, way.hosts, used, channels, senders), *copies(way, rows, new)])
     elsewhere = changes(way, rows)
     touched = {new, *(x.qmgr for x in elsewhere)}
     found = NewHost(

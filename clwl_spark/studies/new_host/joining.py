@@ -1,0 +1,108 @@
+"""The channels that a new host of a queue needs, to be in the queue's clusters. No Spark.
+
+Source: Hughson's deck, "Routing Into and Out of clusters", scenarios 1 to 5.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from itertools import chain, count
+
+from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, QmType
+from clwl_spark.snapshots.spelling import named
+from clwl_spark.studies.new_host.needs import DECISIVE, Need, Row, shared_in
+from clwl_spark.tables import columns as c
+
+
+def membership(
+    new: str,
+    hosts: Collection[str],
+    clusters: Collection[str],
+    channels: Sequence[Row],
+    senders: Sequence[Row] = (),
+) -> list[Need]:
+    """What makes the new host a member of the clusters, to whom as much is sent as to the others.
+
+    Args:
+        new: the queue manager.
+        hosts: the hosts now.
+        clusters: that it has to be in.
+        channels: cluster, qmgr, channel, qmtype, suspended and CLWL attributes of CLUSRCVRs, by
+            everybody's view: of these clusters, and all of the new host, whose names are taken.
+        senders: channel and cluster of the CLUSSDRs that the new host defines.
+    """
+    needs: list[Need] = []
+    own: dict[str, list[Row]] = {}
+    for row in channels:
+        if row[c.QMGR] == new:
+            own.setdefault(row[c.CLUSTER], []).append(row)
+    taken = {row[c.CHANNEL] for row in channels}
+    absent = sorted({*clusters} - {*own} - {row[c.CLUSTER] for row in senders})
+    for cluster in sorted(clusters):
+        of = [row for row in channels if row[c.QMGR] in hosts and row[c.CLUSTER] == cluster]
+        if cluster in own:
+            needs += _as_good(own[cluster], of)
+            continue
+        receiver = _channel_name(cluster, new, taken)
+        taken.add(receiver)
+        words = [f"DEFINE CHANNEL({named(receiver)}) CHLTYPE(CLUSRCVR) CONNAME('...')"]
+        words += [f"CLUSTER({named(cluster)})", *_decisive(of, {})]
+        needs.append(Need(new, " ".join(words), f"{new} is not in cluster {cluster}"))
+    return [*needs, *_first_contacts(new, absent, channels, senders)]
+
+
+def _as_good(own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
+    """What keeps messages from a queue manager that has channels in the cluster already.
+
+    One good channel is enough: the one counts that lacks least, of equals the highest. Suspended is
+    the queue manager, whichever of its channels shows it.
+    """
+    best = min(
+        own, key=lambda x: (len(_decisive(of, x)), -x[c.CLWLRANK], -x[c.CLWLPRTY], x[c.CHANNEL])
+    )
+    start = f"ALTER CHANNEL({named(best[c.CHANNEL])}) CHLTYPE(CLUSRCVR)"
+    words = _decisive(of, best)
+    if words:
+        why = "the channels of the hosts have it, and what has less gets nothing beside them"
+        yield Need(best[c.QMGR], " ".join([start, *words]), why)
+    if any(row[c.SUSPENDED] for row in own):
+        command = f"RESUME QMGR CLUSTER({named(best[c.CLUSTER])})"
+        yield Need(best[c.QMGR], command, "it is suspended there")
+
+
+def _decisive(of: Sequence[Row], own: Row) -> list[str]:
+    """Attributes in which the hosts' channels are above a channel, or above MQ's default."""
+    best = {x: max((row[x] for row in of), default=0) for _, x in DECISIVE}
+    return [f"{name}({best[x]})" for name, x in DECISIVE if best[x] > own.get(x, 0)]
+
+
+def _channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
+    """A name for the new host's CLUSRCVR that nobody has: at most 20 characters."""
+    names = (f"{cluster}.{new}", f"TO.{new}")
+    short = new[: CHANNEL_NAME_LENGTH - 4]
+    numbered = (f"TO.{short}{number}" for number in count(1))
+    fitting = (x for x in names if len(x) <= CHANNEL_NAME_LENGTH)
+    return next(x for x in chain(fitting, numbered) if x not in taken)
+
+
+def _first_contacts(
+    new: str, clusters: Sequence[str], channels: Sequence[Row], senders: Sequence[Row]
+) -> Iterator[Need]:
+    """The CLUSSDRs to full repositories of clusters, if any are known."""
+    to: dict[tuple[str, str, str], list[str]] = {}
+    for cluster in clusters:
+        full = sorted(
+            (row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "...")
+            for row in channels
+            if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
+        )
+        if full:
+            to.setdefault(full[0], []).append(cluster)
+        else:
+            why = f"a CLUSSDR to a full repository of {cluster}: none is known"
+            yield Need(new, "", why)
+    for (qmgr, channel, conname), of in to.items():
+        have = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
+        words, lists = shared_in(sorted([*of, *have]))
+        yield from (Need(new, x, f"the clusters of {channel}") for x in lists)
+        verb, more = ("ALTER", "CLUSTER(' ')") if have else ("DEFINE", f"CONNAME('{conname}')")
+        command = f"{verb} CHANNEL({named(channel)}) CHLTYPE(CLUSSDR) {more} {words}"
+        yield Need(new, command, f"its first contact, full repository {qmgr}")
