@@ -9,13 +9,14 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.new_host.needs import DESIGN_TEXTS
 from clwl_spark.studies.new_host.run import NewHost, new_host
-from clwl_spark.studies.shares.advice import Advice, NotAdvisableError, advise, wanted_shares
+from clwl_spark.studies.shares.advice import Advice, NotAdvisableError, Row, advise, wanted_shares
 from clwl_spark.studies.shares.traffic import Puts
 from clwl_spark.studies.trace.places import Place
 from clwl_spark.tables import SNAPSHOTS
@@ -92,6 +93,13 @@ def _nearest(found: Advice) -> str:
     )
 
 
+def _object(row: Row) -> str:
+    """Another object, and what it is if it is no queue."""
+    if row[c.OBJECT_TYPE] == ObjectType.TOPIC:
+        return f"{row[c.OBJECT_NAME]} (topic)"
+    return f"{row[c.OBJECT_NAME]}{' (queue manager alias)' if row[c.OBJECT_QMGR] else ''}"
+
+
 def _rendered(found: Advice) -> Iterator[RenderableType]:
     put = found.put
     yield f"{put.object_name} put at {put.qmgr}, snapshot {found.snapshot_id}"
@@ -116,7 +124,7 @@ def _rendered(found: Advice) -> Iterator[RenderableType]:
         none = f"no other of {others:,} objects with these hosts changes its shares"
         yield none if others > 0 else "no other object has these hosts"
         return
-    moved = [(x[c.OBJECT_NAME], f"{x['moved']:.2%}") for x in found.others[:_SHOWN]]
+    moved = [(_object(x), f"{x['moved']:.2%}") for x in found.others[:_SHOWN]]
     yield ""
     title = f"{len(found.others):,} of {found.objects - 1:,} other objects change as well"
     yield listing(

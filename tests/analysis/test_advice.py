@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 from reference import Reference
-from small_worlds import alias, message, qmgr, queue, rcvr, remote, tables
+from small_worlds import alias, message, qmgr, queue, rcvr, remote, tables, topic
 from what_if.plain import topology_of
 
 from clwl_spark.cli import main
@@ -121,6 +121,21 @@ def test_aliases_of_the_queue_manager_are_among_the_others(spark):
     found = advise(ORDERS, {"A": 1, "B": 3, "C": 1}, "S1", topology_of(spark, tables), Ladder())
     assert {x["object_name"] for x in found.others} == {"BILLS", "MY.A", "MY.R"}
     assert found.objects == 6
+
+
+def test_routed_topics_and_queue_manager_aliases_are_among_the_others(spark):
+    """The topic's string is the name of the queue, and is not taken for it."""
+    tables = world()
+    for host in ("A", "B"):
+        routed = topic(host, "T", "ORDERS", clroute="TOPICHOST")
+        for name, row in (routed, remote(host, "ANY", "", "", cluster="K")):
+            tables.setdefault(name, []).append({**row, "snapshot_id": "S1", "observer": "*"})
+    found = advise(ORDERS, {"A": 1, "B": 3, "C": 1}, "S1", topology_of(spark, tables), Ladder())
+    moved = {
+        (x["object_type"], x["object_name"], x["object_qmgr"]): x["moved"] for x in found.others
+    }
+    told = [("QUEUE", "BILLS", ""), ("QUEUE", "ANY", "ANY"), ("TOPIC", "ORDERS", "")]
+    assert moved == pytest.approx(dict.fromkeys(told, 0.25))
 
 
 def test_weights_that_clwlmruc_makes_void_are_not_advised(spark):

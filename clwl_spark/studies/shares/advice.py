@@ -10,6 +10,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
+from functools import reduce
+from operator import and_
 from typing import Any
 
 from pyspark.sql import DataFrame
@@ -17,7 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.weights import nearest_weights
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.mq.vocabulary import LARGEST_STEP, QueueType
+from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, QueueType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.spelling import named
 from clwl_spark.snapshots.views import EVERYBODY, Topology, own_qmgrs
@@ -34,6 +36,8 @@ Channel = tuple[str, str]
 _BEFORE = "before"
 _AFTER = "after"
 _NEW = "new_weight"
+_OBJECT = (c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_PUT = (c.QMGR, *_OBJECT)
 _MOVED = 1e-9
 """Of a share, below which it is the same."""
 
@@ -55,7 +59,8 @@ class Advice:
             what was wanted.
         shares: one row per host: dest_qmgr, wanted, before, after; each sums to 1.
         others: one row per other object of the queue manager of which messages go elsewhere then:
-            object_name, moved (part of its messages), before, after (shares by queue manager).
+            object_name (of a topic its string), object_qmgr (a queue manager alias), object_type,
+            moved (part of its messages), before, after (shares by queue manager).
         objects: how many objects have these hosts, the put's among them.
     """
 
@@ -112,8 +117,7 @@ def advise(
         NotAdvisableError: the put chooses among no routes, or a host of it is not told, or one is
             that it does not choose from.
     """
-    names = {put.object_name, *_objects_at(topology, put.qmgr, [*wanted])}
-    puts = [put, *(Puts(put.qmgr, x) for x in sorted(names - {put.object_name}))]
+    puts = list(dict.fromkeys([put, *_puts_to(topology, put.qmgr, [*wanted])]))
     traffic = traffic_from(topology.queues.sparkSession, snapshot_id, puts)
     base = base_of(traffic, topology, ladder, fitting(len(puts)))
     _refuse_limit(base, topology, put)
@@ -155,7 +159,7 @@ def advise(
             for host, often in wanted.items()
         ],
         others,
-        sum(x == put.object_name or not wanted.keys().isdisjoint(before[x]) for x in before),
+        sum(x == put or not wanted.keys().isdisjoint(before[x]) for x in before),
     )
 
 
@@ -177,16 +181,31 @@ def wanted_shares(words: str) -> dict[str, int]:
     return found
 
 
-def _objects_at(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[str]:
-    """What messages to the hosts may be put to.
+def _puts_to(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[Puts]:
+    """The puts whose messages may go to the hosts.
 
-    Cluster queues that one of the hosts has, whichever way the queue manager knows of them, and its
-    own aliases and remote queues.
+    To cluster queues and routed topics that one of the hosts has, whichever way the queue manager
+    knows of them, and to its own aliases and remote queues. A queue manager alias is named as the
+    object queue manager.
     """
     of_hosts = (F.col(c.CLUSTER) != "") & F.col(c.QMGR).isin(*hosts)
     own = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
-    seen = topology.queues.where(F.col(c.OBSERVER).isin(EVERYBODY, qmgr)).where(of_hosts | own)
-    return [str(x[0]) for x in seen.select(c.QUEUE).distinct().collect()]
+    is_seen = F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
+    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
+    queues = topology.queues.where(is_seen & (of_hosts | own)).select(
+        c.QUEUE, F.when(is_alias, F.col(c.QUEUE)).otherwise(""), F.lit(ObjectType.QUEUE.value)
+    )
+    is_routed = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
+    topics = topology.topics.where(is_seen & of_hosts & is_routed).select(
+        c.TOPICSTR, F.lit(""), F.lit(ObjectType.TOPIC.value)
+    )
+    return [Puts(qmgr, *x) for x in sorted(queues.union(topics).distinct().collect())]
+
+
+def _plan_of(base: Base, put: Puts) -> DataFrame:
+    """(plan_id) of a put."""
+    is_it = (F.col(x) == getattr(put, x) for x in _PUT)
+    return base.plans.where(reduce(and_, is_it)).select(c.PLAN_ID)
 
 
 def _refuse_limit(base: Base, topology: Topology, put: Puts) -> None:
@@ -195,9 +214,8 @@ def _refuse_limit(base: Base, topology: Topology, put: Puts) -> None:
     Raises:
         NotAdvisableError: it does, whatever the weights are (SEMANTICS 5, step 1).
     """
-    plan = base.plans.where(F.col(c.OBJECT_NAME) == put.object_name).select(c.PLAN_ID)
     limited = by_recent_use(base, own_qmgrs(topology.queue_managers))
-    for row in limited.join(plan, c.PLAN_ID, "left_semi").limit(1).collect():
+    for row in limited.join(_plan_of(base, put), c.PLAN_ID, "left_semi").limit(1).collect():
         raise NotAdvisableError(
             f"CLWLMRUC({row[c.CLWLMRUC]}) of {put.qmgr} keeps {put.object_name} to "
             f"{row[c.CLWLMRUC]} of {row['routes']} routes to other queue managers, whatever the "
@@ -207,8 +225,7 @@ def _refuse_limit(base: Base, topology: Topology, put: Puts) -> None:
 
 def _weights_of(base: Base, put: Puts) -> dict[Channel, int]:
     """CLWLWGHT of the channels that a put chooses from."""
-    plan = base.plans.where(F.col(c.OBJECT_NAME) == put.object_name)
-    mine = base.ends.join(plan.select(c.PLAN_ID), c.PLAN_ID, "left_semi")
+    mine = base.ends.join(_plan_of(base, put), c.PLAN_ID, "left_semi")
     rows = mine.select(c.REASON, c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT).collect()
     reasons = {row[c.REASON] for row in rows} - {0}
     is_choice = len(rows) > 1 and all(row[c.CLWLWGHT] is not None for row in rows)
@@ -268,24 +285,25 @@ def _ends_with(base: Base, topology: Topology, weights: Mapping[Channel, int]) -
     return checkpoint(route_shares(base.plans, candidates, topology))
 
 
-def _shares(ends: DataFrame) -> dict[str, dict[str, float]]:
-    """Shares by object and queue manager, of objects whose messages get somewhere."""
+def _shares(ends: DataFrame) -> dict[Puts, dict[str, float]]:
+    """Shares by put and queue manager, of puts whose messages get somewhere."""
     goes = ends.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
-    found: dict[str, dict[str, float]] = defaultdict(dict)
-    for name, qmgr, share in goes.groupBy(c.OBJECT_NAME, c.DEST_QMGR).agg(F.sum(SHARE)).collect():
-        found[name][qmgr] = float(share)
+    found: dict[Puts, dict[str, float]] = defaultdict(dict)
+    for *put, qmgr, share in goes.groupBy(*_PUT, c.DEST_QMGR).agg(F.sum(SHARE)).collect():
+        found[Puts(*put)][qmgr] = float(share)
     return found
 
 
 def _compared(
-    put: Puts, before: Mapping[str, dict[str, float]], after: Mapping[str, dict[str, float]]
+    put: Puts, before: Mapping[Puts, dict[str, float]], after: Mapping[Puts, dict[str, float]]
 ) -> tuple[dict[str, dict[str, float]], list[Row]]:
     """Shares of the put, and the other objects that are moved, the most first."""
     rows = []
-    for name, was in before.items():
-        then = after[name]
+    for other, was in before.items():
+        then = after[other]
         moved = sum(max(then.get(x, 0.0) - was.get(x, 0.0), 0.0) for x in then)
-        if name != put.object_name and moved > _MOVED:
-            rows.append({c.OBJECT_NAME: name, "moved": moved, _BEFORE: was, _AFTER: then})
-    own = {_BEFORE: before[put.object_name], _AFTER: after[put.object_name]}
-    return own, sorted(rows, key=lambda x: (-x["moved"], x[c.OBJECT_NAME]))
+        if other != put and moved > _MOVED:
+            told = {x: getattr(other, x) for x in _OBJECT}
+            rows.append({**told, "moved": moved, _BEFORE: was, _AFTER: then})
+    own = {_BEFORE: before[put], _AFTER: after[put]}
+    return own, sorted(rows, key=lambda x: (-x["moved"], *(x[name] for name in _OBJECT)))
