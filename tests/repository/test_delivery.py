@@ -5,9 +5,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from repository.stories import event, started, story
 
+from clwl_spark.studies.repository.events import Event
 from clwl_spark.studies.repository.knowledge import knowledge_of
-from clwl_spark.studies.repository.state import RepositoryError, targets
-from clwl_spark.studies.repository.transitions import play
+from clwl_spark.studies.repository.state import Node, RepositoryError, targets
+from clwl_spark.studies.repository.transitions import happen, play
 from clwl_spark.studies.repository.words import Kind, Periods, Sent, Want
 
 TWO = ("QM1", "QM2")
@@ -69,6 +70,15 @@ def test_opens_of_own_queues_and_on_full_repositories_ask_nobody():
     before = [*started(TWO), event("2d", "define", "QM1", queue="Q")]
     assert sent_by(before, event("3d", "open", "QM1", queue="Q")) == {}
     assert sent_by(before, event("3d", "open", "FR1", queue="Q")) == {}
+
+
+def test_a_definition_and_an_open_go_through_no_whole_repository(monkeypatch):
+    """Else the time of a story grows with the square of its queues."""
+    cluster = after(*started(TWO))
+    monkeypatch.setattr(Node, "all_known", None)
+    happen(cluster, Event(**event("2d", "define", "FR1", queue="Q")))
+    happen(cluster, Event(**event("2d", "open", "QM2", queue="Q")))
+    assert names(cluster, "QM2") == {"Q"}
 
 
 def test_a_queue_that_nobody_has_yet_is_told_of_when_it_is_defined():

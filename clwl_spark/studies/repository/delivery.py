@@ -90,9 +90,10 @@ def _answer(cluster: Cluster, full: Node, sender: Node, want: Want) -> None:
     if not full.full:
         return
     full.subscribers.setdefault(want, {})[sender.qmid] = cluster.now
-    for record in [*full.all_known(), *full.deleted.values()]:
-        if record.wanted_by() == want and record.key.owner != sender.qmid:
-            send(cluster, Sent.ANSWER, (full, sender), record)
+    keys = [Key(*want, owner) for owner in cluster.nodes if owner != sender.qmid]
+    for held in (full.own, full.cache, full.deleted):
+        for key in filter(held.__contains__, keys):
+            send(cluster, Sent.ANSWER, (full, sender), held[key])
 
 
 def _learn(cluster: Cluster, node: Node, sender: Node, message: Message) -> None:
@@ -145,13 +146,14 @@ def _is_left_over(node: Node, sender: Node, message: Message) -> bool:
 def _take_news(cluster: Cluster, node: Node, message: Message) -> None:
     """News at a queue manager, kept and passed on, or followed up with a question."""
     record: Record = message.body
-    had_topics, held = node.knows_topics(), node.cache.get(record.key)
+    first_topic = record.key.kind is Kind.TOPIC and not node.knows_topics()
+    held = node.cache.get(record.key)
     _keep(cluster, node, record)
     if not node.full:
         _find_owner(cluster, node, record)
         return
     _pass_on(cluster, node, message)
-    if not had_topics and node.knows_topics():
+    if first_topic and not record.deleted:
         introduce_all(cluster, node)
     # Those who were told of a full repository are told that it is none any more.
     _notify(cluster, node, record, to_all=held is not None and is_full_repository(held))
