@@ -5,7 +5,7 @@ Source: CONTRACT, "What MQ's texts become", 2, 4 and 10.
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from clwl_spark.mq.read.assemble import surroundings
+from clwl_spark.mq.read.assemble import surroundings, together
 from clwl_spark.mq.read.records import TextState
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.snapshots.for_everybody import TABLES_SHOWN
@@ -31,7 +31,7 @@ def say_memberships(rows: Mapping[Key, Values], states: Sequence[TextState]) -> 
     ]
     if not displayed:
         return
-    around, _ = surroundings(states)
+    around, _ = surroundings(together(states))
     for row in displayed:
         if row[c.QMTYPE] is None and around.repositories is not None:
             is_full = row[c.CLUSTER] in around.repositories

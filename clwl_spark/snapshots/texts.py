@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import DEFINED
+from clwl_spark.mq.read.records import BESIDE
 from clwl_spark.snapshots.diff import default_of
 from clwl_spark.snapshots.displayed import displayed
 from clwl_spark.snapshots.spelling import LeftOut, key_of, left_out_of, spelled, stamp_pairs
@@ -65,7 +66,8 @@ class _Texts:
             part = _Part()
             self.parts.append(part)
         part.defined.add((kind, name))
-        part.commands.append(command)
+        note = "" if part is self.parts[0] else f"* {BESIDE}(an earlier definition of it)\n"
+        part.commands.append(note + command)
 
 
 def texts_of(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[list[str], list[LeftOut]]:

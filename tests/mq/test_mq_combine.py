@@ -217,3 +217,56 @@ def test_an_object_that_is_shown_in_one_more_cluster_has_its_attributes_there():
     more = session("QM1", names, queue("QUEUE(A)", "TYPE(QLOCAL)", "CLUSNL(N)"))
     rows = apply_changes(earlier, more, "b", "QM1").rows["queues"]
     assert [(row["cluster"], row["clwlprty"]) for row in rows] == [("J", 5)]
+
+
+def dumped(day, cluster):
+    date = f"+\n* ALTDATE(2026-01-0{day}) +\n"
+    return OWN + (
+        f"ALTER QMGR {date} CLWLUSEQ(ANY) REPOS({cluster})\n"
+        f"DEF CHL(C) CHLTYPE(CLUSRCVR) {date} CLUSTER(K) REPLACE\n"
+        f"DEF QL(A) {date} CLUSTER({cluster}) CLWLPRTY(3) REPLACE\n"
+        f"DEF NL(N) {date} NAMES(K,J) REPLACE\nDEF QL(B) {date} CLUSNL(N) REPLACE\n"
+    )
+
+
+def content(reading):
+    rows = [(x, {**row, "source": ""}) for x, rows in reading.rows.items() for row in rows]
+    return sorted(map(str, rows))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DEF QL(A) CLUSTER(J) REPLACE",
+        "DEF QL(A) CLUSTER(K) CLWLPRTY(4) REPLACE",
+        "DEF CHL(C) CHLTYPE(CLUSRCVR) REPLACE",
+        "DEF NL(N) NAMES(I) REPLACE",
+        "ALTER QMGR REPOS(' ')",
+        "ALTER QMGR CLWLMRUC(5)",
+    ],
+)
+def test_a_script_behind_a_dump_does_what_it_does_in_the_same_text(change):
+    reading = read_texts([("a", dumped(1, "K")), ("b", OWN + change)])
+    assert content(reading) == content(read_text(dumped(1, "K") + change, "a"))
+    assert reading.rejects == []
+
+
+def test_of_two_dumps_the_newer_one_says_in_which_clusters_an_object_is():
+    for texts in permutations([("old", dumped(1, "K")), ("new", dumped(2, "J"))]):
+        reading = read_texts(texts)
+        assert content(reading) == content(read_text(dumped(2, "J"), "new"))
+        assert reading.rejects == []
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        ("DEF QL(A) CLUSTER(J) REPLACE", "QLOCAL in K at b:8 and a QLOCAL in J at a:2"),
+        ("ALTER QMGR REPOS(' ')", "of K at b:2 and a full repository of no cluster at a:2"),
+    ],
+)
+def test_a_dump_behind_a_script_that_has_other_clusters_is_refused(change, words):
+    reading = read_texts([("a", OWN + change), ("b", dumped(1, "K"))])
+    (reject,) = reading.rejects
+    assert words in reject.reason
+    assert content(reading) == content(read_text(dumped(1, "K") + change, "a"))

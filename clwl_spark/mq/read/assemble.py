@@ -21,6 +21,7 @@ from clwl_spark.mq.read.records import (
     Script,
     TextState,
 )
+from clwl_spark.mq.read.repeated import agree, change_earlier
 from clwl_spark.mq.read.rows import EVERYONE, Surroundings, definition_rows, resolve
 from clwl_spark.mq.read.state import refuse
 from clwl_spark.mq.read.views import view_rows
@@ -40,11 +41,7 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[Row], list[Reject]]:
 
     Source: CONTRACT, "What MQ's texts become".
     """
-    states = [
-        replace(state, objects={**state.objects}, rejects=[*state.rejects], open=[*state.open])
-        for state in states
-    ]
-    settle(states)
+    states = together(states)
     around, rejects = surroundings(states)
     rows: list[Row] = []
     for state in states:
@@ -55,6 +52,18 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[Row], list[Reject]]:
     return rows, rejects
 
 
+def together(states: Sequence[TextState]) -> list[TextState]:
+    """Copies of a queue manager's texts, each with what the others do to its objects."""
+    copies = [
+        replace(state, objects={**state.objects}, rejects=[*state.rejects], open=[*state.open])
+        for state in states
+    ]
+    settle(copies)
+    change_earlier(copies)
+    agree(copies, _namelists(copies))
+    return copies
+
+
 def _line(reject: Reject) -> int:
     return reject.line
 
@@ -63,17 +72,12 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
     """Collect what definitions of a queue manager refer to, from all its texts."""
     qmgr = states[0].qmgr
     objects = [definition for state in states for definition in state.objects.values()]
-    namelists = {
-        definition.name: cook_list(definition.attributes.get("NAMES", ""))
-        for definition in sorted(objects, key=_changed)
-        if definition.kind == "namelist"
-    }
     topics = {
         definition.name: definition.attributes["TOPICSTR"]
         for definition in objects
         if definition.kind == "topic" and "TOPICSTR" in definition.attributes
     }
-    bare = Surroundings(qmgr, namelists, None, {}, topics)
+    bare = Surroundings(qmgr, _namelists(states), None, {}, topics)
     rejects: list[Reject] = []
     suspended: dict[str, bool] = {}
     for state in states:
@@ -82,6 +86,12 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
             suspended.update(dict.fromkeys(names, value))
     repositories = _repositories(states, bare, rejects)
     return replace(bare, repositories=repositories, suspended=suspended), rejects
+
+
+def _namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
+    """Name list -> its names."""
+    found = [x for state in states for x in state.objects.values() if x.kind == "namelist"]
+    return {x.name: cook_list(x.attributes.get("NAMES", "")) for x in sorted(found, key=_changed)}
 
 
 def _repositories(

@@ -241,7 +241,9 @@ def _define(state: TextState, command: Command, script: Script, *, dump: bool) -
     like = own.pop("LIKE", "")
     subtype = _subtype(command, old)
     _check(command.kind, subtype, own)
-    new = Definition(command.kind, subtype, command.name, own, script.line)
+    new = Definition(
+        command.kind, subtype, command.name, own, script.line, replaces=command.replace
+    )
     if command.verb == "ALTER":
         state.objects[new.kind, new.name] = _altered(old, new)
         return

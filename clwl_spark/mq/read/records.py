@@ -14,6 +14,9 @@ Key = tuple[str, str]
 SHOWN_TEXT = 200
 
 
+BESIDE = "BESIDE"
+"""In a comment before a DEFINE that `clwl export` writes: it stands beside others of its object."""
+
 IN_PART = "; the rest of the object is used"
 """End of the reason of a reject that takes away a part of an object alone."""
 
@@ -161,6 +164,7 @@ class Definition:
         implied: an object that MQ brings along, altered but not defined here; it gives no row.
         starts_as: the object of MQ's that it takes its other attributes from, of which the text
             does not tell all; '' = it takes none.
+        replaces: its DEFINE says REPLACE.
     """
 
     kind: str
@@ -171,6 +175,12 @@ class Definition:
     shown: bool = False
     implied: bool = False
     starts_as: str = ""
+    replaces: bool = False
+
+    @property
+    def is_change(self) -> bool:
+        """Whether it is an ALTER QMGR of a script, which says no more than it changes."""
+        return self.kind == "qmgr" and not self.shown and "ALTDATE" not in self.attributes
 
 
 class AuthorityKey(NamedTuple):

@@ -62,7 +62,7 @@ def _told(
     That a queue manager is suspended, and what it is a repository of, is not said by the
     definition of its channel.
     """
-    if not definition.shown:
+    if not (definition.shown or definition.is_change):
         if table != "cluster_channels":
             return None
         columns = set(row)

@@ -1,0 +1,126 @@
+"""An object that several texts of a queue manager have is one object, in one set of clusters.
+
+Rows are merged by keys that hold the cluster, so that this is settled before there are rows.
+
+Source: CONTRACT, "What MQ's texts become", 6 and 8.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.mq.read import values
+from clwl_spark.mq.read.records import BESIDE, Attributes, Definition, Key, Reject, TextState
+
+Lists = Mapping[str, list[str]]
+
+_CLUSTERS: Final = ("CLUSTER", "CLUSNL")
+_KEYWORDS: Final = {
+    "queue": _CLUSTERS,
+    "channel": _CLUSTERS,
+    "topic": _CLUSTERS,
+    "qmgr": ("REPOS", "REPOSNL"),
+}
+"""Kind -> the attribute that names one cluster, and the one that names a list of them."""
+
+
+def _repeated(states: Sequence[TextState]) -> Iterator[tuple[Key, list[TextState]]]:
+    """Objects of several texts, and these in order; what a snapshot has (line 0) is no text."""
+    texts: dict[Key, list[TextState]] = {}
+    for state in states:
+        for key, definition in state.objects.items():
+            if definition.line and not definition.implied and BESIDE not in definition.attributes:
+                texts.setdefault(key, []).append(state)
+    return ((key, of) for key, of in texts.items() if of[1:])
+
+
+def _stamp(definition: Definition) -> str:
+    return values.stamp(definition.attributes, "ALT")
+
+
+def change_earlier(states: Sequence[TextState]) -> None:
+    """Carry DEFINE with REPLACE, and ALTER QMGR, out on what earlier texts say.
+
+    Those that have an ALTDATE are of a dump: they tell how it was at some time.
+
+    Args:
+        states: of one queue manager, in order of the texts; they are changed.
+    """
+    for key, texts in _repeated(states):
+        before: list[TextState] = []
+        for state in texts:
+            new = state.objects[key]
+            if before and new.is_change:
+                for other in before:
+                    old = other.objects[key]
+                    other.objects[key] = replace(old, attributes=old.attributes | new.attributes)
+                del state.objects[key]
+                continue
+            if new.replaces and not _stamp(new):
+                before = [x for x in before if not _gives_way(x, new)]
+            before.append(state)
+
+
+def _gives_way(state: TextState, new: Definition) -> bool:
+    """Take out of a text what a definition replaces; no object changes its type by that."""
+    old = state.objects[new.kind, new.name]
+    if old.subtype not in ("", new.subtype) or old.attributes == new.attributes:
+        return False
+    del state.objects[new.kind, new.name]
+    return True
+
+
+def agree(states: Sequence[TextState], lists: Lists) -> None:
+    """Give each object the type and clusters of its newest text; without dates, of its first.
+
+    Args:
+        states: of one queue manager, in order of the texts; they are changed.
+        lists: its name lists.
+    """
+    for key, texts in _repeated(states):
+        telling = [x for x in texts if _said(x.objects[key])]
+        if not telling:
+            continue
+        right = telling[0]
+        for state in telling:
+            if "" < _stamp(right.objects[key]) < _stamp(state.objects[key]):
+                right = state
+        for state in telling:
+            _follow(state, right, key, lists)
+
+
+def _follow(state: TextState, right: TextState, key: Key, lists: Lists) -> None:
+    """Let a text's object be where it is in the text that counts, or refuse it."""
+    own, other = state.objects[key], right.objects[key]
+    mine, others = _what(own, other, lists), _what(other, own, lists)
+    if mine == others:
+        return
+    is_older = "" < _stamp(own) < _stamp(other)
+    if not is_older:
+        reason = (
+            f"{own.name} is {mine} at {state.source}:{own.line} and {others} at "
+            f"{right.source}:{other.line}, and no ALTDATE tells which is newer"
+        )
+        state.rejects.append(Reject(state.source, own.line, own.name, reason))
+    if own.kind == "qmgr" or (is_older and own.subtype in ("", other.subtype or own.subtype)):
+        state.objects[key] = replace(own, attributes=own.attributes | _said(other))
+    else:
+        del state.objects[key]
+
+
+def _said(definition: Definition) -> Attributes:
+    """What a text tells of an object's clusters; where one attribute is set, the other is blank."""
+    keywords = _KEYWORDS.get(definition.kind, ())
+    said = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
+    in_part = (definition.shown or definition.is_change) and not any(said.values())
+    return said if in_part else dict.fromkeys(keywords, "") | said
+
+
+def _what(definition: Definition, other: Definition, lists: Lists) -> str:
+    """An object's type and clusters in words; what its text leaves open is as in the other."""
+    said = _said(other) | _said(definition)
+    cluster, listed = (said.get(x, "") for x in _KEYWORDS[definition.kind])
+    names = ", ".join(sorted({cluster, *lists.get(listed, [listed])} - {""})) or "no cluster"
+    if definition.kind == "qmgr":
+        return f"a full repository of {names}"
+    return f"a {definition.subtype or other.subtype or definition.kind} in {names}"
