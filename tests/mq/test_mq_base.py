@@ -1,3 +1,4 @@
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from readings import apply_changes, read_text
@@ -69,6 +70,23 @@ def test_what_cannot_be_carried_out_is_a_reject_and_the_rest_is():
     changes = apply("ALTER QL(X) PUT(ENABLED)\nALTER NL(N) NAMES(K)\nDELETE QL(B)")
     assert [reject.line for reject in changes.rejects] == [1, 2]
     assert changes.deleted == {"queues": [("*", "QM1", "B", "")]}
+
+
+@pytest.mark.parametrize(
+    ("command", "reason"),
+    [
+        ("ALTER QL(A) CLUSTER(K)", "exclude each other"),
+        ("ALTER QA(L) CLUSTER('K J')", "is not a name"),
+        ("ALTER QA(L) CLUSTER(' ') CLUSNL(N)", "no text of QM1 defines this name list"),
+        ("ALTER CHL(TO.QM1) CHLTYPE(CLUSRCVR) CLUSNL(M)", "no text of QM1 defines this name list"),
+    ],
+)
+def test_an_object_whose_new_clusters_are_refused_stays_as_it_was(command, reason):
+    changes = apply(command)
+    assert (changes.rows, changes.deleted) == ({}, {})
+    (reject,) = changes.rejects
+    assert (reject.file, reject.text) == ("change", command)
+    assert reason in reject.reason
 
 
 def test_other_queue_managers_and_views_are_left_alone():

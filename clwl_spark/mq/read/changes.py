@@ -12,11 +12,13 @@ from clwl_spark.mq.read.records import (
     SHOWN_TEXT,
     Attributes,
     Definition,
+    Key,
     PieceRefusedError,
     Reject,
     Script,
     TextState,
 )
+from clwl_spark.mq.read.rows import no_namelist
 
 DEFAULT_OBJECTS: Final = {
     ("queue", "QLOCAL"): "SYSTEM.DEFAULT.LOCAL.QUEUE",
@@ -108,11 +110,12 @@ def settle(states: Sequence[TextState]) -> None:
     Args:
         states: of one queue manager, in order of the texts; they are changed.
     """
+    known = {key for state in states for key in (*state.objects, *state.pending)}
     for index, state in enumerate(states):
         _settle_defaults(state, states[:index])
         for script in state.open:
             try:
-                _settle(state, states[:index], script)
+                _settle(state, states[:index], script, known)
             except PieceRefusedError as error:
                 text = script.text[:SHOWN_TEXT]
                 state.rejects.append(Reject(state.source, script.line, text, str(error)))
@@ -135,9 +138,10 @@ def _settle_defaults(state: TextState, before: Sequence[TextState]) -> None:
             del state.objects[key]
 
 
-def _settle(state: TextState, before: Sequence[TextState], script: Script) -> None:
+def _settle(state: TextState, before: Sequence[TextState], script: Script, known: set[Key]) -> None:
     """Carry out one command where the object is defined, or with the object that it is like."""
     command = _command(state, script)
+    _check_namelist(command, known, state.qmgr)
     like = command.attributes.get("LIKE", "")
     key = (command.kind, like or command.name)
     owners = [other for other in before if key in other.objects]
@@ -149,6 +153,13 @@ def _settle(state: TextState, before: Sequence[TextState], script: Script) -> No
         _carry_out(owner, command, script, dump=False)
     if not (owners or made or command.verb == "DELETE"):
         raise _nowhere_defined(f"{command.verb} of {command.name}")
+
+
+def _check_namelist(command: Command, known: set[Key], qmgr: str) -> None:
+    """Refuse the command, and not its object, where the clusters would not be known."""
+    namelist = command.attributes.get("CLUSNL")
+    if namelist and ("namelist", namelist) not in known:
+        raise no_namelist(namelist, "CLUSNL", qmgr)
 
 
 def _settle_define(
@@ -245,11 +256,14 @@ def _define(state: TextState, command: Command, script: Script, *, dump: bool) -
         command.kind, subtype, command.name, own, script.line, replaces=command.replace
     )
     if command.verb == "ALTER":
-        state.objects[new.kind, new.name] = _altered(old, new)
+        new = _altered(old, new)
+        values.check_clusters(new.attributes)
+        state.objects[new.kind, new.name] = new
         return
     if like or not dump:
         template, starts_as = _template(state, command.kind, subtype, like)
         new = replace(new, attributes={**template, **own}, starts_as=starts_as)
+    values.check_clusters(new.attributes)
     if old is None or _takes_the_place(new, old, command):
         state.objects[new.kind, new.name] = new
     elif not _is_master(new, old):
@@ -274,6 +288,8 @@ def _check(kind: str, subtype: str, attributes: Attributes) -> None:
     if (kind, subtype) in _TABLES:
         table, mapping = _TABLES[kind, subtype]
         values.convert(table, mapping, attributes)
+        if attributes.get("CLUSTER"):
+            values.name(table, "cluster", attributes["CLUSTER"])
 
 
 def _subtype(command: Command, old: Definition | None) -> str:

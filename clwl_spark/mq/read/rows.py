@@ -93,9 +93,7 @@ def clusters_of(definition: Definition, around: Surroundings) -> Sequence[str | 
         return [None if definition.shown else ""]
     if not namelist:
         return [cluster or ""]
-    if cluster:
-        reason = f"CLUSTER({cluster}) and CLUSNL({namelist}) exclude each other"
-        raise PieceRefusedError(reason)
+    values.check_clusters(definition.attributes)
     return resolve(namelist, "CLUSNL", around) or [""]
 
 
@@ -107,9 +105,13 @@ def resolve(namelist: str, keyword: str, around: Surroundings) -> list[str]:
     """
     names = around.namelists.get(namelist)
     if names is None:
-        reason = f"{keyword}({namelist}): no text of {around.qmgr} defines this name list"
-        raise PieceRefusedError(reason)
+        raise no_namelist(namelist, keyword, around.qmgr)
     return names
+
+
+def no_namelist(namelist: str, keyword: str, qmgr: str) -> PieceRefusedError:
+    """The refusal of a name list that is not known."""
+    return PieceRefusedError(f"{keyword}({namelist}): no text of {qmgr} defines this name list")
 
 
 Built = Iterator[tuple[str, dict[str, object]]]

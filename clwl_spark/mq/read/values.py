@@ -211,6 +211,18 @@ def name(table: str, column: str, value: str) -> str:
     return value
 
 
+def check_clusters(attributes: Attributes) -> None:
+    """Refuse an object that has a cluster and a list of them.
+
+    Raises:
+        PieceRefusedError: it has both; it says the way out.
+    """
+    cluster, namelist = attributes.get("CLUSTER"), attributes.get("CLUSNL")
+    if cluster and namelist:
+        reason = f"CLUSTER({cluster}) and CLUSNL({namelist}) exclude each other: set one to ' '"
+        raise PieceRefusedError(reason)
+
+
 def stamp(attributes: Attributes, *keywords: str) -> str:
     """Give "date time" of the first pair of keywords that is there, else ''."""
     for prefix in keywords:
