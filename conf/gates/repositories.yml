@@ -143,13 +143,13 @@ rules:
     why: One listener answers there, so the other queue manager gets nothing.
     remedy: Correct CONNAME of the CLUSRCVR that was copied.
     runs_on: any
-    # Here and below: without a port it is 1414, and case does not count. Before a port alone
-    # MQ puts the queue manager's own address, which no text tells.
+    # Here and below: a CONNAME may be a list. Before a port alone MQ puts the queue manager's own
+    # address, which no text tells.
     sql: |
-      SELECT MIN(conname) AS conname, MIN(qmgr) || ' and ' || MAX(qmgr) AS detail
-      FROM cluster_channels WHERE conname <> '' AND conname NOT LIKE '(%'
-      GROUP BY REPLACE(REPLACE(LOWER(conname), ' ', ''), '(1414)', '')
-      HAVING COUNT(DISTINCT qmgr) > 1
+      SELECT DISTINCT MIN(k.conname) AS conname, MIN(k.qmgr) || ' and ' || MAX(k.qmgr) AS detail
+      FROM cluster_channels k JOIN addresses a ON a.conname = k.conname
+      WHERE a.address NOT LIKE '(%'
+      GROUP BY a.address HAVING COUNT(DISTINCT k.qmgr) > 1
   - id: sender-conname
     kind: lint
     severity: warn
@@ -158,13 +158,12 @@ rules:
     remedy: ALTER CHANNEL(NAME) CHLTYPE(CLUSSDR) CONNAME(the CLUSRCVR's).
     runs_on: any
     sql: |
-      SELECT s.qmgr, s.channel, s.cluster, s.conname || ', not ' || k.conname AS detail
+      SELECT DISTINCT s.qmgr, s.channel, s.cluster, s.conname || ', not ' || k.conname AS detail
       FROM cluster_senders s JOIN cluster_channels k
         ON k.channel = s.channel AND k.cluster = s.cluster
-      WHERE s.conname <> '' AND k.conname <> '' AND k.conname NOT LIKE '(%' AND instr(
-        ',' || REPLACE(REPLACE(LOWER(k.conname), ' ', ''), '(1414)', '') || ',',
-        ',' || REPLACE(REPLACE(LOWER(s.conname), ' ', ''), '(1414)', '') || ','
-      ) = 0
+      JOIN addresses a ON a.conname = s.conname
+      LEFT JOIN addresses b ON b.conname = k.conname AND b.address = a.address
+      WHERE k.conname <> '' AND k.conname NOT LIKE '(%' AND b.address IS NULL
   - id: sender-attributes
     kind: lint
     severity: warn

@@ -171,6 +171,18 @@ def test_a_conname_that_is_not_known_contradicts_none(conname, found):
     assert _failing("one-attribute-set", in_l) == found
 
 
+@pytest.mark.parametrize(
+    ("conname", "strange", "shared"),
+    [("c(1415), A", 0, 1), ("b", 0, 1), ("a,d", 1, 1), ("d,c", 1, 0)],
+)
+def test_lists_of_connames_are_compared_address_by_address(conname, strange, shared):
+    of_fr2 = _channels("FR2", conname="a(1414),b,c(1415)")
+    to_fr2 = setting("cluster_senders", {"channel": "TO.FR2"}, conname="b")
+    of_fr1 = setting("cluster_senders", {"qmgr": "FR1", "channel": "TO.FR2"}, conname=conname)
+    assert bool(_failing("sender-conname", of_fr2, to_fr2, of_fr1)) == strange
+    assert _failing("conname-of-two", of_fr2, _channels("QM2", conname=conname)) == shared
+
+
 @pytest.mark.parametrize("gate", ["conname-of-two", "sender-conname"])
 def test_a_conname_that_is_a_port_alone_is_of_each_ones_own_host(gate):
     assert _failing(gate, setting("cluster_channels", {}, conname="(1415)")) == 0

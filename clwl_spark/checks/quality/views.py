@@ -233,6 +233,10 @@ def _literal(value: bool | float | str) -> str:  # noqa: FBT001  (a default's va
     return f"'{value}'" if isinstance(value, str) else str(value)
 
 
+_WIDTH: Final = 264
+"""The longest CONNAME."""
+_PLACES: Final = " UNION ALL ".join(f"SELECT {x} AS place" for x in range(10))
+
 _DERIVED: Final = (
     View(
         "members",
@@ -274,6 +278,16 @@ _DERIVED: Final = (
         "FROM queues q JOIN cluster_channels k ON k.qmgr = q.qmgr AND k.cluster = q.cluster "
         "WHERE q.cluster <> '' AND NOT (q.qtype = 'QREMOTE' AND q.rname = '')",
     ),
+    View(
+        # The first ten addresses of each CONNAME; without a port it is 1414, and case does not
+        # count. SQLite cannot split: commas become so many blanks that each has a place of its own.
+        "addresses",
+        "SELECT DISTINCT conname, address FROM (SELECT conname, TRIM(SUBSTR(REPLACE("  # noqa: S608
+        f"REPLACE(REPLACE(LOWER(conname), ' ', ''), '(1414)', ''), ',', '{' ' * _WIDTH}'), "
+        f"place * {_WIDTH} + 1, {_WIDTH})) AS address FROM (SELECT conname FROM cluster_channels "
+        f"UNION SELECT conname FROM cluster_senders) k CROSS JOIN ({_PLACES}) p) a "
+        "WHERE address <> ''",
+    ),
 )
 INDEXES: Final = {
     "queue_managers": ("qmgr",),
@@ -292,6 +306,7 @@ INDEXES: Final = {
     ordered.TABLE: ("object_name",),
     "members": ("cluster, qmgr", "qmgr, cluster"),
     "instances": ("queue, cluster",),
+    "addresses": ("conname, address",),
 }
 """What rules join on; without them SQLite would make an index for each row it looks at."""
 TABLE_KEYS: Final = {
