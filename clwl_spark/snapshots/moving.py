@@ -1,12 +1,21 @@
 """Objects that a text has in other clusters than before: pure Python."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
-from clwl_spark.mq.read.records import Row
+from clwl_spark.mq.read import values
+from clwl_spark.mq.read.assemble import together
+from clwl_spark.mq.read.records import Definition, Row, TextState
 from clwl_spark.snapshots.own_display import Key, Values, key_of, own_key
 from clwl_spark.snapshots.owned import EVERYBODY
 from clwl_spark.tables import columns as c
+
+_CHANNELS: Final = {
+    "cluster_channels": ("CLUSRCVR",),
+    "cluster_senders": ("CLUSSDR",),
+    "message_channels": values.MESSAGE_CHANNEL_TYPES,
+}
+"""Table -> the types of its channels."""
 
 
 def move(rows: dict[Key, Values], qmgr: str, merged: Sequence[Row], *, merging: bool) -> None:
@@ -60,6 +69,53 @@ def _join(rows: dict[Key, Values], there: Sequence[Key], told: Sequence[Row]) ->
             if row.partial and not is_newer(rows[key], row.stamp):
                 cluster = row.values[c.CLUSTER]
                 rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
+
+
+def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: bool) -> bool:
+    """Drop the rows of channels that a text has in no cluster, or of another type.
+
+    No row of the text takes their place.
+
+    Args:
+        rows: (table, key) -> row of the queue manager.
+        states: its texts.
+        merging: the texts are no later than the rows.
+
+    Returns:
+        Whether there were any.
+    """
+    qmgr = states[0].qmgr
+    observers = (EVERYBODY,) if merging else (EVERYBODY, qmgr)
+    told = _channels(states) if rows else {}
+    gone = [
+        key
+        for key, row in rows.items()
+        if key[0] in _CHANNELS
+        and row[c.QMGR] == qmgr
+        and row.get(c.OBSERVER, EVERYBODY) in observers
+        and _is_out(key[0], row, told.get(row[c.CHANNEL]))
+    ]
+    for key in gone:
+        del rows[key]
+    return bool(gone)
+
+
+def _channels(states: Sequence[TextState]) -> dict[str, Definition]:
+    """The channels that texts have in the end, by name."""
+    found = (x for state in together(states) for x in state.objects.values())
+    return {x.name: x for x in found if x.kind == "channel"}
+
+
+def _is_out(table: str, row: Values, new: Definition | None) -> bool:
+    """Whether a channel's definition, no older than a row, is none of the row's table."""
+    if new is None or new.implied or is_newer(row, values.stamp(new.attributes, "ALT")):
+        return False
+    if new.subtype not in _CHANNELS[table]:
+        return bool(new.subtype)
+    unsaid = None if new.shown else ""
+    return c.CLUSTER in row and all(
+        new.attributes.get(x, unsaid) == "" for x in ("CLUSTER", "CLUSNL")
+    )
 
 
 def is_newer(old: Mapping[str, Any], stamp: str) -> bool:

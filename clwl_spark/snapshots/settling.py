@@ -30,7 +30,7 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.snapshots.for_everybody import NOT_PLACED, is_shown
 from clwl_spark.snapshots.memberships import say_memberships, seen_of_new_repository
-from clwl_spark.snapshots.moving import is_newer, move
+from clwl_spark.snapshots.moving import is_newer, move, take_out
 from clwl_spark.snapshots.namelists import without_use
 from clwl_spark.snapshots.own_display import (
     Key,
@@ -128,6 +128,7 @@ def settle(
     settled.rejects += rejects
     merged, conflicts = merge(_with_remote(fresh, settled, owners))
     settled.rejects += conflicts
+    settled.used |= take_out(settled.rows, states, merging=merging)
     move(settled.rows, qmgr, merged, merging=merging)
     # Definitions first: what these texts display of the same objects is no older.
     for row in sorted(merged, key=lambda x: is_displayed(x.values)):

@@ -89,6 +89,16 @@ def test_an_object_whose_new_clusters_are_refused_stays_as_it_was(command, reaso
     assert reason in reject.reason
 
 
+@pytest.mark.parametrize(("day", "is_out"), [(1, False), (3, True)])
+@pytest.mark.parametrize("now", ["CLUSRCVR) CLUSTER(' '", "CLUSSDR) CLUSTER(K", "RCVR"])
+def test_a_channel_that_a_newer_dump_has_in_no_cluster_or_of_another_type_goes(now, day, is_out):
+    dump = OWN + "DEF CHL(C) CHLTYPE({}) +\n* ALTDATE(2026-01-0{}) +\nREPLACE"
+    before = base(dump.format("CLUSRCVR) CLUSTER(K", 2))
+    before["cluster_channels"][0]["altered"] = "2026-01-02"
+    gone = {"cluster_channels": [("*", "QM1", "C", "K")]}
+    assert apply(dump.format(now, day), before).deleted == (gone if is_out else {})
+
+
 def test_other_queue_managers_and_views_are_left_alone():
     before = base()
     before["queues"] += [
