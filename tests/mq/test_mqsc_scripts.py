@@ -273,3 +273,8 @@ def test_a_subscriptions_scope_is_all_or_qmgr():
     reading = read_text(text, "setup", "QM1")
     assert [x["sub_scope"] for x in reading.rows["subscriptions"]] == ["QMGR", None]
     assert "sub_scope: 'ASPARENT' is not one of ALL, QMGR" in reading.rejects[0].reason
+
+
+def test_a_command_may_go_on_right_behind_its_verb():
+    text = "DEFINE +\n  QL(A) CLUSTER(K)\nDEF QL(B)\nDELETE -\n  QL(B)"
+    assert (queues(text), reasons(text)) == ({"A": "K"}, [])

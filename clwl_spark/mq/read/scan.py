@@ -45,7 +45,7 @@ _LINE: Final = re.compile(
     re.VERBOSE | re.IGNORECASE,
 )
 _ECHO_REST: Final = re.compile(r"\s+: ?(.*)")
-_COMMAND: Final = re.compile(r"\s*[A-Za-z]+\s+[A-Za-z]+\s*(?:\(|$|[+-]\s*$|\s)")
+_COMMAND: Final = re.compile(r"\s*[A-Za-z]+\s+(?:[A-Za-z]+\s*(?:\(|$|[+-]\s*$|\s)|[+-]\s*$)")
 _TERMINATED: Final = re.compile(r"((?:[^;']++|'[^']*+'?+)*+);(.*)", re.DOTALL)
 _RUNMQSC: Final = re.compile(
     r"(?:\brunmqsc\s+(?:-[a-z]+\s+)*|/admin/(?:action/)?qmgr/)([\w.%]{1,48})\s*(?:$|[/<|&;>\"'`)?])"
