@@ -139,6 +139,7 @@ def test_absent_attributes_are_null_and_given_ones_are_kept():
         ("DEF QL('$q')", "queues.queue: '$q' is not a name"),
         ("DEF CHL(ABCDEFGHIJKLMNOPQRSTU) CHLTYPE(CLUSRCVR) CLUSTER(K)", "not a name of 1 to 20"),
         ("DEFNE QLOCAL(A)", "not an MQSC command"),
+        ("SUSPND QMGR CLUSTER(K)", "MQ has no verb SUSPND"),
     ],
 )
 def test_a_reject_names_table_column_and_value(text, reason):

@@ -21,6 +21,7 @@ from clwl_spark.mq.read.words import OBJECTS
 _OBJECTS: Final = OBJECTS.keys() | OTHER_OBJECTS
 _KEYWORDS: Final = frozenset().union(*DEFINED.values())
 _FIRST_WORDS: Final = re.compile(r"[\s,]*([A-Za-z]\w*)(?:\s+([A-Za-z]\w*))?\s*\(")
+_OF_QMGR: Final = re.compile(r"\s*([A-Za-z]+)\s+(QMGR)\s+[A-Z]+\s*\(", re.IGNORECASE)
 
 
 def unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
@@ -55,7 +56,7 @@ def _is_mqs(event: Event) -> bool:
 
 def _why(line: str) -> str:
     """Why a line was meant to be read but cannot be; '' = it is noise."""
-    words = _FIRST_WORDS.match(line)
+    words = _FIRST_WORDS.match(line) or _OF_QMGR.match(line)
     if words is None:
         return ""
     if words[2] and words[2].upper() in _OBJECTS:
