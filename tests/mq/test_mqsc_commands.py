@@ -112,3 +112,4 @@ def test_comment_lines_within_a_command_give_its_notes():
 def test_a_list_over_lines_keeps_its_names():
     assert cook_list("'A' ,b,'c d', ,A") == ["A", "B", "c d"]
     assert cook_list("") == []
+    assert cook_list("a  b 'c'") == ["A", "B", "c"]

@@ -36,7 +36,7 @@ _HEAD = re.compile(rf"([A-Za-z]+)\s+(?:(?:{_FLAG})\s+)?([A-Za-z]+)(\s*\()?", re.
 _ATTRIBUTE = re.compile(rf"([A-Za-z]\w*+)(?:\s*({_VALUE}))?+[\s,]*+")
 _USED = ATTRIBUTES | (CONVERTED - {"QMID", "QMTYPE", "SUSPEND"})
 """What becomes of a definition; three columns are of what DISPLAY shows alone."""
-_ITEM = re.compile(rf"\s*({_QUOTED}|[^',]*)\s*,?")
+_ITEM = re.compile(rf"{_QUOTED}|[^',\s]+")
 
 
 class Command(NamedTuple):
