@@ -279,3 +279,8 @@ def test_a_subscriptions_scope_is_all_or_qmgr():
 def test_a_command_may_go_on_right_behind_its_verb():
     text = "DEFINE +\n  QL(A) CLUSTER(K)\nDEF QL(B)\nDELETE -\n  QL(B)"
     assert (queues(text), reasons(text)) == ({"A": "K"}, [])
+
+
+def test_a_clients_channel_is_deleted_without_the_channel_of_its_name():
+    text = "DEF CHL(C) CHLTYPE(SDR) XMITQ(X)\nDELETE CHL(C) CHLTABLE(CLNTTBL)"
+    assert one(read_own(text), "message_channels")["channel"] == "C"

@@ -207,7 +207,8 @@ def _command(state: TextState, script: Script) -> Command:
 
 def _carry_out(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
     """Apply one parsed command."""
-    if "CLNTCONN" in (command.attributes.get("CHLTYPE"), command.attributes.get("CHLTABLE")):
+    told = command.attributes
+    if told.get("CHLTYPE") == "CLNTCONN" or told.get("CHLTABLE") == "CLNTTBL":
         return
     if command.kind == "qmgr":
         _change_qmgr(state, command, script)
