@@ -6,7 +6,8 @@ from readings import Reading, read_text
 
 from clwl_spark.mq.read.keywords import DEFINED
 
-UNUSED = sorted(DEFINED["queue", "QMODEL"] - {"REPLACE", "LIKE", "PUT", "USAGE", "QSGDISP"})[:30]
+_USED = {"REPLACE", "LIKE", "PUT", "USAGE", "QSGDISP", "CMDSCOPE"}
+UNUSED = sorted(DEFINED["queue", "QMODEL"] - _USED)[:30]
 """Attributes of queues that give no column."""
 
 HEADER = "* Queue manager name: {qmgr}\n"

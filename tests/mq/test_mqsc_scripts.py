@@ -284,3 +284,9 @@ def test_a_command_may_go_on_right_behind_its_verb():
 def test_a_clients_channel_is_deleted_without_the_channel_of_its_name():
     text = "DEF CHL(C) CHLTYPE(SDR) XMITQ(X)\nDELETE CHL(C) CHLTABLE(CLNTTBL)"
     assert one(read_own(text), "message_channels")["channel"] == "C"
+
+
+def test_a_command_for_another_queue_manager_of_the_group_is_not_carried_out_here():
+    text = "DEF QL(A) CMDSCOPE(QM1)\nDEF QL(B) CMDSCOPE(*)\nDELETE QL(A) CMDSCOPE(QM2)"
+    assert set(queues(text)) == {"A", "B"}
+    assert reasons(text) == ["CMDSCOPE(QM2) is not for QM1: give it in a text of QM2"]

@@ -19,21 +19,7 @@ from clwl_spark.mq.read.records import (
     TextState,
 )
 from clwl_spark.mq.read.rows import no_namelist
-
-DEFAULT_OBJECTS: Final = {
-    ("queue", "QLOCAL"): "SYSTEM.DEFAULT.LOCAL.QUEUE",
-    ("queue", "QALIAS"): "SYSTEM.DEFAULT.ALIAS.QUEUE",
-    ("queue", "QREMOTE"): "SYSTEM.DEFAULT.REMOTE.QUEUE",
-    ("queue", "QMODEL"): "SYSTEM.DEFAULT.MODEL.QUEUE",
-    ("channel", "CLUSRCVR"): "SYSTEM.DEF.CLUSRCVR",
-    ("channel", "CLUSSDR"): "SYSTEM.DEF.CLUSSDR",
-    ("channel", "SDR"): "SYSTEM.DEF.SENDER",
-    ("channel", "SVR"): "SYSTEM.DEF.SERVER",
-    ("topic", ""): "SYSTEM.DEFAULT.TOPIC",
-    ("sub", ""): "SYSTEM.DEFAULT.SUB",
-    ("namelist", ""): "SYSTEM.DEFAULT.NAMELIST",
-}
-"""The objects that a DEFINE without LIKE takes its attributes from."""
+from clwl_spark.mq.read.words import DEFAULT_OBJECTS
 
 _TABLES: Final = {
     ("qmgr", ""): ("queue_managers", values.QUEUE_MANAGER),
@@ -202,7 +188,12 @@ def _command(state: TextState, script: Script) -> Command:
     if insert:
         reason = f"the insert {insert[0]} has no value here"
         raise PieceRefusedError(reason)
-    return parse(text)
+    command = parse(text)
+    scope = command.attributes.pop("CMDSCOPE", "")
+    if scope not in ("", "*", state.qmgr):
+        reason = f"CMDSCOPE({scope}) is not for {state.qmgr}: give it in a text of {scope}"
+        raise PieceRefusedError(reason)
+    return command
 
 
 def _carry_out(state: TextState, command: Command, script: Script, *, dump: bool) -> None:

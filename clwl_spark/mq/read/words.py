@@ -47,10 +47,25 @@ OBJECTS: Final = {
 EVERY_OBJECT: Final = OTHER_OBJECTS | OBJECTS.keys() | DISPLAYED_OBJECTS
 """Object keyword of any command."""
 
+DEFAULT_OBJECTS: Final = {
+    ("queue", "QLOCAL"): "SYSTEM.DEFAULT.LOCAL.QUEUE",
+    ("queue", "QALIAS"): "SYSTEM.DEFAULT.ALIAS.QUEUE",
+    ("queue", "QREMOTE"): "SYSTEM.DEFAULT.REMOTE.QUEUE",
+    ("queue", "QMODEL"): "SYSTEM.DEFAULT.MODEL.QUEUE",
+    ("channel", "CLUSRCVR"): "SYSTEM.DEF.CLUSRCVR",
+    ("channel", "CLUSSDR"): "SYSTEM.DEF.CLUSSDR",
+    ("channel", "SDR"): "SYSTEM.DEF.SENDER",
+    ("channel", "SVR"): "SYSTEM.DEF.SERVER",
+    ("topic", ""): "SYSTEM.DEFAULT.TOPIC",
+    ("sub", ""): "SYSTEM.DEFAULT.SUB",
+    ("namelist", ""): "SYSTEM.DEFAULT.NAMELIST",
+}
+"""The objects that a DEFINE without LIKE takes its attributes from."""
+
 SYNONYMS: Final = {"TARGQ": "TARGET"}
 
 _ATTRIBUTES: Final = (
-    "CHLTABLE CHLTYPE CLUSNL CLUSTER DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
+    "CHLTABLE CHLTYPE CLUSNL CLUSTER CMDSCOPE DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
 )
 ATTRIBUTES: Final = frozenset(_ATTRIBUTES.split())
 """Attributes that count in a definition beside those that become columns (`values.CONVERTED`)."""
