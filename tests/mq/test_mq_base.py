@@ -69,6 +69,7 @@ def test_a_queue_manager_changes_its_channels_in_each_cluster():
 def test_what_cannot_be_carried_out_is_a_reject_and_the_rest_is():
     changes = apply("ALTER QL(X) PUT(ENABLED)\nALTER NL(N) NAMES(K)\nDELETE QL(B)")
     assert [reject.line for reject in changes.rejects] == [1, 2]
+    assert "a snapshot keeps no name lists" in changes.rejects[1].reason
     assert changes.deleted == {"queues": [("*", "QM1", "B", "")]}
 
 

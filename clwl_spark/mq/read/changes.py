@@ -138,7 +138,7 @@ def _settle(state: TextState, before: Sequence[TextState], script: Script, known
     for owner in (*owners, *made):
         _carry_out(owner, command, script, dump=False)
     if not (owners or made or command.verb == "DELETE"):
-        raise _nowhere_defined(f"{command.verb} of {command.name}")
+        raise _nowhere_defined(f"{command.verb} of {command.name}", command.kind)
 
 
 def _check_namelist(command: Command, known: set[Key], qmgr: str) -> None:
@@ -154,15 +154,17 @@ def _settle_define(
     """Carry out a DEFINE; with LIKE, of the object as the last of its owners has it."""
     like = command.attributes.get("LIKE", "")
     if like and not owners:
-        raise _nowhere_defined(f"LIKE({like})")
+        raise _nowhere_defined(f"LIKE({like})", command.kind)
     if like and owners[-1] is not state:
         _define_like(state, owners[-1], command, script)
     else:
         _carry_out(state, command, script, dump=False)
 
 
-def _nowhere_defined(what: str) -> PieceRefusedError:
+def _nowhere_defined(what: str, kind: str) -> PieceRefusedError:
     reason = f"{what}, which this text does not define, nor one before it"
+    if kind == "namelist":
+        reason += "; a snapshot keeps no name lists: DEFINE it, and say CLUSNL or REPOSNL again"
     return PieceRefusedError(reason)
 
 

@@ -100,7 +100,7 @@ class _Base:
             told = "; ".join(
                 f"{x.text.strip() or x.file}: {x.reason}" for x in outcome.rejects[:_SHOWN]
             )
-            raise InputError(f"MQ would refuse a part of the change: {told}")
+            raise InputError(f"a part of the change cannot be tried: {told}")
         return self.with_tables({**self.tables, **outcome.frames})
 
     def with_tables(self, tables: Tables) -> "_Base":
