@@ -290,3 +290,8 @@ def test_a_command_for_another_queue_manager_of_the_group_is_not_carried_out_her
     text = "DEF QL(A) CMDSCOPE(QM1)\nDEF QL(B) CMDSCOPE(*)\nDELETE QL(A) CMDSCOPE(QM2)"
     assert set(queues(text)) == {"A", "B"}
     assert reasons(text) == ["CMDSCOPE(QM2) is not for QM1: give it in a text of QM2"]
+
+
+def test_a_command_that_an_old_release_refuses_is_not_carried_out():
+    log = "     1 : DEF QL(A)\n     2 : DELETE QL(A)\nAMQ8148: WebSphere MQ object in use.\n"
+    assert queues(log) == {"A": ""}

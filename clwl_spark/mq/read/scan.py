@@ -60,7 +60,8 @@ _LOCAL_SESSION: Final = re.compile(r"[^():]*\bMQSC\b[^():]*$")
 _FAILED: Final = re.compile(
     r"\b(?:error|invalid|failed|cannot|unable|unknown|missing|already|not)\b", re.IGNORECASE
 )
-_FAILED_CODES: Final = frozenset({"8405", "8427"})
+_FAILED_CODES: Final = frozenset({"8148", "8151", "8242", "8405", "8427"})
+"""Failures of which the words do not say so; old releases print no severity."""
 _ZOS_FAILED: Final = re.compile(r"CSQ[9MNU]\d{3}E")
 _NUMBERED: Final = re.compile(r"(.{72})\d{8}\s*$")
 _ESCAPES: Final = re.compile(r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\n]*\x07?|[=>])|\x07")
