@@ -46,16 +46,16 @@ def _refuse_misfits(options: StateWords) -> None:
     """Refuse arguments that do not belong together.
 
     Raises:
-        UsageError: a file is missing, or there is one too many; an import for one queue manager.
+        UsageError: a file is missing, or there is one too many; --qmgr with an action.
     """
     wants_file = options.action in _WITH_FILE
     if wants_file and options.file is None:
         raise UsageError(f"clwl state {options.action} needs a file: give its name behind it")
     if options.file is not None and not wants_file:
         raise UsageError(f"clwl state {options.action} takes no file: leave {options.file} out")
-    if options.qmgr is not None and options.action == StateAction.IMPORT:
+    if options.qmgr is not None and options.action != StateAction.LIST:
         raise UsageError(
-            "clwl state import takes the memory of all queue managers: leave --qmgr out"
+            f"clwl state {options.action} takes the memory of all queue managers: leave --qmgr out"
         )
 
 

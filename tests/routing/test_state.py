@@ -75,6 +75,7 @@ def test_a_folder_that_is_no_lake_is_not_one_that_remembers_nothing(
         (["export"], "clwl state export needs a file"),
         (["verify", "x"], "clwl state verify takes no file: leave x out"),
         (["import", "x", "--replace", "--qmgr", "QM1"], "of all queue managers: leave --qmgr out"),
+        (["export", "x", "--qmgr", "QM1"], "state export takes the memory of all queue managers"),
     ],
 )
 def test_words_that_do_not_fit_are_refused(capsys: Any, words: list[str], said: str) -> None:
