@@ -82,7 +82,8 @@ def test_history_is_brought_in_line_with_the_memory(lake: Lake, routed: Routed) 
 def test_other_options_than_those_of_the_batch_are_refused(lake: Lake) -> None:
     lose_newest_commit(lake, "outcomes")
     before = tables(lake)
-    with pytest.raises(LakeStateError, match=r"differs from what is known of it, .*binding_ttl"):
+    remedy = r"differs from what is known of it, .*binding_ttl, exit and message_exit"
+    with pytest.raises(LakeStateError, match=remedy):
         repaired(lake, binding_ttl=timedelta(microseconds=1))
     assert tables(lake) == before
 

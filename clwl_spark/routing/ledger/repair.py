@@ -85,8 +85,8 @@ def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired
 
     Args:
         lake: whose tables they are.
-        options: how the batches were routed: nothing but their `binding_ttl` and exit is not known
-            any more.
+        options: how the batches were routed: nothing but their `binding_ttl` and exits is not
+            known any more.
         tell: told (stage, done, of).
 
     Returns:
@@ -258,8 +258,8 @@ def _refuse_other(lake: Lake, run: Run, again: RoutedAgain) -> None:
     if differ:
         raise LakeStateError(
             f"batch {run.batch_id} routed again differs from what is known of it, in "
-            f"{', '.join(differ)}: set binding_ttl and exit as they were then, or restore the "
-            "tables"
+            f"{', '.join(differ)}: set binding_ttl, exit and message_exit as they were then, or "
+            "restore the tables"
         )
 
 
