@@ -51,7 +51,7 @@ def routed(lake):
     """Counts of the outcomes of a lake, by request and end."""
     route(lake, OPTIONS)
     names = ("qmgr", "object_name", "object_qmgr", "reason", "dest_qmgr", "channel", "is_local")
-    rows = lake.read("outcomes").groupBy(*names).count().collect()
+    rows = lake.read("outcomes").groupBy(*names, "dest_object").count().collect()
     return {tuple(row)[:-1]: row["count"] for row in rows}
 
 

@@ -27,6 +27,14 @@ def side(spark, folder, ends, statuses=()):
     return lake
 
 
+def test_another_queue_is_elsewhere_and_another_topic_object_is_not(spark, tmp_path):
+    def ends(name):
+        return [(to("A", dest_object=name), 3), (to("A", dest_object=name, object_type="TOPIC"), 2)]
+
+    before, after = (side(spark, tmp_path / name, ends(name)) for name in ("OLD", "NEW"))
+    assert moves(before, after).moved == 3
+
+
 def test_what_goes_elsewhere_or_fails_is_moved(spark, tmp_path):
     before = side(spark, tmp_path / "before", [(to("A"), 6), (to("B"), 4)])
     after = side(spark, tmp_path / "after", [(to("A"), 2), (to("B"), 5), (FAILED, 3)])

@@ -8,6 +8,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.waits import WAY, ways_that_wait
 from clwl_spark.tables import OUTCOMES
@@ -17,7 +18,7 @@ BEFORE: Final = "before"
 AFTER: Final = "after"
 _WAITS: Final = "waits"
 _REQUEST: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
-_END: Final = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, _WAITS)
+_END: Final = (c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL, _WAITS)
 
 Row = dict[str, Any]
 
@@ -29,7 +30,8 @@ class Moves:
     Attributes:
         before: outcomes before.
         after: outcomes after; fewer where queue managers are down, on which nothing is put.
-        moved: outcomes that go another way, or end with another reason: half of all differences.
+        moved: outcomes that go another way, to another queue, or end with another reason: half of
+            all differences.
         failed: (before, after) that end with an MQRC.
         waiting: (before, after) on a transmission queue whose channel is RETRYING or worse.
         by_object: (qmgr, object_type, object_name, object_qmgr, dest_qmgr, channel, before, after).
@@ -109,8 +111,9 @@ def moves(before: Lake, after: Lake) -> Moves:
 
 
 def _counted(lake: Lake) -> DataFrame:
-    """Outcomes by request and end."""
-    ends = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL)
+    """Outcomes by request and end; the topic object of a publication is no place it goes to."""
+    queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
+    ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
     outcomes = lake.read(OUTCOMES.name)
     waiting = ways_that_wait(lake, outcomes).withColumn(_WAITS, F.lit(True))
     counted = outcomes.groupBy(c.SNAPSHOT_ID, *_REQUEST, *ends).count()
