@@ -58,9 +58,13 @@ class LakePlace:
             )
         return f"{self.root.rstrip('/')}/{CHECKPOINTS}"
 
+    def name_of(self, table: str) -> str:
+        """What a table is called in this lake."""
+        return table
+
     def path(self, table: str) -> str:
         """Folder of a table of a path lake."""
-        return f"{self.root.rstrip('/')}/{table}"
+        return f"{self.root.rstrip('/')}/{self.name_of(table)}"
 
     @cached_property
     def is_here(self) -> bool:
@@ -88,7 +92,7 @@ class LakePlace:
     def sql_name(self, table: str) -> str:
         """The table's name within SQL."""
         if self.in_catalog:
-            return name_in_catalog(self.root, table)
+            return name_in_catalog(self.root, self.name_of(table))
         return name_of_folder(self.path(table))
 
     def arrow_schema(self, table: str) -> pa.Schema:

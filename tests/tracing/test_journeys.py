@@ -8,8 +8,9 @@ from datetime import UTC
 from pathlib import Path
 
 import pytest
+from damaged_lakes import lose_newest_commit
 from deltalake import DeltaTable
-from lakes import lake_with
+from lakes import lake_with, made_once
 from pyspark.sql import functions as F
 from random_clusters import merged_tables, random_case
 from scenario_files import START
@@ -25,6 +26,8 @@ from clwl_spark.routing.hops.following import Following
 from clwl_spark.routing.hops.hop_batches import claim, last_batch, newest_claim, next_batch
 from clwl_spark.routing.hops.journeys import follow_messages, hop_figures
 from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.routing.ledger.repair import repair
+from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.tables import HOPS, TABLES
 
@@ -249,6 +252,29 @@ def test_rows_that_only_moved_or_went_are_not_followed(spark, tmp_path):
     follow_messages(lake, OPTIONS, 3)
     assert lake.read("hop_batches").count() == 4
     assert lake.read("hops").count() == len(rows)
+
+
+@pytest.fixture
+def twice(spark, tmp_path):
+    """Two batches that were followed for two hops."""
+
+    def make(folder):
+        lake = some_on_their_way(spark, folder)
+        follow_messages(lake, OPTIONS, 2)
+        put(lake, "QMA", "ACQ1", 3, first=31)
+        followed(lake, 2)
+
+    return made_once(spark, tmp_path / "lake", "hops twice", make)
+
+
+def test_what_a_later_hop_has_lost_is_named_found_and_repaired(twice):
+    lose_newest_commit(twice, "router_memory_hop2")
+    with pytest.raises(LakeStateError, match=r"table router_memory_hop2 of .* has lost batch 1"):
+        route(lake_at(twice, 2), OPTIONS)
+    assert "hop 2: batches of router_memory" in [x.what for x in verify(twice).differences]
+    repaired = repair(twice, OPTIONS, lambda *_: None)
+    assert [(x.batch_id, x.tables) for x in repaired] == [(1, ("router_memory_hop2",))]
+    assert verify(twice).differences == []
 
 
 def test_outcomes_that_were_made_anew_are_refused(spark, tmp_path):

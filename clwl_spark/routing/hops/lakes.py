@@ -1,9 +1,11 @@
 """The tables of a later hop: those of routing under other names, beside the lake's topology."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.opening import has_log
 from clwl_spark.routing.run import WRITTEN
 from clwl_spark.tables import MESSAGES
 
@@ -24,15 +26,8 @@ class HopLake(Lake):
 
     hop: int = 2
 
-    def path(self, table: str) -> str:
-        """Folder of a table of a path lake."""
-        return super().path(self._name(table))
-
-    def sql_name(self, table: str) -> str:
-        """The table's name within SQL."""
-        return super().sql_name(self._name(table) if self.in_catalog else table)
-
-    def _name(self, table: str) -> str:
+    def name_of(self, table: str) -> str:
+        """What a table is called in this lake."""
         return f"{table}_hop{self.hop}" if table in _OWN else table
 
 
@@ -41,6 +36,19 @@ def lake_at(lake: Lake, hop: int) -> Lake:
     if hop == 1:
         return lake
     return HopLake(lake.spark, lake.root, lake.in_catalog, lake.checkpoints, hop)
+
+
+def later_hops(lake: Lake) -> Iterator[Lake]:
+    """The lakes of later hops that there are."""
+    hop = 2
+    while is_there(here := lake_at(lake, hop), MESSAGES.name):
+        yield here
+        hop += 1
+
+
+def is_there(lake: Lake, table: str) -> bool:
+    """Whether there is a table; one in a folder need not be whole."""
+    return has_log(lake.path(table)) if lake.is_here else lake.exists(table)
 
 
 def hop_of(lake: Lake) -> int:

@@ -75,8 +75,8 @@ def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
     repair = "`clwl state repair` routes its messages again, to the same rows"
     for table, batches in losses(lake, may_write=may_write).by_table().items():
         raise LakeStateError(
-            f"table {table} of lake {lake.root} has lost batch {batches[0]}, which table runs says "
-            f"is done: {repair if lake.is_here else _RESTORE}"
+            f"table {lake.name_of(table)} of lake {lake.root} has lost batch {batches[0]}, which "
+            f"table {lake.name_of(RUNS.name)} says is done: {repair if lake.is_here else _RESTORE}"
         )
 
 
@@ -155,8 +155,8 @@ def _refuse_older_messages(lake: Lake, row: Mapping[str, Any]) -> None:
 
 def _behind(lake: Lake, table: str, known: str, there: int) -> LakeStateError:
     return LakeStateError(
-        f"table {table} of lake {lake.root} is older than others: it ends with {there}, and "
-        f"{known}: {_RESTORE}"
+        f"table {lake.name_of(table)} of lake {lake.root} is older than others: it ends with "
+        f"{there}, and {known}: {_RESTORE}"
     )
 
 

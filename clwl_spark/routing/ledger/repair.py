@@ -21,6 +21,7 @@ from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.engines.embedded import EmbeddedEngine, RoutedAgain
 from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.engines.workers import workers
+from clwl_spark.routing.hops.lakes import later_hops
 from clwl_spark.routing.ledger.losses import (
     BATCH,
     NO_BATCH,
@@ -79,7 +80,7 @@ class Repaired:
 
 
 def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
-    """Route again what tables have lost of batches that are done, in order.
+    """Route again what tables have lost of batches that are done, in order, hop by hop.
 
     The table `balance_history` is brought in line with the memory, too.
 
@@ -97,6 +98,14 @@ def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired
         LakeStateError: what a batch was routed from is not there any more, or does not lead to
             what is known of it.
     """
+    repaired = _of_hop(lake, options, tell)
+    for here in later_hops(lake):
+        repaired += _of_hop(here, replace(options, is_onward=True), tell)
+    return repaired
+
+
+def _of_hop(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
+    """As `repair`, of the lake as one hop sees it."""
     lake.create(WRITTEN)
     _refuse_elsewhere(lake)
     with one_runner(lake), workers() as pool:
@@ -143,7 +152,7 @@ def _mend(
     if memories.keys() != qmgrs:
         raise _unknown(run, f"it comes to no memory of {min(qmgrs - memories.keys())}")
     lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, memories))
-    return Repaired(batch_id, again.summary.messages, (ROUTER_MEMORY.name,))
+    return Repaired(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
 
 
 def _refuse_elsewhere(lake: Lake) -> None:
@@ -168,7 +177,7 @@ def _repair(
     if batch_id in lost.memory and remembered_batch(lake) < batch_id:
         # Delta's RESTORE takes rows away and leaves their transaction: nothing was written.
         lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, again.memories))
-    tables = tuple(table for table, batches in lost.by_table().items() if batch_id in batches)
+    tables = tuple(lake.name_of(x) for x, batches in lost.by_table().items() if batch_id in batches)
     return Repaired(batch_id, again.summary.messages, tables)
 
 

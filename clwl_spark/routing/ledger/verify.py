@@ -1,7 +1,7 @@
 """Whether a lake's outcomes lead to what its queue managers remember."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -12,6 +12,7 @@ from clwl_spark.delta.files import transactions_of_files
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.planning.facts import FACTS, read_document
+from clwl_spark.routing.hops.lakes import hop_of, later_hops
 from clwl_spark.routing.ledger.imported import imported_before, imported_semantics
 from clwl_spark.routing.ledger.losses import BATCH, losses
 from clwl_spark.routing.ledger.replayed import (
@@ -84,6 +85,8 @@ class Verdict:
 def verify(lake: Lake) -> Verdict:
     """Replay the outcomes, and compare what they lead to with the memory.
 
+    What later hops differ in is told with the number of the hop; the counts are the first one's.
+
     Args:
         lake: in folders of this machine.
 
@@ -91,12 +94,22 @@ def verify(lake: Lake) -> Verdict:
         EngineError: the lake is elsewhere, or its tables need Spark.
         LakeStateError: a run is in hand, or tables are not of one moment.
     """
+    verdict = _of_hop(lake, "clwl route")
+    for here in later_hops(lake):
+        found, hop = _of_hop(here, "clwl route with --hops"), f"hop {hop_of(here)}"
+        verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in found.differences]
+        verdict.untold |= {f"{x} ({hop})": why for x, why in found.untold.items()}
+    return verdict
+
+
+def _of_hop(lake: Lake, command: str) -> Verdict:
+    """As `verify`, of the lake as one hop sees it, which a command routes."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
         return Verdict()
     if last[c.STATUS] != DONE:
         raise LakeStateError(
-            f"a run on lake {lake.root} is in hand or was killed: run clwl route, then this again"
+            f"a run on lake {lake.root} is in hand or was killed: run {command}, then this again"
         )
     verdict = Verdict(differences=[*_lost(lake)])
     runs = _runs_since(lake, imported_before(lake))

@@ -10,12 +10,11 @@ from typing import Any, Final
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.opening import has_log
 from clwl_spark.delta.protocol import opened, unread_features, unwritten_features
 from clwl_spark.delta.upkeep import Permission, TableUpkeep, maintain_folder
 from clwl_spark.errors import InputError, MissingLakeError, UsageError
 from clwl_spark.logs import OnProgress
-from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.routing.hops.lakes import is_there, later_hops
 from clwl_spark.routing.maintenance.by_spark import maintain_by_spark
 from clwl_spark.routing.maintenance.checkpoints import idle_plan_streams, old_checkpoints
 from clwl_spark.routing.maintenance.followers import followers
@@ -26,7 +25,6 @@ from clwl_spark.storage.places import is_store
 from clwl_spark.tables import MESSAGES, TABLES
 
 _LEAST: Final = timedelta(hours=1)
-_FIRST_HOP: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +95,7 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, tell: OnProgress) ->
         MissingLakeError: there is no table at all.
         InputError: a table is damaged.
     """
-    lakes = [lake, *_hops(lake)]
+    lakes = [lake, *later_hops(lake)]
     tables = [(here, name) for here in lakes for name in _tables_of(here, lake)]
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
@@ -118,23 +116,10 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, tell: OnProgress) ->
     return Upkeep(tuple(found), tuple(x.name for x in folders), freed)
 
 
-def _hops(lake: Lake) -> Iterator[Lake]:
-    """The lakes of later hops that there are."""
-    hop = _FIRST_HOP
-    while _is_there(here := lake_at(lake, hop), MESSAGES.name):
-        yield here
-        hop += 1
-
-
 def _tables_of(here: Lake, lake: Lake) -> list[str]:
     """The tables that a lake, or a hop, has of its own."""
     own = (x for x in TABLES if here is lake or here.path(x) != lake.path(x))
-    return [x for x in own if _is_there(here, x)]
-
-
-def _is_there(lake: Lake, table: str) -> bool:
-    """Whether there is a table; one in a folder need not be whole."""
-    return has_log(lake.path(table)) if lake.is_here else lake.exists(table)
+    return [x for x in own if is_there(here, x)]
 
 
 def _any_runs(lakes: Sequence[Lake]) -> bool:
