@@ -277,6 +277,22 @@ def test_what_a_later_hop_has_lost_is_named_found_and_repaired(twice):
     assert verify(twice).differences == []
 
 
+def test_all_batches_that_hops_has_lost_are_followed_again(twice):
+    rows = twice.rows("hops")
+    for _ in range(3):
+        lose_newest_commit(twice, "hops")
+    assert told(followed(twice, 2)) == told(rows)
+
+
+def test_batches_that_are_not_known_any_more_are_refused(twice):
+    lose_newest_commit(twice, "hop_batches")
+    with pytest.raises(LakeStateError, match="has lost a batch of hop 2"):
+        follow_messages(twice, OPTIONS, 2)
+    shutil.rmtree(twice.path("hop_batches"))
+    with pytest.raises(LakeStateError, match="has lost a batch of hop 1"):
+        follow_messages(twice, OPTIONS, 2)
+
+
 def test_outcomes_that_were_made_anew_are_refused(spark, tmp_path):
     lake = some_on_their_way(spark, tmp_path / "lake")
     follow_messages(lake, OPTIONS, 1)

@@ -25,13 +25,14 @@ from clwl_spark.routing.hops.arrivals import (
 )
 from clwl_spark.routing.hops.hop_batches import (
     HopBatch,
+    batches_of,
     claim,
     from_checkpoint,
     has_more,
-    is_done,
     last_batch,
     newest_claim,
     next_batch,
+    not_written,
     other_checkpoint,
     outcomes_of,
     write_again,
@@ -86,21 +87,19 @@ class Following:
     def _follow_commits(self) -> None:
         """Go on with a batch that was killed; then take what has come since."""
         after = newest_claim(self.lake)
-        last = self._finished(last_batch(self.lake, self.hop))
+        last = self._finished(batches_of(self.lake, self.hop))
         batch = next_batch(self.here, self.hop, last)
         if has_more(self.here, batch):
             claim(self.lake, batch, after)
             self._follow(batch)
 
-    def _finished(self, last: HopBatch | None) -> HopBatch | None:
-        """The newest batch, all of whose rows are written now."""
-        if last is None:
-            return None
-        if last.upto is None:
-            return self._taken_over(last)
-        if not is_done(self.lake, last):
-            self._follow(last)
-        return last
+    def _finished(self, batches: list[HopBatch]) -> HopBatch | None:
+        """The newest of the batches, all of whose rows are written now."""
+        if batches and batches[-1].upto is None:
+            return self._taken_over(batches[-1])
+        for batch in not_written(self.lake, self.hop, batches):
+            self._follow(batch)
+        return batches[-1] if batches else None
 
     def _taken_over(self, last: HopBatch) -> HopBatch:
         """The newest batch of an earlier version's stream, from now on one of the table's alone."""

@@ -9,7 +9,7 @@ is what its checkpoint says.
 """
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -75,6 +75,12 @@ class HopBatch:
         return self.hop, self.batch_id, self.query_id, end.table_id or None, before, version
 
 
+def batches_of(lake: Lake, hop: int) -> list[HopBatch]:
+    """The batches of a hop, in order; `lake` is that of the first hop."""
+    rows = [x for x in lake.rows(HOP_BATCHES.name) if x[HOP] == hop]
+    return [_of_row(x) for x in sorted(rows, key=lambda x: x[BATCH_ID])]
+
+
 def last_batch(lake: Lake, hop: int) -> HopBatch | None:
     """The newest batch of a hop; None = none was followed.
 
@@ -82,8 +88,25 @@ def last_batch(lake: Lake, hop: int) -> HopBatch | None:
         lake: of the first hop.
         hop: from 1.
     """
-    rows = [x for x in lake.rows(HOP_BATCHES.name) if x[HOP] == hop]
-    return _of_row(max(rows, key=lambda x: x[BATCH_ID])) if rows else None
+    return next(reversed(batches_of(lake, hop)), None)
+
+
+def not_written(lake: Lake, hop: int, batches: Sequence[HopBatch]) -> list[HopBatch]:
+    """Those of a hop's batches that `hops` lacks: one that was killed, and what it has lost.
+
+    Raises:
+        LakeStateError: it has rows of a batch that is not among them.
+    """
+    if batches:
+        written = lake.newest_transaction(HOPS.name, batches[-1].once(HOPS.name).application)
+        if written <= batches[-1].batch_id:
+            return [x for x in batches if x.batch_id > written]
+    elif lake.read(HOPS.name).where(F.col(HOP) == hop).isEmpty():
+        return []
+    raise LakeStateError(
+        f"table {HOP_BATCHES.name} of lake {lake.root} has lost a batch of hop {hop}, which table "
+        f"{HOPS.name} has: restore both as of one moment, or route into another lake"
+    )
 
 
 def _of_row(row: Mapping[str, Any]) -> HopBatch:
