@@ -44,6 +44,11 @@ def every_fifth(destinations, qmgr):
     return np.where(fifth, np.array(to_it), np.array(destinations["is_default"]))
 
 
+def to_the_last(destinations):
+    """Send every message to the last destination of its choice."""
+    return np.diff(np.array(destinations["choice"]), append=-1) != 0
+
+
 def persistent_and_long(destinations, qmgr):
     """Send persistent messages of 1,000 bytes and more to one queue manager."""
     to_it = pc.equal(destinations["dest_qmgr"], qmgr)

@@ -277,6 +277,13 @@ def test_what_a_later_hop_has_lost_is_named_found_and_repaired(twice):
     assert verify(twice).differences == []
 
 
+def test_a_batch_before_the_last_is_not_repaired_to_other_rows(twice):
+    shutil.rmtree(twice.path("outcomes_hop2"))
+    other = replace(OPTIONS, message_exit="message_exits:to_the_last")
+    with pytest.raises(LakeStateError, match="batch 0 routed again differs"):
+        repair(twice, other, lambda *_: None)
+
+
 def test_all_batches_that_hops_has_lost_are_followed_again(twice):
     rows = twice.rows("hops")
     for _ in range(3):

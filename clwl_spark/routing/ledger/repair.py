@@ -6,6 +6,7 @@ compared with what is known of it before a row is written.
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
@@ -22,6 +23,7 @@ from clwl_spark.routing.engines.embedded import EmbeddedEngine, RoutedAgain
 from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.engines.workers import workers
 from clwl_spark.routing.hops.lakes import later_hops
+from clwl_spark.routing.ledger.imported import imported_before
 from clwl_spark.routing.ledger.losses import (
     BATCH,
     NO_BATCH,
@@ -57,6 +59,7 @@ from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 
 _COMPARED: Final = ("messages", "outcomes", "rejected", "out_of_order", "by_reason")
+_GONE: Final = (EngineError, DeltaError, OSError, pa.ArrowException)
 _RESTORE: Final = "restore it, or route into another lake"
 
 
@@ -229,10 +232,9 @@ def _with_memory(lake: Lake, run: Run) -> Run:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
     try:
-        rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
-    except (EngineError, DeltaError, OSError, pa.ArrowException) as error:
+        table = _rows_as_of(lake, run.memory_version)
+    except _GONE as error:
         raise _unknown(run, "files of the memory before it are gone") from error
-    table = rows.toArrow() if isinstance(rows, DataFrame) else rows
     batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
     between = [x for x in done_after(lake, batch) if x < run.batch_id]
     if batch >= run.batch_id or between:
@@ -258,7 +260,7 @@ def _refuse_other(lake: Lake, run: Run, again: RoutedAgain) -> None:
         LakeStateError: to other counts, or to another memory.
     """
     was, now = (_counts(x) for x in (summary_of(lake, run), again.summary))
-    rows = [x for x in current_rows(lake).to_pylist() if x[BATCH] == run.batch_id]
+    rows = [x for x in _rows_after(lake, run).to_pylist() if x[BATCH] == run.batch_id]
     memories = {x[c.QMGR]: x[PAYLOAD] for x in rows if not is_damaged(x[PAYLOAD])}
     both = memories.keys() & again.memories.keys()
     differ = [name for name in _COMPARED if was[name] != now[name]]
@@ -270,6 +272,20 @@ def _refuse_other(lake: Lake, run: Run, again: RoutedAgain) -> None:
             f"{', '.join(differ)}: set binding_ttl, exit and message_exit as they were then, or "
             "restore the tables"
         )
+
+
+def _rows_after(lake: Lake, run: Run) -> pa.Table:
+    """Table `router_memory` before later batches replaced the run's rows; else as it is."""
+    if imported_before(lake) <= run.batch_id < remembered_batch(lake):
+        version = run_of_batch(lake, run.batch_id + 1).memory_version
+        with suppress(*_GONE):
+            return _rows_as_of(lake, version)
+    return current_rows(lake)
+
+
+def _rows_as_of(lake: Lake, version: int) -> pa.Table:
+    rows = lake.rows_as_of(ROUTER_MEMORY.name, version)
+    return rows.toArrow() if isinstance(rows, DataFrame) else rows
 
 
 def _counts(summary: Any) -> Mapping[str, Any]:  # noqa: ANN401
