@@ -284,6 +284,14 @@ def test_a_batch_before_the_last_is_not_repaired_to_other_rows(twice):
         repair(twice, other, lambda *_: None)
 
 
+def test_outcomes_that_were_repaired_are_followed_once(twice):
+    shutil.rmtree(twice.path("outcomes"))
+    repair(twice, OPTIONS, lambda *_: None)
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    first = [row["put_seq"] for row in followed(twice, 1) if row["hop"] == 1]
+    assert sorted(first) == list(range(1, 37))
+
+
 def test_all_batches_that_hops_has_lost_are_followed_again(twice):
     rows = twice.rows("hops")
     for _ in range(3):

@@ -11,7 +11,6 @@ is what its checkpoint says.
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any, Final
 
 from pyspark.sql import DataFrame
@@ -24,7 +23,8 @@ from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.ledger.run_record import NOTHING, Taken
+from clwl_spark.routing.hops.lakes import hop_of
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Taken
 from clwl_spark.routing.ledger.runs import routed_elsewhere
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.storage.files import first_missing
@@ -141,29 +141,34 @@ def next_batch(here: Lake, hop: int, last: HopBatch | None) -> HopBatch:
     Raises:
         LakeStateError: the outcomes are not those that were followed before.
     """
-    found = versions_of(here, [OUTCOMES.name])
-    if not found or found[0] is None:
-        raise LakeStateError(
-            f"the log of table {Path(here.path(OUTCOMES.name)).name} of lake {here.root} cannot be "
-            "read: restore the table"
-        )
-    now = Taken(*found[0])
+    now = _now(here)
     if last is None:
         return HopBatch(hop, 0, uuid.uuid4().hex, Taken(now.table_id), now)
     before = last.upto or Taken()
     if before.table_id != now.table_id or before.version > now.version:
         raise LakeStateError(
-            f"table {Path(here.path(OUTCOMES.name)).name} of lake {here.root} is at version "
+            f"table {here.name_of(OUTCOMES.name)} of lake {here.root} is at version "
             f"{now.version}, and version {before.version} of what was there is followed already: "
             "restore it, or route into another lake"
         )
     return HopBatch(hop, last.batch_id + 1, last.query_id, before, now)
 
 
+def _now(here: Lake) -> Taken:
+    """All outcomes that a hop has."""
+    found = versions_of(here, [OUTCOMES.name])
+    if not found or found[0] is None:
+        raise LakeStateError(
+            f"the log of table {here.name_of(OUTCOMES.name)} of lake {here.root} cannot be read: "
+            "restore the table"
+        )
+    return Taken(*found[0])
+
+
 def has_more(here: Lake, batch: HopBatch) -> bool:
     """Whether commits after what was followed before a batch brought, changed or took any rows."""
     before = batch.before.version if batch.before else NOTHING
-    return changes_after(here, OUTCOMES.name, before) is not False
+    return before == UNKNOWN or changes_after(here, OUTCOMES.name, before) is not False
 
 
 def newest_claim(lake: Lake) -> int:
@@ -186,6 +191,20 @@ def claim(lake: Lake, batch: HopBatch, after: int) -> None:
     lake.append(HOP_BATCHES.name, lake.arrow_rows(HOP_BATCHES.name, [batch.cells]), once)
     if last_batch(lake, batch.hop) != batch:
         raise routed_elsewhere(lake)
+
+
+def forget_versions(lake: Lake, here: Lake) -> None:
+    """Before lost outcomes come back, in other versions: keys are to tell which are not followed.
+
+    Args:
+        lake: of the first hop.
+        here: as the hop sees it whose outcomes they are.
+    """
+    last = last_batch(lake, hop_of(here)) if lake.exists(HOP_BATCHES.name) else None
+    if last is not None and last.upto is not None and is_done(lake, last):
+        unknown = Taken(_now(here).table_id, UNKNOWN)
+        batch = HopBatch(last.hop, last.batch_id + 1, last.query_id, unknown, unknown)
+        claim(lake, batch, newest_claim(lake))
 
 
 def write_again(lake: Lake, batch: HopBatch) -> None:
@@ -232,7 +251,7 @@ def outcomes_of(lake: Lake, here: Lake, batch: HopBatch) -> DataFrame | None:
     """The outcomes of a batch.
 
     Commits that also take rows away bring none. Where the log, or a file, of what came is gone,
-    outcomes are told from those that were followed by (qmgr, put_seq).
+    and after `forget_versions`, outcomes are told from those that were followed by (qmgr, put_seq).
 
     Args:
         lake: of the first hop.
@@ -242,10 +261,10 @@ def outcomes_of(lake: Lake, here: Lake, batch: HopBatch) -> DataFrame | None:
     Returns:
         Rows of `outcomes`; None = there are none.
     """
-    if batch.before is None or batch.upto is None:
+    if batch.before is None or batch.upto is None or batch.upto.version == UNKNOWN:
         return None
     folder = here.path(OUTCOMES.name)
-    if batch.before.version != NOTHING:
+    if batch.before.version not in (NOTHING, UNKNOWN):
         found = new_files(folder, batch.before.version, batch.upto.version)
         if found is not None and not first_missing([x for x, _ in found.appended]):
             return _of_files(here, found.appended)

@@ -22,6 +22,7 @@ from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.engines.embedded import EmbeddedEngine, RoutedAgain
 from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.engines.workers import workers
+from clwl_spark.routing.hops.hop_batches import forget_versions
 from clwl_spark.routing.hops.lakes import later_hops
 from clwl_spark.routing.ledger.imported import imported_before
 from clwl_spark.routing.ledger.losses import (
@@ -101,18 +102,20 @@ def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired
         LakeStateError: what a batch was routed from is not there any more, or does not lead to
             what is known of it.
     """
-    repaired = _of_hop(lake, options, tell)
+    repaired = _of_hop(lake, lake, options, tell)
     for here in later_hops(lake):
-        repaired += _of_hop(here, replace(options, is_onward=True), tell)
+        repaired += _of_hop(lake, here, replace(options, is_onward=True), tell)
     return repaired
 
 
-def _of_hop(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
-    """As `repair`, of the lake as one hop sees it."""
+def _of_hop(first: Lake, lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
+    """As `repair`, of the lake as one hop sees it; `first` is that of the first hop."""
     lake.create(WRITTEN)
     _refuse_elsewhere(lake)
     with one_runner(lake), workers() as pool:
         lost = losses(lake)
+        if lost.outcomes:
+            forget_versions(first, lake)
         engine = EmbeddedEngine(pool, FactsCache())
         repaired = [_repair(lake, engine, lost, x, options, tell) for x in lost.batches]
         for batch_id, qmgrs in damaged_memories(lake).items():
