@@ -376,7 +376,8 @@ def test_outcomes_that_hops_have_not_followed_yet_stay(lake):
     write_deltalake(lake.path("hops"), rows, mode="append", commit_properties=done)
     assert kept_up(lake)[0]["outcomes"].files_after == 1
     append(lake, "outcomes", *outcomes(1))
-    assert "it has rows that are not taken yet" in kept_up(lake)[0]["outcomes"].note
+    note = kept_up(lake)[0]["outcomes"].note
+    assert "it has rows that are not taken yet; run clwl route (with --hops" in note
 
 
 def test_the_change_feed_is_kept_as_long_as_keep_says(lake):

@@ -23,7 +23,7 @@ OF_HOPS: Final = "hops-"
 """Checkpoints of streams that followed outcomes, until `hop_batches` said how far that is."""
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
 _RUNS: Final = "a run of routing is in hand or was killed (RUNNING in table runs)"
-_AFTERWARDS: Final = "run clwl route, then this again"
+_AFTERWARDS: Final = "run clwl route (with --hops, if the lake has hops), then this again"
 
 
 def is_running(lake: Lake) -> bool:
