@@ -24,7 +24,7 @@ from clwl_spark.snapshots.inspection import (
 )
 from clwl_spark.snapshots.timeline import refuse_steps
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import ROUTE_PLANS, SNAPSHOTS, TABLES
+from clwl_spark.tables import HOPS, ROUTE_PLANS, SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 
@@ -147,14 +147,23 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
     if not snapshot_ids:
         return
     refuse_steps(lake, snapshot_ids)
-    plans = lake.read_or_empty(ROUTE_PLANS.name)
-    of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
-    used = plans.where(of_these).select(c.SNAPSHOT_ID).distinct().limit(1).collect()
-    if used:
+    if used := first_used(lake, snapshot_ids):
         raise LakeStateError(
-            f"snapshot '{used[0][0]}' of {lake.root} has been used by routing and would change; "
+            f"snapshot '{used}' of {lake.root} has been used by routing and would change; "
             f"nothing was written: write it under another snapshot_id, with a later valid_from"
         )
+
+
+def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
+    """One of the snapshots that has plans, or that a later hop was routed with; None = none."""
+    asked = (c.SNAPSHOT_ID, sorted(snapshot_ids))
+    # Table hops is large: it is not read for snapshots that are new.
+    of_hops = lake.exists(HOPS.name) and lake.rows(SNAPSHOTS.name, *asked)
+    for table in (ROUTE_PLANS, HOPS) if of_hops else (ROUTE_PLANS,):
+        rows = lake.read_or_empty(table.name, *asked)
+        if used := rows.select(c.SNAPSHOT_ID).limit(1).collect():
+            return str(used[0][0])
+    return None
 
 
 def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None) -> frozenset[str]:

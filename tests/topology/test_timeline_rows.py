@@ -129,6 +129,14 @@ def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tm
     assert len(of(lake, "cluster_channels", "M")) == 2
 
 
+def test_a_snapshot_that_a_later_hop_alone_has_used_stays(spark, tmp_path):
+    lake = rooted(spark, tmp_path)
+    lake_with(spark, tmp_path, ["hops"])
+    put_rows(lake, "hops", [{"qmgr": "L", "put_seq": 1, "hop": 2, "snapshot_id": "S1"}])
+    with pytest.raises(LakeStateError, match="has been used by routing"):
+        drop_snapshot(lake, "S1")
+
+
 @pytest.mark.parametrize("column", ["snapshot_id", "previous_id"])
 def test_a_snapshot_on_either_side_of_a_reset_stays(spark, tmp_path, column):
     lake = rooted(spark, tmp_path)
