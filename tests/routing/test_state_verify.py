@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from damaged_lakes import copied, restore
+from damaged_lakes import compact_and_vacuum, copied, restore
 from pyspark.sql import SparkSession
 from routed import Routed
 from worlds import World
@@ -139,6 +139,7 @@ def test_an_imported_memory_is_where_it_begins(
     import_memory(fresh.lake, tmp_path / "memory.parquet", replace=False)
     replaced = copied(routed.after[0], tmp_path / "replaced")
     import_memory(replaced, tmp_path / "memory.parquet", replace=True)
+    assert verify(replaced).differences == []
     for lake in (fresh.lake, replaced):
         fresh.lake = lake
         fresh.append("messages", routed.world.batch(1))
@@ -146,6 +147,10 @@ def test_an_imported_memory_is_where_it_begins(
         found = verify(lake)
         assert (found.differences, found.untold) == ([], {})
         assert found.outcomes > 0
+    compact_and_vacuum(replaced, "router_memory")
+    found = verify(replaced)
+    assert found.differences == []
+    assert "clean-up has deleted the memory" in min(found.untold.values())
 
 
 def test_a_run_in_hand_is_waited_for(lake: Lake) -> None:

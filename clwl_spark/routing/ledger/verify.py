@@ -35,10 +35,12 @@ from clwl_spark.routing.state.memory_table import current_rows, memories_before,
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.changes import neighbours
 from clwl_spark.snapshots.semantics import semantics_of
-from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 
 _NOTHING: Final = "nothing"
+_GONE: Final = "clean-up has deleted the memory that was imported, with which its outcomes begin"
+_NOT_ROUTED: Final = "nothing was routed since its memory was imported"
 _FAR: Final = "Spark's checkpoint alone has its memory, from an earlier version of this package"
 
 
@@ -113,11 +115,15 @@ def _of_hop(lake: Lake, command: str) -> Verdict:
         )
     verdict = Verdict(differences=[*_lost(lake)])
     runs = _runs_since(lake, imported_before(lake))
+    known = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
+    before = _before(lake, runs)
+    if before is None:
+        verdict.untold = dict.fromkeys(sorted(known), _GONE if runs else _NOT_ROUTED)
+        _compare_history(lake, verdict, known)
+        return verdict
     outcomes = outcomes_of(_parts(lake, last, {x[BATCH] for x in runs}))
     made = _made(lake, outcomes, runs)
-    before = _before(lake, runs)
     found = replayed(outcomes, made, before, _batches(lake, runs))
-    known = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
     if any(x["memory_version"] is None for x in runs):
         found.untold |= dict.fromkeys(found.memories.keys() - known.keys(), _FAR)
     _compare(verdict, known, found, before)
@@ -184,21 +190,20 @@ def _by_validity(lake: Lake) -> list[str]:
     return [x[c.SNAPSHOT_ID] for x in rows]
 
 
-def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory]:
+def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] | None:
     """What was remembered before the first of the batches: nothing, unless it was imported.
 
-    Raises:
-        LakeStateError: what was imported is not there any more.
+    Returns:
+        None where no batch came after the import, or what was imported is not there any more.
     """
-    if imported_semantics(lake) is None or not runs:
+    if imported_semantics(lake) is None:
         return {}
+    if not runs:
+        return None
     try:
         found = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
-    except (EngineError, DeltaError, OSError, pa.ArrowException) as error:
-        raise LakeStateError(
-            f"files of the memory that was imported into lake {lake.root} are gone from table "
-            f"{ROUTER_MEMORY.name}: its outcomes cannot be replayed; restore them"
-        ) from error
+    except (EngineError, DeltaError, OSError, pa.ArrowException):
+        return None
     return {x: from_bytes(y, x) for x, y in found.items()}
 
 
