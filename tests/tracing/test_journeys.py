@@ -8,7 +8,7 @@ from datetime import UTC
 from pathlib import Path
 
 import pytest
-from damaged_lakes import lose_newest_commit
+from damaged_lakes import compact_and_vacuum, lose_newest_commit
 from deltalake import DeltaTable
 from lakes import lake_with, made_once
 from pyspark.sql import functions as F
@@ -297,6 +297,10 @@ def test_all_batches_that_hops_has_lost_are_followed_again(twice):
     for _ in range(3):
         lose_newest_commit(twice, "hops")
     assert told(followed(twice, 2)) == told(rows)
+    compact_and_vacuum(twice, "outcomes")
+    shutil.rmtree(twice.path("hops"))
+    with pytest.raises(LakeStateError, match="are gone, and table hops lacks their rows"):
+        follow_messages(twice, OPTIONS, 2)
 
 
 def test_batches_that_are_not_known_any_more_are_refused(twice):

@@ -279,8 +279,18 @@ def _of_files(here: Lake, files: list[tuple[str, int]]) -> DataFrame | None:
 
 
 def _as_of(here: Lake, version: int) -> DataFrame | None:
-    """All outcomes of a version; where some are only marked as deleted, Spark reads them."""
+    """All outcomes of a version; where some are only marked as deleted, Spark reads them.
+
+    Raises:
+        LakeStateError: files of it are gone.
+    """
     files = active_files(here.path(OUTCOMES.name), version)
+    if files and first_missing([x for x, _ in files]):
+        raise LakeStateError(
+            f"files of version {version} of table {here.name_of(OUTCOMES.name)} of lake "
+            f"{here.root} are gone, and table {HOPS.name} lacks their rows: restore one of the two "
+            "tables, or route into another lake"
+        )
     if files is not None:
         return _of_files(here, files)
     rows = here.rows_as_of(OUTCOMES.name, version)
