@@ -50,7 +50,6 @@ EVERYBODY: Final = "*"
 _EARLIER: Final = "\0earlier"
 """Source of definitions that come of the snapshot's rows; no file can have this name."""
 
-_REPOSITORY_KEYS: Final = frozenset({"REPOS", "REPOSNL"})
 _KINDS: Final = {
     "queue_managers": "qmgr",
     "queues": "queue",
@@ -170,13 +169,6 @@ def _told(
     base: TextState, states: Sequence[TextState]
 ) -> tuple[list[Row], dict[Key, Row], list[Reject]]:
     """Rows of the texts, earlier definitions after the texts' commands, and what was refused."""
-    own = ("qmgr", base.qmgr)
-    told = [state.objects[own].attributes for state in states if own in state.objects]
-    if own in base.objects and any(not _REPOSITORY_KEYS.isdisjoint(x) for x in told):
-        # Being a repository of one cluster is said anew, not added.
-        old = base.objects[own]
-        kept = {k: x for k, x in old.attributes.items() if k not in _REPOSITORY_KEYS}
-        base = replace(base, objects={**base.objects, own: replace(old, attributes=kept)})
     rows, rejects = rows_of([base, *states])
     fresh = [row for row in rows if row.file != _EARLIER]
     after = {key_of(x.table, x.values): x for x in rows if x.file == _EARLIER}

@@ -66,6 +66,14 @@ def test_a_queue_manager_changes_its_channels_in_each_cluster():
     assert rows["J"]["qmtype"] == "NORMAL"
 
 
+def test_a_blank_leaves_what_the_other_attribute_makes_a_repository_of():
+    assert "cluster_channels" not in apply("ALTER QMGR REPOS(' ')").rows
+    before = base(SCRIPT.replace("REPOSNL(N)", "REPOS(K)"))
+    assert "cluster_channels" not in apply("ALTER QMGR REPOSNL(' ')", before).rows
+    (row,) = apply("ALTER QMGR REPOS(' ')", before).rows["cluster_channels"]
+    assert row["qmtype"] == "NORMAL"
+
+
 def test_what_cannot_be_carried_out_is_a_reject_and_the_rest_is():
     changes = apply("ALTER QL(X) PUT(ENABLED)\nALTER NL(N) NAMES(K)\nDELETE QL(B)")
     assert [reject.line for reject in changes.rejects] == [1, 2]

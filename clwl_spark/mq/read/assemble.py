@@ -21,7 +21,7 @@ from clwl_spark.mq.read.records import (
     Script,
     TextState,
 )
-from clwl_spark.mq.read.repeated import agree, change_earlier
+from clwl_spark.mq.read.repeated import agree, change_earlier, change_repositories
 from clwl_spark.mq.read.rows import EVERYONE, Surroundings, definition_rows, resolve
 from clwl_spark.mq.read.state import refuse
 from clwl_spark.mq.read.views import view_rows
@@ -59,6 +59,7 @@ def together(states: Sequence[TextState]) -> list[TextState]:
         for state in states
     ]
     settle(copies)
+    change_repositories(copies)
     change_earlier(copies)
     agree(copies, _namelists(copies))
     return copies

@@ -38,6 +38,20 @@ def _stamp(definition: Definition) -> str:
     return values.stamp(definition.attributes, "ALT")
 
 
+def change_repositories(states: Sequence[TextState]) -> None:
+    """Let what texts say of being a repository take the place of what a snapshot has (line 0).
+
+    Args:
+        states: of one queue manager, in order of the texts; they are changed.
+    """
+    first = states[0]
+    key = ("qmgr", first.qmgr)
+    for own in (x.objects[key] for x in states[1:] if key in x.objects):
+        old = first.objects.get(key)
+        if old and not old.line and own.attributes.keys() & _KEYWORDS["qmgr"]:
+            first.objects[key] = replace(old, attributes=old.attributes | _said(own))
+
+
 def change_earlier(states: Sequence[TextState]) -> None:
     """Carry DEFINE with REPLACE, and ALTER QMGR, out on what earlier texts say.
 
