@@ -1,7 +1,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from readings import apply_changes, read_text
+from readings import apply_changes, read_text, read_texts
 
 OWN = "* Queue manager name: QM1\n"
 SCRIPT = (
@@ -72,6 +72,15 @@ def test_a_blank_leaves_what_the_other_attribute_makes_a_repository_of():
     assert "cluster_channels" not in apply("ALTER QMGR REPOSNL(' ')", before).rows
     (row,) = apply("ALTER QMGR REPOS(' ')", before).rows["cluster_channels"]
     assert row["qmtype"] == "NORMAL"
+
+
+def test_a_repository_stays_one_where_its_new_name_list_is_not_known():
+    text = "ALTER QMGR REPOSNL(M)"
+    changes, both = apply(text), read_texts([("base", SCRIPT), ("change", text)], "QM1")
+    assert changes.rows == {}
+    assert {row["qmtype"] for row in both.rows["cluster_channels"]} == {"REPOS"}
+    for found in (changes, both):
+        assert [(x.file, x.text) for x in found.rejects] == [("change", "REPOSNL(M)")]
 
 
 def test_what_cannot_be_carried_out_is_a_reject_and_the_rest_is():

@@ -59,7 +59,7 @@ def together(states: Sequence[TextState]) -> list[TextState]:
         for state in states
     ]
     settle(copies)
-    change_repositories(copies)
+    change_repositories(copies, _namelists(copies))
     change_earlier(copies)
     agree(copies, _namelists(copies))
     return copies

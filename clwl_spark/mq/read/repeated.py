@@ -11,6 +11,7 @@ from typing import Final
 
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.records import BESIDE, Attributes, Definition, Key, Reject, TextState
+from clwl_spark.mq.read.rows import no_namelist
 
 Lists = Mapping[str, list[str]]
 
@@ -38,18 +39,33 @@ def _stamp(definition: Definition) -> str:
     return values.stamp(definition.attributes, "ALT")
 
 
-def change_repositories(states: Sequence[TextState]) -> None:
+def change_repositories(states: Sequence[TextState], lists: Lists) -> None:
     """Let what texts say of being a repository take the place of what a snapshot has (line 0).
+
+    A name list that is not known takes the place of nothing.
 
     Args:
         states: of one queue manager, in order of the texts; they are changed.
+        lists: its name lists.
     """
-    first = states[0]
-    key = ("qmgr", first.qmgr)
-    for own in (x.objects[key] for x in states[1:] if key in x.objects):
-        old = first.objects.get(key)
-        if old and not old.line and own.attributes.keys() & _KEYWORDS["qmgr"]:
-            first.objects[key] = replace(old, attributes=old.attributes | _said(own))
+    key = ("qmgr", states[0].qmgr)
+    texts = [x for x in states if key in x.objects]
+    for state in texts[1:]:
+        old, own = texts[0].objects[key], state.objects[key]
+        listed = own.attributes.get("REPOSNL")
+        if listed and listed not in lists:
+            if own.is_change:
+                _refuse_list(state, own, listed)
+        elif not old.line and own.attributes.keys() & _KEYWORDS["qmgr"]:
+            texts[0].objects[key] = replace(old, attributes=old.attributes | _said(own))
+
+
+def _refuse_list(state: TextState, own: Definition, listed: str) -> None:
+    """Take out of a text's ALTER QMGR what it says of being a repository."""
+    reason = str(no_namelist(listed, "REPOSNL", state.qmgr))
+    state.rejects.append(Reject(state.source, own.line, f"REPOSNL({listed})", reason))
+    kept = {x: value for x, value in own.attributes.items() if x not in _KEYWORDS["qmgr"]}
+    state.objects[own.kind, own.name] = replace(own, attributes=kept)
 
 
 def change_earlier(states: Sequence[TextState]) -> None:
