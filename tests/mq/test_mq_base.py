@@ -117,6 +117,15 @@ def test_a_channel_that_a_newer_dump_has_in_no_cluster_or_of_another_type_goes(n
     assert apply(dump.format(now, day), before).deleted == (gone if is_out else {})
 
 
+@pytest.mark.parametrize(
+    "command", ["QL(SYSTEM.A) CLUSTER(K)", "QL(SYSTEM.A) CLUSNL(M)", "QA(SYSTEM.A) CLWLPRTY(1)"]
+)
+def test_an_object_of_mqs_own_stays_as_it_was_where_its_alter_is_refused(command):
+    changes = apply(f"ALTER {command}", base(SCRIPT + "DEF QL(SYSTEM.A) CLUSNL(N)"))
+    assert (changes.rows, changes.deleted) == ({}, {})
+    assert [(x.file, x.line) for x in changes.rejects] == [("change", 1)]
+
+
 def test_other_queue_managers_and_views_are_left_alone():
     before = base()
     before["queues"] += [

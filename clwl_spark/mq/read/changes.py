@@ -99,6 +99,7 @@ def settle(states: Sequence[TextState]) -> None:
     known = {key for state in states for key in (*state.objects, *state.pending)}
     for index, state in enumerate(states):
         _settle_defaults(state, states[:index])
+        _settle_implied(state, states[:index], known)
         for script in state.open:
             try:
                 _settle(state, states[:index], script, known)
@@ -109,19 +110,28 @@ def settle(states: Sequence[TextState]) -> None:
 
 
 def _settle_defaults(state: TextState, before: Sequence[TextState]) -> None:
-    """Take from default objects of earlier texts what new objects start with, and alter these."""
+    """Take from default objects of earlier texts what new objects start with."""
     owner_of = {key: other for other in before for key in other.objects}
     for key, made in state.objects.items():
         owner = owner_of.get((made.kind, made.starts_as))
         if made.starts_as and owner is not None:
             template, _ = _template(owner, made.kind, made.subtype, made.starts_as)
             state.objects[key] = replace(made, attributes={**template, **made.attributes})
-    for key, altered in list(state.objects.items()):
-        owner = owner_of.get(key)
-        if altered.implied and owner is not None:
-            # Later texts find all of it where it is defined.
-            owner.objects[key] = _altered(owner.objects[key], altered)
-            del state.objects[key]
+
+
+def _settle_implied(state: TextState, before: Sequence[TextState], known: set[Key]) -> None:
+    """Alter objects of MQ's where earlier texts define them: later texts find all of it there."""
+    implied = [key for key, x in state.objects.items() if x.implied]
+    for kind, name in (key for key in implied if any(key in x.objects for x in before)):
+        altered = state.objects.pop((kind, name))
+        command = Command("ALTER", kind, altered.subtype, name, altered.attributes, replace=False)
+        try:
+            _check_namelist(command, known, state.qmgr)
+            for owner in (x for x in before if (kind, name) in x.objects):
+                _define(owner, command, Script(altered.line, "", "ALTER"), dump=False)
+        except PieceRefusedError as error:
+            text = f"ALTER {altered.subtype or kind}({name})"
+            state.rejects.append(Reject(state.source, altered.line, text, str(error)))
 
 
 def _settle(state: TextState, before: Sequence[TextState], script: Script, known: set[Key]) -> None:
