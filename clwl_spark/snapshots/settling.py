@@ -50,6 +50,7 @@ EVERYBODY: Final = "*"
 _EARLIER: Final = "\0earlier"
 """Source of definitions that come of the snapshot's rows; no file can have this name."""
 
+_IDENTITY: Final = frozenset({c.QMID, c.QSGNAME})
 _KINDS: Final = {
     "queue_managers": "qmgr",
     "queues": "queue",
@@ -335,11 +336,13 @@ def _source(old: Values, told: Values) -> str | None:
 def _known(row: Row, values: Values) -> frozenset[str] | None:
     """The columns that a row tells; None = all.
 
-    ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone.
+    ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone. What a dump leaves out
+    has MQ's default, but for the names that no command sets.
     """
     if row.table != "queue_managers":
         return row.known()
-    return frozenset(column for column, value in values.items() if value is not None)
+    told = frozenset(column for column, value in values.items() if value is not None)
+    return told | (values.keys() - _IDENTITY) if row.known() is None else told
 
 
 def _name(row: Row) -> str:

@@ -83,6 +83,16 @@ def test_a_repository_stays_one_where_its_new_name_list_is_not_known():
         assert [(x.file, x.text) for x in found.rejects] == [("change", "REPOSNL(M)")]
 
 
+def test_what_a_newer_dump_leaves_out_of_the_queue_manager_has_mqs_default():
+    dump = OWN + "ALTER QMGR +\n* ALTDATE(2026-01-0{}) +\n{} FORCE\n"
+    before = base(dump.format(2, "* QMID(ID) +\nCLWLMRUC(3)") + SCRIPT)
+    rows = apply(dump.format(3, ""), before).rows
+    assert [(x["qmid"], x["clwlmruc"]) for x in rows["queue_managers"]] == [("ID", None)]
+    assert [x["qmtype"] for x in rows["cluster_channels"]] == ["NORMAL", "NORMAL"]
+    before["queue_managers"][0]["altered"] = "2026-01-02"
+    assert apply(dump.format(1, ""), before).rows == {}
+
+
 def test_what_cannot_be_carried_out_is_a_reject_and_the_rest_is():
     changes = apply("ALTER QL(X) PUT(ENABLED)\nALTER NL(N) NAMES(K)\nDELETE QL(B)")
     assert [reject.line for reject in changes.rejects] == [1, 2]

@@ -76,6 +76,8 @@ def _define(state: TextState, table: str, name: str, rows: list[Values]) -> None
         for column, keyword in mapping.items()
         if first.get(column) is not None and column not in _DERIVED
     }
+    if kind == "qmgr" and first.get("altered"):
+        attributes["ALTDATE"] = str(first["altered"])
     clusters = [str(row["cluster"]) for row in rows if row.get("cluster")]
     attributes.update(_clusters(state, f"{kind} {name}", clusters, ("CLUSTER", "CLUSNL")))
     subtype = _SUBTYPES.get(table) or str(first.get("chltype") or first.get("qtype") or "")

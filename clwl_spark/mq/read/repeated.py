@@ -42,7 +42,7 @@ def _stamp(definition: Definition) -> str:
 def change_repositories(states: Sequence[TextState], lists: Lists) -> None:
     """Let what texts say of being a repository take the place of what a snapshot has (line 0).
 
-    A name list that is not known takes the place of nothing.
+    An older text, and a name list that is not known, take the place of nothing.
 
     Args:
         states: of one queue manager, in order of the texts; they are changed.
@@ -56,7 +56,7 @@ def change_repositories(states: Sequence[TextState], lists: Lists) -> None:
         if listed and listed not in lists:
             if own.is_change:
                 _refuse_list(state, own, listed)
-        elif not old.line and own.attributes.keys() & _KEYWORDS["qmgr"]:
+        elif not (old.line or "" < _stamp(own) < _stamp(old)):
             texts[0].objects[key] = replace(old, attributes=old.attributes | _said(own))
 
 
