@@ -154,11 +154,16 @@ def settle(
 
 def _with_consequence(reject: Reject, there: AbstractSet[tuple[str, str]]) -> Reject:
     """A rejected DEFINE with what that means for its object."""
-    about = defined_name(reject.text) or defined_name(f"DEFINE {reject.text}")
+    about = _defined(reject)
     if about is None or about[0] not in _KINDS.values() or reject.reason.endswith(IN_PART):
         return reject
     means = "stays as it was" if about in there else "is not there"
     return replace(reject, reason=f"{reject.reason}; {about[0]} {about[1]} {means}")
+
+
+def _defined(reject: Reject) -> tuple[str, str] | None:
+    """Kind and name of the object, where it is a definition that was refused."""
+    return defined_name(reject.text) or defined_name(f"DEFINE {reject.text}")
 
 
 def _named(key: Key) -> str:
@@ -230,7 +235,8 @@ def _change_displayed(
         rejects: the commands that no definition takes.
 
     Returns:
-        Those of them that nothing that was displayed takes, either.
+        Those of them that nothing that was displayed takes, either; and every definition, since
+        a display does not tell enough to make another object of.
     """
     if not base.objects:
         return [*rejects]
@@ -249,7 +255,7 @@ def _change_displayed(
             settled.rows[own] = {**known, c.SOURCE: source, c.ALTERED: None}
             settled.count(row.table)
     still = {(x.file, x.line) for x in refused}
-    return [x for x in rejects if (x.file, x.line) in still]
+    return [x for x in rejects if (x.file, x.line) in still or _defined(x)]
 
 
 def _new_of(before: Row | None, after: Row) -> Values:

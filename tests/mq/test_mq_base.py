@@ -136,6 +136,14 @@ def test_an_object_of_mqs_own_stays_as_it_was_where_its_alter_is_refused(command
     assert [(x.file, x.line) for x in changes.rejects] == [("change", 1)]
 
 
+def test_like_of_what_is_only_displayed_is_a_reject():
+    shown = "AMQ8409I: Display Queue details.\n   QUEUE(A) TYPE(QCLUSTER) CLUSTER(K)\n"
+    before = read_text(shown + "   CLUSQMGR(QM1) CLUSQT(QLOCAL)\n", "shown", "QM1").rows
+    changes = apply("ALTER QL(A) CLWLPRTY(1)\nDEF QL(B) LIKE(A)", before)
+    assert [(x["queue"], x["clwlprty"]) for x in changes.rows["queues"]] == [("A", 1)]
+    assert [x.line for x in changes.rejects] == [2]
+
+
 def test_other_queue_managers_and_views_are_left_alone():
     before = base()
     before["queues"] += [
