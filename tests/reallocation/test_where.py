@@ -260,6 +260,8 @@ def test_what_has_no_outcome_is_told(lake):
     for text in ("GATE:x", "GATE:²", f"GATE:{2**63}", ""):
         with pytest.raises(UsageError, match="names no message"):
             wanted_message(text, 0)
+    with pytest.raises(UsageError, match="GATE:5 is put on GATE, not on QM1: leave --qmgr out"):
+        wanted_message("GATE:5", 0, "QM1")
 
 
 def test_a_number_too_long_for_python_to_read_names_no_message_and_zeros_before_one_do_no_harm():

@@ -89,10 +89,12 @@ def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
     """The message that a text names: `QM:PUT_SEQ`, or an identifier in hexadecimal.
 
     Raises:
-        UsageError: it is neither.
+        UsageError: it is neither, or names another queue manager than `qmgr`.
     """
     named = re.fullmatch(r"(.*):0*(\d{1,19})", text)
-    if named and int(named[2]) <= _LAST_PUT_SEQ and qmgr in (None, named[1]):
+    if named and int(named[2]) <= _LAST_PUT_SEQ:
+        if qmgr not in (None, named[1]):
+            raise UsageError(f"{text} is put on {named[1]}, not on {qmgr}: leave --qmgr out")
         return Wanted(at, qmgr=named[1], put_seq=int(named[2]))
     try:
         message_id = bytes.fromhex(text)
