@@ -29,6 +29,7 @@ from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.tables import HOPS, TABLES
 
 OPTIONS = RouteOptions(state_partitions=2)
@@ -181,6 +182,20 @@ def some_on_their_way(spark, folder):
 def assert_thirds(rows, count):
     assert_each_message_ends_once(rows, {("QMA", at) for at in range(1, count + 1)})
     assert ends(rows) == {(qmgr, "QUEUE"): count // 3 for qmgr in ("QME", "QMF", "QMG")}
+
+
+def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spark, tmp_path):
+    tables = definitions("between_clusters_4")
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables, "S2": tables})
+    put(lake, "QMA", "ACQ1", 3)
+    route(lake, OPTIONS)
+    DeltaTable(lake.path("snapshots")).update(new_values={"status": "QUARANTINED"})
+    with pytest.raises(MissingSnapshotError, match="messages wait for hop 2"):
+        follow_messages(lake, OPTIONS, 2)
+    later = "snapshot_id = 'S2'"
+    DeltaTable(lake.path("snapshots")).update(new_values={"status": "VALID"}, predicate=later)
+    follow_messages(lake, OPTIONS, 2)
+    assert hop_figures(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
 
 
 def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):

@@ -18,15 +18,25 @@ from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.batch import RouteOptions, of_lake
 from clwl_spark.routing.hops.following import Following
-from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.routing.hops.lakes import lake_at, later_hops
 from clwl_spark.routing.ledger.runs import DONE
 from clwl_spark.routing.run import route
-from clwl_spark.tables import HOP_BATCHES, HOPS, MESSAGES, OUTCOMES, RUNS, XMITQ_LINKS
+from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
+from clwl_spark.tables import (
+    HOP_BATCHES,
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    RUNS,
+    XMITQ_LINKS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import CUT_OFF, ENDS, HOP
 
 MOST_HOPS: Final = 64
 GOES_ON: Final = "GOES_ON"
+REJECTED: Final = "REJECTED"
 
 
 def check_hops(most_hops: int) -> None:
@@ -53,6 +63,7 @@ def follow_messages(
     Raises:
         LakeStateError: the outcomes, or the checkpoint, of a hop do not belong to the lake, or
             another run follows it at this moment.
+        MissingSnapshotError: messages go on, and no snapshot is valid any more.
         UsageError: no such number of hops.
     """
     check_hops(most_hops)
@@ -64,6 +75,7 @@ def follow_messages(
         tell("hops", hop - 1, most_hops)
         here = lake_at(lake, hop)
         if hop > 1 and _has_more_messages(here):
+            _need_a_snapshot(lake, hop)
             route(here, options)
         if not here.exists(OUTCOMES.name):
             break
@@ -77,17 +89,30 @@ def hop_figures(lake: Lake) -> list[dict[str, Any]]:
     """How many messages of the lake took each hop, and how their ways end there.
 
     Returns:
-        (hops,) documents: hop, messages, and a count for each ending; GOES_ON = none.
+        (hops,) documents: hop, messages, and a count for each ending; GOES_ON = none; REJECTED =
+        set aside at a later hop, where they have no row of `hops`.
     """
     ends = F.coalesce(ENDS, F.lit(GOES_ON)).alias(ENDS)
     counted = lake.read(HOPS.name).groupBy(HOP, ends).count().orderBy(HOP, ENDS).collect()
     figures: dict[int, dict[str, int]] = {}
     for row in counted:
         figures.setdefault(row[HOP], {})[row[ENDS]] = row["count"]
+    for hop, here in enumerate(later_hops(lake), 2):
+        if rejected := here.read_or_empty(REJECTED_MESSAGES.name).count():
+            figures.setdefault(hop, {})[REJECTED] = rejected
     return [
         {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end}
         for hop, by_end in figures.items()
     ]
+
+
+def _need_a_snapshot(lake: Lake, hop: int) -> None:
+    """Refuse to route a hop whose messages would all be set aside, and for good."""
+    if not snapshot_catalog(lake).valid:
+        raise MissingSnapshotError(
+            f"messages wait for hop {hop}, and {lake.root} has no valid snapshot any more: see "
+            "with `clwl validate` what the gates refused, and route again when one is valid"
+        )
 
 
 def _take_up_again(lake: Lake, most_hops: int) -> None:
