@@ -17,8 +17,8 @@ PUBLISHED = Place("A", "/news", object_type="TOPIC")
 CHOSEN = {"kind": "QUEUE", "xmitq": None}
 
 
-def route(to, channel, *, is_local=False):
-    return {"dest_qmgr": to, "channel": channel, "is_local": is_local}
+def route(to, channel, *, is_local=False, share=0.5):
+    return {"dest_qmgr": to, "channel": channel, "is_local": is_local, "expected_share": share}
 
 
 def queue(qmgr, name="Q"):
@@ -102,6 +102,12 @@ def test_each_way_on_has_its_share_of_the_hop_and_each_end_its_share_of_all():
         "25.0% queue Q on A",
         "15.0% queue R on C",
     ]
+
+
+def test_a_way_on_names_all_channels_that_carry_its_share():
+    routes = [route("B", "IDLE", share=0.0), route("B", "ONE"), route("B", "TWO")]
+    found = traced(Hop(START, CHOSEN, routes, [(AT_B, 1.0)]), Hop(AT_B, CHOSEN))
+    assert lines(render(found))[2] == "1 A Q 100.0% 100.0% B ONE, TWO"
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
+from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.trace.places import Ending, Hop, Place
 from clwl_spark.studies.trace.trace import Trace
 from clwl_spark.tables import columns as c
@@ -114,18 +115,20 @@ def _shown(visits: float) -> str:
 
 def _lines(hop: Hop) -> list[tuple[str, str, str]]:
     """(share, where to, over what) of each way on and each ending."""
-    over = {
-        (row[c.DEST_QMGR], row[c.IS_LOCAL]): row[c.CHANNEL] for row in reversed(list(hop.routes))
-    }
     xmitq = f"transmission queue {hop.plan[c.XMITQ]}" if hop.plan[c.KIND] == PlanKind.XMITQ else ""
     lines = [
-        (f"{share:.1%}", place.qmgr, xmitq or over.get((place.qmgr, False)) or "")
-        for place, share in hop.onward
+        (f"{share:.1%}", place.qmgr, xmitq or _over(hop, place.qmgr)) for place, share in hop.onward
     ]
     for ending, share in hop.endings:
-        channel = over.get((ending.qmgr, False)) if _is_sent(ending, hop) else None
-        lines.append((f"{share:.1%}", _ending_text(ending), channel or ""))
+        channel = _over(hop, ending.qmgr) if _is_sent(ending, hop) else ""
+        lines.append((f"{share:.1%}", _ending_text(ending), channel))
     return lines
+
+
+def _over(hop: Hop, qmgr: str) -> str:
+    """The channels by which messages of a hop go to a queue manager."""
+    there = [x for x in hop.routes if x[c.DEST_QMGR] == qmgr and not x[c.IS_LOCAL]]
+    return ", ".join(dict.fromkeys(x[c.CHANNEL] for x in there if x[EXPECTED_SHARE]))
 
 
 def _ending_text(ending: Ending) -> str:
