@@ -95,6 +95,8 @@ def test_an_interruption_for_good_leaves_the_rest_where_it_is(lake, stop):
     assert summary.figures["step_2_at"] is None
     assert {row.xmitq for row in rows if row.how == "LEFT"} == {OLD}
     assert "Step 2 is not reached" in steps_told(summary)[-1]
+    assert summary.outrun == (stop == 25)
+    assert "it ends" not in " ".join(steps_told(summary))
 
 
 def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(lake, monkeypatch):

@@ -86,6 +86,8 @@ def _outrun(summary: SwitchSummary) -> list[str]:
         f"Arrivals outrun the move: {old} grows from {found['depth_at_start']:,} to "
         f"{found['deepest']:,} messages by {_at(found['deepest_at'])}"
     )
+    if found["step_2_at"] is None:
+        return [f"{words}."]
     if rate < pace.per_second:
         return [f"{words}; on average {rate:,.1f} a second arrive, so it ends all the same."]
     end = (
