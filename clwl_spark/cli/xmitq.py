@@ -89,8 +89,10 @@ def _check(options: XmitqWords) -> None:
         raise UsageError("--since and --backlog belong to a switch: give --start-at too")
     if options.start_at is not None and options.channel is None:
         raise UsageError("--start-at starts one channel: name it with --channel")
-    if min(options.moves, options.looks, options.batch) < 1:
-        raise UsageError("--moves-per-second, --balanced-per-second and --batch begin at 1")
+    if not all(1 <= x < 2**63 for x in (options.moves, options.looks, options.batch)):
+        raise UsageError(
+            "--moves-per-second, --balanced-per-second and --batch begin at 1, and are below 2^63"
+        )
 
 
 def _of_channel(

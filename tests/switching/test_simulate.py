@@ -169,6 +169,7 @@ def test_a_plain_channel_on_the_queue_is_told_with_the_switch(capsys, lake):
         (["--channel", "CL1.QM2", "--start-at", f"{DAY}25Z"], "no switch is pending for CL1.QM2"),
         (["--channel", "CL1.QM1", "--start-at", "noon"], "--start-at 'noon' is no moment"),
         (["--channel", "CL1.QM1", "--start-at", f"{DAY}25Z", "--batch", "0"], "begin at 1"),
+        (["--moves-per-second", str(2**63)], "are below 2^63"),
         (
             ["--channel", "CL1.QM1", "--start-at", f"{DAY}25Z", "--stop-at", f"{DAY}26Z"],
             "--stop-at is after --start-at",

@@ -40,6 +40,11 @@ def in_order(placed, how):
         assert placed[how == PUT_ON_NEW].min() >= switched.max()
 
 
+def test_a_transaction_may_be_greater_than_any_memory():
+    placed, _, step_2, _ = run(longs(0, 0), Pace(SECOND, 1, 10**15))
+    assert (placed.tolist(), step_2) == ([3 * SECOND] * 2, 3 * SECOND)
+
+
 def test_waiting_messages_move_in_batches_then_new_ones_go_straight_to_the_new_queue():
     arrived = longs(0, 0, 0, 5 * SECOND)
     placed, how, step_2, undone = run(arrived, Pace(SECOND, 1, 2))

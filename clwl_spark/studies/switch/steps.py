@@ -75,7 +75,7 @@ def switch_in_steps(
     """
     placed, how = arrived.copy(), np.zeros(arrived.shape[0], dtype=np.int8)
     passed_over = np.zeros(arrived.shape[0], dtype=np.bool_)
-    in_hand = np.empty(pace.batch, dtype=np.int64)
+    in_hand = np.empty(min(pace.batch, arrived.shape[0]), dtype=np.int64)
     clock, first, undone = pace.start, 0, 0
     while True:
         clock, next_stop = _when_it_runs(clock, stopped)
