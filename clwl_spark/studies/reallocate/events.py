@@ -7,7 +7,7 @@ retry that fails).
 import uuid
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -102,7 +102,7 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     place, slash, name = table.rstrip("/").rpartition("/")
     source = Lake(lake.spark, place or slash) if slash else lake
     moments = {x: F.unix_micros(x) for x in (w.AT, w.SINCE)}
-    rows = source.read(name, like=CHANNEL_EVENTS).withColumns(moments).collect()
+    rows = source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(moments).collect()
     told = (w.SINCE, c.BACKLOG)
     if any(row[x] is None for row in rows for x in CHANNEL_EVENTS.names if x not in told):
         raise UnknownEventError(f"table '{table}' has events with null cells: fill or delete them")
