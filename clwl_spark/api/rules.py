@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.cli.route import route_options
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.versions import Versions, versions_of
+from clwl_spark.delta.versions import States, states_of
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Ladder
@@ -28,7 +28,7 @@ class Rules:
 
     lake: Lake
     settings: Settings
-    looked_up: dict[Versions, Semantics] = field(default_factory=dict)
+    looked_up: dict[States, Semantics] = field(default_factory=dict)
 
     def ladder(self, exit_function: str | None, algorithm: str | None = None) -> Ladder:
         """What is asked for, else the settings', else the lake's.
@@ -49,7 +49,7 @@ class Rules:
 
     def own(self) -> Semantics:
         """The lake's semantics, looked up once for each version of its runs."""
-        versions = versions_of(self.lake, [RUNS.name])
+        versions = states_of(self.lake, [RUNS.name])
         if versions is None:
             return semantics_of(self.lake)
         if versions not in self.looked_up:

@@ -80,7 +80,7 @@ def odd_place(folder: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Opened:
-    """A table as it was read, with the state of its log then (`_log_of`)."""
+    """A table as it was read, with the state of its log then (`log_state`)."""
 
     table: DeltaTable
     log: tuple[object, ...]
@@ -129,7 +129,7 @@ def as_of(folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]) -
 
 def _newest(folder: str) -> DeltaTable | None:
     seen = _NEWEST.get(folder)
-    if seen is not None and seen.log and seen.log == _log_of(folder, seen.table.version()):
+    if seen is not None and seen.log and seen.log == log_state(folder, seen.table.version()):
         return seen.table
     table = opened_to_write(folder)
     if table is not None:
@@ -145,7 +145,7 @@ def opened_to_write(folder: str) -> DeltaTable | None:
     """
     if is_store(folder):
         seen = _NEWEST.pop(folder, None)
-        if seen is not None and seen.log and seen.log == _log_of(folder, seen.table.version()):
+        if seen is not None and seen.log and seen.log == log_state(folder, seen.table.version()):
             return seen.table
     return _read(folder, None)
 
@@ -154,7 +154,7 @@ def keep_opened(folder: str, table: DeltaTable) -> None:
     """Let `opened` have a table that was just read, or written to by this object."""
     if len(_NEWEST) >= MOST_KEPT:
         _NEWEST.clear()
-    _NEWEST[folder] = _Opened(table, _log_of(folder, table.version()))
+    _NEWEST[folder] = _Opened(table, log_state(folder, table.version()))
 
 
 def _read(folder: str, version: int | None) -> DeltaTable | None:
@@ -262,7 +262,7 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
     return rows_of(table).to_table().combine_chunks()
 
 
-def _log_of(folder: str, version: int) -> tuple[object, ...]:
+def log_state(folder: str, version: int) -> tuple[object, ...]:
     """What changes when a log does whose newest version this is; () = it is not the newest one."""
     log = joined(folder, LOG)
     newest = fingerprint(joined(log, f"{version:020}.json"))

@@ -1,18 +1,21 @@
 """Which version of each table a lake has, told without Spark: what an answer is worked out from."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.opening import delta_table, has_log
-from clwl_spark.delta.protocol import opened
+from clwl_spark.delta.protocol import log_state, opened
 
 Versions = tuple[tuple[str, int] | None, ...]
 """(Delta's id of the table, version) by table; None = no such table.
 
 The id tells a table from another one that was made at the same place.
 """
+
+States = tuple[tuple[object, ...] | None, ...]
+"""As `Versions`, with what tells the logs of two copies of a table apart."""
 
 
 def versions_of(lake: Lake, tables: Iterable[str]) -> Versions | None:
@@ -32,6 +35,20 @@ def versions_of(lake: Lake, tables: Iterable[str]) -> Versions | None:
         return tuple(_version(lake.path(table)) for table in tables)
     except (DeltaError, OSError):
         return None
+
+
+def states_of(lake: Lake, tables: Sequence[str]) -> States | None:
+    """As `versions_of`, for what is kept while somebody may put another lake in this one's place.
+
+    Copies of a table have its id, and come to the same version by other commits.
+    """
+    versions = versions_of(lake, tables)
+    if versions is None:
+        return None
+    return tuple(
+        found and (*found, *log_state(lake.path(table), found[1]))
+        for table, found in zip(tables, versions, strict=True)
+    )
 
 
 def _version(folder: str) -> tuple[str, int] | None:

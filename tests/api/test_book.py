@@ -1,6 +1,7 @@
 """Explanations at once: the book says what `explain` says, until the lake changes."""
 
 import random
+import shutil
 
 import pytest
 from api.api_worlds import WORLD
@@ -119,10 +120,17 @@ def test_the_second_question_plans_nothing_and_a_changed_lake_is_planned_anew(
     asked.explain("QM1", "ANYTHING", "QM2")
     asked.explain("QM2", "NO.SUCH", via="CLUSTER")
     assert len(plannings) == 1
+    copy = shutil.copytree(lake.root, tmp_path / "copy")
     _, stopped = sender("GATE", "QM1", "STOPPED")
     put_rows(lake, "channel_status", [{"snapshot_id": "S1", "observer": "*", **stopped}])
     assert list(asked.explain("GATE", "Q").routes["dest_qmgr"]) == ["QM2"]
     assert len(plannings) == 2
+    # Back to the copy, and another change: the same tables come to the same versions.
+    shutil.rmtree(lake.root)
+    copy.rename(lake.root)
+    _, stopped = sender("GATE", "QM2", "STOPPED")
+    put_rows(lake, "channel_status", [{"snapshot_id": "S1", "observer": "*", **stopped}])
+    assert list(asked.explain("GATE", "Q").routes["dest_qmgr"]) == ["QM1"]
 
 
 @pytest.mark.parametrize("limit", ["MOST_KNOWN", "MOST_ENDS"])

@@ -16,7 +16,7 @@ from clwl_spark.algorithm.request import Request
 from clwl_spark.algorithm.resolve import Knowledge
 from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.versions import Versions, versions_of
+from clwl_spark.delta.versions import States, states_of
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.intake.splits import spark_hash
@@ -112,11 +112,11 @@ class PlanCache:
         pages: by order of the rules and snapshot_id.
     """
 
-    versions: Versions | None = None
+    versions: States | None = None
     heads: SnapshotCatalog | None = None
     pages: dict[tuple[Semantics, str], Page] = field(default_factory=dict)
 
-    def begin(self, versions: Versions) -> None:
+    def begin(self, versions: States) -> None:
         """Forget all, as the lake's tables have these versions now."""
         self.versions, self.heads = versions, None
         self.pages.clear()
@@ -143,7 +143,7 @@ def explain_by(plan_cache: PlanCache, lake: Lake, request: ExplainRequest) -> Ex
         MissingLakeError: the lake has no snapshots at all.
         UsageError: an unknown word in the request.
     """
-    versions = None if request.exit_function else versions_of(lake, _READ)
+    versions = None if request.exit_function else states_of(lake, _READ)
     if versions is None:
         return explain(lake, request)
     check_words(words_of(request))
