@@ -269,7 +269,7 @@ def _merged(sources: Iterable[_Source]) -> Settings:
             f"{origin.get(key, 'default.toml')}: {name} is {first['input']!r}: {_advice(first)}"
         ) from error
     for name in _EXITS:
-        _refuse_module(settings, name, origin[name])
+        refuse_module(settings, name, origin[name])
     for name in _URIS:
         place = getattr(settings, name)
         if has_credentials(place):
@@ -286,7 +286,7 @@ def _put_over(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whate
     return {**before, **(_spark_settings(value) if key == "spark" else value)}
 
 
-def _refuse_module(settings: Settings, name: str, origin: str) -> None:
+def refuse_module(settings: Settings, name: str, origin: str) -> None:
     """Refuse an exit whose module `allowed_modules` does not name."""
     module = str(getattr(settings, name)).partition(":")[0]
     allowed = settings.allowed_modules

@@ -11,7 +11,7 @@ from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.run import RouteOptions
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.settings import Settings
+from clwl_spark.settings import Settings, refuse_module
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.tables import RUNS
 
@@ -39,13 +39,20 @@ class Rules:
         wanted = self.settings.wanted
         if algorithm:
             wanted = replace(wanted, algorithm=known_algorithm(algorithm))
-        reference = self.settings.exit if exit_function is None else exit_function
-        return Ladder(wanted.or_those(self.own()), load_exit(reference))
+        loaded = load_exit(self._with(exit_function).exit)
+        return Ladder(wanted.or_those(self.own()), loaded)
 
     def options(self, exit_function: str | None) -> RouteOptions:
         """How the lake is routed."""
-        options = route_options(self.settings)
-        return options if exit_function is None else replace(options, exit_function=exit_function)
+        return route_options(self._with(exit_function))
+
+    def _with(self, exit_function: str | None) -> Settings:
+        """The settings with the exit that is asked for, if `allowed_modules` names its module."""
+        if exit_function is None:
+            return self.settings
+        settings = self.settings.model_copy(update={"exit": exit_function})
+        refuse_module(settings, "exit", "exit_function")
+        return settings
 
     def own(self) -> Semantics:
         """The lake's semantics, looked up once for each version of its runs."""

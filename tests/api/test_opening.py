@@ -29,6 +29,15 @@ def test_a_setting_of_none_is_not_given_and_a_tuple_is_a_list(sessions, tmp_path
     assert sessions == ["started"]
 
 
+@pytest.mark.usefixtures("sessions")
+def test_the_exit_of_a_question_has_to_be_in_an_allowed_module(tmp_path):
+    lake = cw.lake(tmp_path, settings={"allowed_modules": ["ours"]})
+    other = "clwl_spark.rules.exit_examples:prefer_qmgr:QM2"
+    for ask in (lake.route, lake.sweep):
+        with pytest.raises(UsageError, match="the setting allowed_modules does not name"):
+            ask(exit_function=other)
+
+
 def test_a_lake_has_one_place():
     with pytest.raises(UsageError, match="where is the lake"):
         cw.lake()
