@@ -5,8 +5,8 @@ One decides a request
 - CLWLUSEQ, which may keep its rule from acting, if a candidate that has it set is local;
 - CLWLMRUC, if a choice has more remote routes than that;
 - CLWLWGHT, if the routes of a choice that get messages do not all have the same 1000 div CLWLWGHT;
-- DEFBIND, of puts that leave it to the queue, if an instance that has it set decided the binding
-  and there are several routes.
+- DEFBIND, of puts that leave it to the queue, if an instance or an alias on the way that has it
+  set decided the binding and there are several routes.
 
 Source: SEMANTICS 4, 5; MQSC reference.
 """
@@ -186,13 +186,12 @@ def _by_weight(met: _Met) -> DataFrame:
 
 
 def _by_binding(met: _Met) -> DataFrame:
-    """Requests with several routes whose binding is not MQ's default, of objects that have it."""
+    """Requests with several routes whose binding is not MQ's default, whichever object says so."""
     used = _routes(met.base).where(F.col(SHARE) > 0)
     routes = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count(F.lit(1)).alias("routes"))
     usual = DEFAULTS["queues"][c.DEFBIND]
     unlike = met.base.plans.where(F.col(c.BIND_DEFAULT) != F.lit(usual)).select(c.PLAN_ID)
-    several = routes.where("routes > 1").join(unlike, c.PLAN_ID)
-    return several.join(met.touched.select(c.PLAN_ID), c.PLAN_ID, "left_semi")
+    return routes.where("routes > 1").join(unlike, c.PLAN_ID)
 
 
 def _routes(base: Base) -> DataFrame:
