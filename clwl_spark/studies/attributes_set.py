@@ -2,6 +2,7 @@
 
 One decides a request
 - of a rule, if a candidate has it set and the rule took a candidate of the request away;
+- PUT(DISABLED) also if the put fails by it before there is a choice;
 - CLWLUSEQ, which may keep its rule from acting, if a candidate that has it set is local;
 - CLWLMRUC, if a choice has more remote routes than that;
 - CLWLWGHT, if the routes of a choice that get messages do not all have the same 1000 div CLWLWGHT;
@@ -18,7 +19,7 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import LARGEST_STEP
+from clwl_spark.mq.vocabulary import LARGEST_STEP, Reason
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, Topology, own_qmgrs
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
@@ -154,6 +155,12 @@ def _by_rules(*rules: int) -> Decides:
     return decided
 
 
+def _by_disabled_puts(met: _Met) -> DataFrame:
+    """Requests that lose a candidate by it, or that end at a definition of their queue manager."""
+    ended = met.base.plans.where(F.col(c.REASON) == Reason.PUT_INHIBITED.value)
+    return _by_rules(5)(met).select(c.PLAN_ID).union(ended.select(c.PLAN_ID))
+
+
 def _by_locality(met: _Met) -> DataFrame:
     return met.touched.where(c.IS_LOCAL)
 
@@ -202,7 +209,7 @@ def _routes(base: Base) -> DataFrame:
 _ATTRIBUTES: Final = (
     _Attribute("CLWLRANK of channels", "cluster_channels", c.CLWLRANK, _by_rules(3)),
     _Attribute("CLWLRANK of queues", "queues", c.CLWLRANK, _by_rules(3, 4)),
-    _Attribute("PUT(DISABLED)", "queues", c.PUT_ENABLED, _by_rules(5)),
+    _Attribute("PUT(DISABLED)", "queues", c.PUT_ENABLED, _by_disabled_puts),
     _Attribute("CLWLUSEQ of queues", "queues", c.CLWLUSEQ, _by_locality),
     _Attribute("SUSPEND QMGR", "cluster_channels", c.SUSPENDED, _by_rules(7)),
     _Attribute("NETPRTY", "cluster_channels", c.NETPRTY, _by_rules(12)),

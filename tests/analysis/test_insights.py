@@ -69,9 +69,10 @@ COUNTED = (
     queue("QM4", "FREE", "K", defbind="NOTFIXED"),
     # Of QM3's own, and no candidate of any put.
     queue("QM3", "LOOSE", "", qtype="QALIAS", target="WIDE", defbind="NOTFIXED"),
+    queue("QM3", "SHUT", "", qtype="QALIAS", target="WIDE", put_enabled=False),
 )
 COUNTED_PUTS = {("APP", "WIDE"): 20, ("APP", "NARROW"): 10, ("APP", "FREE"): 4,
-                ("SMALL", "FREE"): 12, ("QM3", "LOOSE"): 6}  # fmt: skip
+                ("SMALL", "FREE"): 12, ("QM3", "LOOSE"): 6, ("QM3", "SHUT"): 3}  # fmt: skip
 
 
 def insights_of(spark, root, world, counts):
@@ -143,7 +144,12 @@ def test_views_that_differ_are_counted_by_observer(found):
 def test_recent_use_weights_and_binding_are_among_the_attributes(counted):
     idle = {row["attribute"]: row for row in counted.idle}
     decided = {name: (row["set_on"], row["messages_decided"]) for name, row in idle.items()}
-    assert decided == {"CLWLMRUC": (1, 12), "CLWLWGHT": (1, 4), "DEFBIND": (3, 10)}
+    assert decided == {
+        "CLWLMRUC": (1, 12),
+        "CLWLWGHT": (1, 4),
+        "DEFBIND": (3, 10),
+        "PUT(DISABLED)": (1, 3),
+    }
 
 
 def test_recent_use_decides_where_there_are_more_routes_than_it_leaves(counted):
