@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import pyarrow as pa
 from deltalake.exceptions import DeltaError
-from pyspark.sql import DataFrame
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
@@ -53,6 +52,7 @@ from clwl_spark.routing.state.memory_table import (
     damaged_memories,
     memories_in,
     memory_rows,
+    rows_before,
 )
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import apart
@@ -235,7 +235,7 @@ def _with_memory(lake: Lake, run: Run) -> Run:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
     try:
-        table = _rows_as_of(lake, run.memory_version)
+        table = rows_before(lake, run)
     except _GONE as error:
         raise _unknown(run, "files of the memory before it are gone") from error
     batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
@@ -280,15 +280,10 @@ def _refuse_other(lake: Lake, run: Run, again: RoutedAgain) -> None:
 def _rows_after(lake: Lake, run: Run) -> pa.Table:
     """Table `router_memory` before later batches replaced the run's rows; else as it is."""
     if imported_before(lake) <= run.batch_id < remembered_batch(lake):
-        version = run_of_batch(lake, run.batch_id + 1).memory_version
+        following = run_of_batch(lake, run.batch_id + 1)
         with suppress(*_GONE):
-            return _rows_as_of(lake, version)
+            return rows_before(lake, following)
     return current_rows(lake)
-
-
-def _rows_as_of(lake: Lake, version: int) -> pa.Table:
-    rows = lake.rows_as_of(ROUTER_MEMORY.name, version)
-    return rows.toArrow() if isinstance(rows, DataFrame) else rows
 
 
 def _counts(summary: Any) -> Mapping[str, Any]:  # noqa: ANN401

@@ -46,9 +46,13 @@ def memories_before(lake: Lake, run: Run) -> dict[str, bytes]:
     Raises:
         LakeStateError: a row was written by a version of this package that is not known.
     """
+    return memories_in(rows_before(lake, run))
+
+
+def rows_before(lake: Lake, run: Run) -> pa.Table:
+    """The rows of the table before the run's batch."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
-    table = rows.toArrow() if isinstance(rows, DataFrame) else rows
-    return memories_in(table)
+    return rows.toArrow() if isinstance(rows, DataFrame) else rows
 
 
 def current_rows(lake: Lake) -> pa.Table:
