@@ -91,6 +91,7 @@ def _headline(found: Incident, lost: int) -> str:
     waits = sum(x.of_object for x in found.waiting if x.is_down)
     start = f"{found.object_name} since {found.since}: "
     if failing := {x.reason_after for x in found.puts} - {0}:
+        start += "" if all(x.reason_after for x in found.puts) else "some "
         start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
     if not lost and not waits:
         return f"{start}no way is lost, and nothing waits for a channel that is down"
