@@ -4,7 +4,7 @@ import re
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-_URI: Final = re.compile(r"\w[\w+.-]+:")
+_URI: Final = re.compile(r"\w[\w+.-]+:/")
 _SCHEMES: Final = {
     "s3": "s3",
     "s3a": "s3",

@@ -20,6 +20,7 @@ PLANTED = "Pl4nted/Se+cret"
         ("/data/lake", "", False),
         ("build/lake", "", False),
         ("s3", "", False),
+        ("lake-2026-09-14T06:00", "", False),
         ("s3://bucket/lake", "s3", True),
         ("s3a://bucket/lake", "s3", True),
         ("S3://bucket", "s3", True),
