@@ -10,6 +10,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.api.rules import Rules, known_algorithm
 from clwl_spark.api.shown import frame_of
 from clwl_spark.cli.report import write_report
+from clwl_spark.cli.shared_options import path_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.running import ask, prepared
@@ -93,9 +94,9 @@ def report_of(rules: Rules, out: str | Path) -> Path:
     """The file of the report, written into a folder, which is made if need be.
 
     Raises:
-        UsageError: the folder cannot be made.
+        UsageError: the folder cannot be made, or is a URI.
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    file, _, _ = write_report(rules.lake, Path(out), rules.options(None))
+    file, _, _ = write_report(rules.lake, path_of(out), rules.options(None))
     return file

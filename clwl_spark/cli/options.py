@@ -9,6 +9,8 @@ from typing import Annotated, Any, get_type_hints
 
 import typer
 
+from clwl_spark.cli.shared_options import path_of
+
 _PLACE = "Where the tables are"
 _OUTPUT = "Output"
 
@@ -101,7 +103,7 @@ def with_options(command: Callable[..., int]) -> Callable[..., int]:
 
     def call(**words: Any) -> int:  # noqa: ANN401  (whatever the fields' types are)
         given = {
-            name: record(**{x.name: words[x.name] for x in fields(record)})
+            name: record(**{x.name: _checked(words[x.name]) for x in fields(record)})
             for name, record in records.items()
         }
         return command(**given)
@@ -111,6 +113,13 @@ def with_options(command: Callable[..., int]) -> Callable[..., int]:
     call.__annotations__ = {**types, "return": int}
     call.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     return call
+
+
+def _checked(value: object) -> object:
+    """An option's value, whose paths are of this machine."""
+    if isinstance(value, list):
+        return [_checked(x) for x in value]
+    return path_of(value) if isinstance(value, Path) else value
 
 
 def _unwrapped(text: str) -> str:

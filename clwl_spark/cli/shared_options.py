@@ -8,6 +8,7 @@ import typer
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.storage.places import is_uri
 
 Snapshot = Annotated[
     str | None, typer.Option("--snapshot", metavar="ID", help="Default: the last valid snapshot.")
@@ -56,13 +57,18 @@ def not_blank(value: str | None) -> str | None:
 
 
 def path_of(word: str | Path) -> Path:
-    """A path to read; an empty text would be the current folder, with all that is below it.
+    """A path of this machine; an empty text would be the current folder, a URI one called `s3:`.
 
     Raises:
-        UsageError: it is empty, as a shell's variable that is not set.
+        UsageError: it is empty, as a shell's variable that is not set, or a URI.
     """
     if word == "":
         raise UsageError("an empty text names no file: give a path, or . for the current folder")
+    if is_uri(str(word)):
+        raise UsageError(
+            f"{str(word).partition(':')[0]}://… is a URI, but files that are no tables of the lake "
+            "are read and written on this machine: give a path, and copy them yourself"
+        )
     return Path(word)
 
 
