@@ -163,9 +163,10 @@ def test_what_cannot_be_exported_is_said(moving: Moving, fresh: World, tmp_path:
 
 
 def test_the_commands_say_what_they_moved(
-    capsys: Any, moving: Moving, fresh: World, tmp_path: Path
+    capsys: Any, moving: Moving, fresh: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    file = str(tmp_path / "memory.parquet")
+    monkeypatch.chdir(tmp_path)
+    file = "memory-06:00.parquet"
     assert main(["state", "export", file, "--lake", moving.lake.root]) == 0
     assert "written to" in capsys.readouterr().out
     words = ["state", "import", file, "--lake", fresh.lake.root]

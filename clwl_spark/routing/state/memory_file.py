@@ -71,7 +71,7 @@ def export_memory(lake: Lake, file: Path) -> Moved:
     run = after(last)
     said = {"format": _FORMAT, **run.semantics.to_json(), "buckets": run.buckets}
     try:
-        pq.write_table(rows.replace_schema_metadata({_META: json.dumps(said)}), file)
+        pq.write_table(rows.replace_schema_metadata({_META: json.dumps(said)}), file.absolute())
     except OSError as error:
         raise UsageError(f"{file} cannot be written ({error.strerror}): name another") from error
     return Moved(str(file), **run.semantics.to_json(), queue_managers=rows.num_rows)
@@ -147,7 +147,7 @@ def _read(file: Path) -> tuple[pa.Table, dict[str, Any]]:
         InputError: it is none of `export_memory`, or of another version of the package.
     """
     try:
-        table = pq.read_table(file)
+        table = pq.read_table(file.absolute())
         said = json.loads((table.schema.metadata or {})[_META])
     except (OSError, pa.ArrowException, KeyError, ValueError) as error:
         raise _no_memory(file) from error
