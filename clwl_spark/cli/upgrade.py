@@ -9,6 +9,7 @@ from clwl_spark.cli.commands.upgrade import UpgradeWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import at_work
+from clwl_spark.errors import MissingLakeError
 from clwl_spark.routing.maintenance.creation import upgrade_tables
 from clwl_spark.tables import SNAPSHOTS
 
@@ -17,6 +18,8 @@ def run(common: Common, options: UpgradeWords) -> int:
     """Upgrade the tables, or tell what would be done, and return the exit code."""
     with at_work("upgrade", common, needs=SNAPSHOTS.name, reads=()) as work:
         found = upgrade_tables(work.lake, dry_run=options.dry_run)
+        if not found:
+            raise MissingLakeError(SNAPSHOTS.name, f"lake {work.lake.root}")
         lacking = [x for x in found if x.columns or x.checks]
         said = {"lake": work.lake.root, "dry_run": options.dry_run, "there": len(found)}
         structlog.get_logger().info("upgraded", **said, changed=len(lacking))

@@ -130,6 +130,7 @@ def test_texts_are_ingested(two, tmp_path):
     assert len(files_in(f"{lake}/queues/_delta_log")) >= 2
     delete_folder(lake)
     assert tables_of(lake) == set()
+    assert main(["upgrade", "--lake", lake]) == 2
 
 
 def maintained(lake, capsys):
