@@ -4,7 +4,7 @@ import os
 import re
 import shutil
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -28,6 +28,7 @@ _OF_STORE: Final = re.compile(
 """What those say who are told by an object store that it will not, or by nobody that it does."""
 _LATE: Final = re.compile(r"performing PUT \S+ in \S+ - .*(timed out|kind: Timeout)", re.DOTALL)
 _COLOUR: Final = re.compile(r"\x1b\[\d+m")
+_CODE: Final = re.compile(r"Code>(\w+)<")
 _AT_ONCE: Final = 16
 """Requests for small files that are under way together."""
 
@@ -324,10 +325,10 @@ def store_error(place: str, error: Exception) -> StorageError:
 
 
 def _first_line(text: str) -> str:
-    """What an error says, without the debug text and the document that stores add."""
-    lines: Iterable[str] = _COLOUR.sub("", text).partition("Debug source")[0].splitlines()
-    said = [x.strip() for x in lines if x.strip() and "<" not in x]
-    return " ".join(said[:4])[:700]
+    """What an error says, without the debug text; of the document that stores add, its code."""
+    words, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
+    said = [x.strip() for x in words.splitlines() if x.strip()]
+    return " ".join([*said[:4], *_CODE.findall(document)[:1]])[:700]
 
 
 def _refusals() -> tuple[type[Exception], ...]:

@@ -9,6 +9,7 @@ from clwl_spark.errors import SettingsError
 from clwl_spark.logs import LogFormat, Loudness, configure_logs, structlog
 from clwl_spark.settings import read_settings
 from clwl_spark.storage import places
+from clwl_spark.storage.files import store_error
 from clwl_spark.storage.secrets import HIDDEN, without_secrets
 
 PLANTED = "Pl4nted/Se+cret"
@@ -99,6 +100,15 @@ def test_what_is_written_as_a_secret_is_not_said(text):
 )
 def test_all_else_is_said_as_it_is(text):
     assert without_secrets(text) == text
+
+
+def test_a_refusal_says_why_without_the_document_of_the_store():
+    error = OSError(
+        'Error performing PUT http://host/b/x - 403 Forbidden: <?xml version="1.0"?>\n'
+        "<Error><Code>AccessDenied</Code><StringToSign>one\ntwo</StringToSign></Error>"
+    )
+    said = str(store_error("s3://b/x", error))
+    assert "(Error performing PUT http://host/b/x - 403 Forbidden: AccessDenied)" in said
 
 
 def test_the_environment_s_secrets_are_in_no_log_line(monkeypatch, capsys):
