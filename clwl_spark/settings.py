@@ -27,7 +27,7 @@ from clwl_spark.errors import SettingsError, UsageError, did_you_mean
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.small_files import read_toml
 from clwl_spark.storage.access import Storage
-from clwl_spark.storage.places import has_credentials, is_store, parts_of
+from clwl_spark.storage.places import has_credentials, is_store, parts_of, tidied
 
 _UNITS: Final = {
     "ms": timedelta(milliseconds=1),
@@ -276,7 +276,7 @@ def _merged(sources: Iterable[_Source]) -> Settings:
             raise SettingsError(f"{origin[name]}: {name} has credentials in its URI: {_ELSEWHERE}")
         if is_store(place) and parts_of(place)[0].endswith("://"):
             raise SettingsError(f"{origin[name]}: {place} names no bucket: give it after the ://")
-    return settings
+    return settings.model_copy(update={x: tidied(getattr(settings, x)) for x in _URIS})
 
 
 def _put_over(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whatever TOML has)

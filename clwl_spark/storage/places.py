@@ -1,5 +1,6 @@
 """Names of places: folders of this machine, URIs of object stores, and other URIs."""
 
+import posixpath
 import re
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -47,6 +48,14 @@ def joined(folder: str, *names: str) -> str:
 def absolute(folder: str) -> str:
     """A folder in full; a URI is."""
     return folder if is_uri(folder) else str(Path(folder).absolute())
+
+
+def tidied(place: str) -> str:
+    """A place in an object store without `//`, `.` and `..`, which no store knows; others stay."""
+    if not is_store(place):
+        return place
+    root, below = parts_of(place)
+    return root + posixpath.normpath(f"/{below}").rstrip("/")
 
 
 def name_of(place: str) -> str:

@@ -48,6 +48,11 @@ def test_places_below_a_place():
     assert places.is_plain_uri("abfss://c@a.dfs.core.windows.net/x-1/y=2")
 
 
+def test_slashes_and_dots_mean_what_they_do_in_a_folder():
+    assert read_settings(options={"lake": "s3://b//x//y/./lake/"}).lake == "s3://b/x/y/lake"
+    assert read_settings(options={"lake": "s3://b/"}).lake == "s3://b"
+
+
 @pytest.mark.parametrize("lake", ["s3://", "s3:///lake", "gs:///"])
 def test_a_uri_without_its_bucket_is_refused(lake):
     with pytest.raises(SettingsError, match="names no bucket"):
