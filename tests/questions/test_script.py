@@ -64,6 +64,8 @@ def test_without_a_folder_the_tables_are_the_readers():
 def test_a_uri_is_left_to_duckdb():
     script = question_script(question_named("set-aside"), "s3://bucket/lake/")
     assert "delta_scan('s3://bucket/lake/rejected_messages')" in script
+    script = question_script(question_named("unused-queues"), "s3://bucket/lake/")
+    assert "-- If this lake has a timeline" in script
 
 
 def test_all_views_are_printed():

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.present.questions.texts import Question, View, all_views, tables_of, views_of
+from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
 
 _LINE: Final = 98
@@ -66,10 +67,12 @@ def _sources(tables: Iterable[str], lake: str) -> list[str]:
 def _partial(tables: Iterable[str], lake: str) -> list[str]:
     """What to know where the lake has snapshots that are stored as changes of the one before."""
     content = {x.name for x in SNAPSHOT_CONTENT}
-    if not content.intersection(tables) or not _is_there(lake, SNAPSHOT_CHANGES.name):
+    may_have = is_uri(lake) or _is_there(lake, SNAPSHOT_CHANGES.name)
+    if not content.intersection(tables) or not may_have:
         return []
+    has = "If this lake has a timeline" if is_uri(lake) else "This lake has a timeline"
     return _remark(
-        "This lake has a timeline: of its later snapshots the tables of the topology have no rows, "
+        f"{has}: of its later snapshots the tables of the topology have no rows, "
         f"as {SNAPSHOT_CHANGES.name} has what changed. Ask by `clwl ask`, which puts them together."
     )
 
