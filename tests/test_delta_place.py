@@ -4,6 +4,7 @@ import pytest
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.place import LakePlace, name_in_catalog, name_of_folder
+from clwl_spark.delta.protocol import opened
 from clwl_spark.errors import EngineError, LakeStateError, UsageError
 from clwl_spark.tables import RUNS
 
@@ -21,6 +22,12 @@ def test_slashes_at_the_end_of_a_lake_change_no_name(spark, root, end):
 def test_checkpoints_are_where_the_setting_says(spark, root, in_catalog):
     place = LakePlace(spark, root, in_catalog, checkpoints="s3://other/points/")
     assert place.checkpoint_root == "s3://other/points"
+
+
+def test_a_relative_folder_may_have_a_colon(spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Lake(spark, str(tmp_path / "lake-06:00")).create([RUNS])
+    assert opened("lake-06:00/runs") is not None
 
 
 def test_a_catalog_has_no_folder_for_checkpoints_and_names_the_setting(spark):

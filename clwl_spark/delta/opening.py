@@ -10,7 +10,7 @@ from clwl_spark.delta.creation import LOG
 from clwl_spark.errors import StorageError
 from clwl_spark.storage import access
 from clwl_spark.storage.files import is_file, refusal
-from clwl_spark.storage.places import is_store, joined, name_of
+from clwl_spark.storage.places import absolute, is_store, joined, name_of
 
 _LAST_CHECKPOINT: Final = "_last_checkpoint"
 _WAITS: Final = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2)
@@ -38,7 +38,7 @@ def delta_table(folder: str, version: int | None = None) -> DeltaTable:
         StorageError: the store does not answer, or refuses; or its listing lags.
     """
     if not is_store(folder):
-        return DeltaTable(folder, version=version)
+        return DeltaTable(absolute(folder), version=version)  # a colon would make it a URI
     table = _of_store(folder, version)
     return table if version is not None else _settled(folder, table)
 
