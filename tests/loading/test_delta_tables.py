@@ -53,6 +53,12 @@ def test_what_is_loaded_between_moments_is_not_loaded_again(lake, puts, load, fi
     assert lake.read("messages").count() == here + 1
 
 
+def test_a_relative_folder_may_have_a_colon(tmp_path, load, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    append(tmp_path / "puts-08:00", 0, "A", "B")
+    assert load("puts-08:00")["rows"]["messages"] == 2
+
+
 def test_after_all_was_loaded_bounds_give_nothing_again(puts, load):
     append(puts, 0, "A", "B")
     assert load(puts.parent)["rows"]["messages"] == 2

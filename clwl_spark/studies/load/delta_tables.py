@@ -55,7 +55,7 @@ def table_of(folder: Path, known: Known, options: LoadOptions) -> LoadFile | Non
     """
     name = str(folder)
     try:
-        table = DeltaTable(name)
+        table = DeltaTable(folder.absolute())  # a colon would make it a URI
         size, bounds = table.version() + 1, options.bounds.name
         contents = {x: _content(table, x) for x in range(1, size + 1)}
         start = max((x for x, y in contents.items() if known.has(y, x, bounds)), default=0)
