@@ -16,6 +16,7 @@ import structlog
 from pyspark.errors import PySparkException
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.versions import states_of
 from clwl_spark.errors import LakeStateError
 from clwl_spark.logs import OnProgress
 from clwl_spark.planning.plans import Ladder
@@ -296,7 +297,8 @@ def follow(
     facts_cache = FactsCache()
     with workers() as pool:
         while not stop():
-            version = lake.version("messages")
+            # The number alone may be that of a table which was here before.
+            version = states_of(lake, ["messages"]) or lake.version("messages")
             if version != routed_version:
                 summary = _route(lake, options, progress, facts_cache, pool)
                 routed_version = version

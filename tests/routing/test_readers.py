@@ -1,5 +1,8 @@
 """The tables outside Spark, in a catalog, and as others write them."""
 
+import itertools
+import shutil
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -192,3 +195,27 @@ def test_what_was_planned_is_not_planned_again_while_following(
         found, expected = (sorted(map(str, x.read(name).collect())) for x in (followed, single))
         assert found == expected
     assert planned == [1, 1]
+
+
+def _followed(lake: Lake) -> Iterator[int]:
+    """The messages of each batch, until nothing has come for some polls."""
+    asked = itertools.count()
+    for summary in follow(lake, RouteOptions(), 0, lambda: next(asked) > 20):
+        yield summary.messages
+
+
+def test_following_sees_messages_that_were_made_anew_or_are_gone(
+    spark: SparkSession, tmp_path: Path
+) -> None:
+    lake = Lake(spark, str(tmp_path))
+    _fill(lake)
+    batches = _followed(lake)
+    assert next(batches) == 8
+    version = lake.version("messages")
+    shutil.rmtree(lake.path("messages"))
+    lake.create([MESSAGES])
+    put_rows(lake, "messages", _messages(11))
+    assert (lake.version("messages"), next(batches)) == (version, 3)
+    shutil.rmtree(lake.path("messages"))
+    with pytest.raises(MissingLakeError, match="no table 'messages'"):
+        next(batches)
