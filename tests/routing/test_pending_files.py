@@ -182,3 +182,12 @@ def test_a_file_that_the_table_has_given_up_is_not_missed(lake):
     assert "is gone" in str(unreadable_messages(lake, reads=False))
     DeltaTable(lake.path("messages")).repair()
     assert unreadable_messages(lake, reads=True) is None
+
+
+def test_rows_taken_from_among_others_leave_no_file_for_each_batch(lake: Lake) -> None:
+    run = replace(FIRST_RUN, batch_id=1, taken=replace(newest(lake), version=UNKNOWN))
+    write(lake, "messages", THREE)
+    assert pending(lake, run) == [THREE]
+    write(lake, "messages", FOUR)
+    assert sorted(pending(lake, run)) == [THREE, FOUR]
+    assert len([*Path(lake.root).glob("*.parquet")]) == 1

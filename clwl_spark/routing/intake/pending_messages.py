@@ -8,7 +8,6 @@ routed changes nothing.
 Source: SEMANTICS C2, C3.
 """
 
-import uuid
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -64,7 +63,7 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> Pending | None:
     Args:
         lake: in folders of this machine.
         run: that has begun, or that is gone on with.
-        scratch: folder for rows that have to be taken from among others.
+        scratch: folder for rows that have to be taken from among others, until the next call.
 
     Returns:
         They; None where only Spark can tell.
@@ -174,7 +173,7 @@ def _unrouted(asked: _Asked, among: Files, taken: Files, *, rewritten: bool = Fa
     rows = pa.concat_tables([_plain(x) for x, _ in among], promote_options="permissive")
     if not len(new):
         return []
-    file = asked.scratch / f"{uuid.uuid4().hex}.parquet"
+    file = asked.scratch / "unrouted.parquet"
     pq.write_table(rows.take(new.combine_chunks()), file)
     return [(str(file), len(new))]
 
