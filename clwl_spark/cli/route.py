@@ -2,7 +2,7 @@
 
 import signal
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -40,6 +40,8 @@ _ROWS_TO_COMPILE_FOR: Final = 70_000_000
 _COUNTS: Final = ("messages", "outcomes", "rejected", "out_of_order")
 _OF_HOPS: Final = (HOPS.name, HOP_BATCHES.name)
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
+_Passed = tuple[str, str | None]
+"""A snapshot that is quarantined, and the one that is used instead."""
 
 
 def run(common: Common, options: RouteWords) -> int:
@@ -128,7 +130,8 @@ def _once(work: Work, hops: int) -> int:
     _log(summary)
     figures = hop_figures(work.lake) if hops else []
     document = summary.to_json() | ({"hops": figures} if hops else {})
-    work.screen.document(document | {"quarantined": _tell_quarantined(work)})
+    quarantined = [{"snapshot_id": x, "used": used} for x, used in _tell_quarantined(work)]
+    work.screen.document(document | {"quarantined": quarantined})
     work.screen.show(
         summary_table(summary),
         *([hops_table(figures)] if hops else []),
@@ -137,24 +140,24 @@ def _once(work: Work, hops: int) -> int:
     return 0
 
 
-def _tell_quarantined(work: Work) -> list[dict[str, str | None]]:
-    """Say which newer snapshots a gate keeps away, and what routing goes on with."""
+def _tell_quarantined(work: Work, told: Sequence[_Passed] = ()) -> list[_Passed]:
+    """Say which newer snapshots a gate keeps away, and what routing goes on with; each once."""
     is_there = work.lake.exists(SNAPSHOTS.name)
     found = snapshot_catalog(work.lake).passed_over() if is_there else []
-    for snapshot_id, used in found:
+    for snapshot_id, used in (x for x in found if x not in told):
         structlog.get_logger().warning("quarantined", snapshot_id=snapshot_id, used=used)
         instead = f"routing goes on with {used}" if used else "no valid one is in force before it"
         work.screen.show(
             Text(f"Snapshot {snapshot_id} is QUARANTINED, {instead} (why: clwl validate --explain)")
         )
-    return [{"snapshot_id": snapshot_id, "used": used} for snapshot_id, used in found]
+    return found
 
 
 def _follow(work: Work, hops: int) -> int:
     """Route what comes, until a signal; a table or log line per run, the totals at the end."""
     totals: dict[str, Any] = {"runs": 0, **dict.fromkeys(_COUNTS, 0)}
     options = route_options(work.settings)
-    _tell_quarantined(work)
+    told = _tell_quarantined(work)
     with _stopped_by_signals() as stopped, work.screen.progress("route") as tell:
         if hops:
             follow_messages(work.lake, options, hops, tell)
@@ -169,6 +172,7 @@ def _follow(work: Work, hops: int) -> int:
             if hops:
                 follow_messages(work.lake, options, hops, tell)
             _log(summary)
+            told = _tell_quarantined(work, told)
             work.screen.show(summary_table(summary))
             totals["runs"] += 1
             for name in _COUNTS:

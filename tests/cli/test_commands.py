@@ -96,6 +96,21 @@ def test_following_ends_after_the_batch_in_hand(capsys, lake, monkeypatch):
     assert (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)) == before
 
 
+def test_following_tells_once_of_a_snapshot_quarantined_meanwhile(
+    capsys, spark, tmp_path, monkeypatch
+):
+    lake = Lake(spark, str(tmp_path))
+    lake.create([SNAPSHOTS])
+
+    def follow(*_, **__):
+        put_rows(lake, "snapshots", [{"snapshot_id": "night", "status": "QUARANTINED"}])
+        yield from (RunSummary("one"), RunSummary("two"))
+
+    monkeypatch.setattr(route_command, "follow", follow)
+    assert main(["route", "--lake", lake.root, "--follow"]) == 0
+    assert capsys.readouterr().out.count("Snapshot night is QUARANTINED") == 1
+
+
 @pytest.mark.usefixtures("spark")
 def test_a_folder_without_messages_is_bad_input(capsys, tmp_path):
     assert main(["route", "--lake", str(tmp_path)]) == 2
