@@ -15,6 +15,7 @@ import structlog
 
 from clwl_spark.delta.files import newest_version
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.used import Used, noted
 from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import TABLES
 
@@ -34,19 +35,20 @@ def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]
     Args:
         command: the job's name.
         lake: whose tables they are.
-        reads: names of the tables whose rows it reads.
+        reads: names of the tables whose rows it is going to read; the end tells of more.
 
     Raises:
         ImportError: the client is not installed.
     """
     told = _Told(command, lake, tuple(dict.fromkeys(reads)))
     told.start()
-    try:
-        yield
-    except BaseException:
-        told.end("FAIL")
-        raise
-    told.end("COMPLETE")
+    with noted() as used:
+        try:
+            yield
+        except BaseException:
+            told.end("FAIL", used)
+            raise
+    told.end("COMPLETE", used)
 
 
 class _Told:
@@ -64,15 +66,18 @@ class _Told:
         self._before = _versions(lake)
 
     def start(self) -> None:
-        self._emit("START", ())
+        self._emit("START", self._reads, ())
 
-    def end(self, state: str) -> None:
-        after = _versions(self._lake)
-        written = [x for x, version in after.items() if version != self._before[x]]
-        self._emit(state, written)
+    def end(self, state: str, used: Used) -> None:
+        lake, after = self._lake, _versions(self._lake)
+        new = [x for x, version in after.items() if version != self._before.get(x)]
+        # Spark's commits are not told from those of other writers.
+        written = [x for x in new if not lake.is_embedded or lake.path(x) in used.written]
+        read = [x for x in after if lake.is_here and lake.path(x) in used.read]
+        self._emit(state, dict.fromkeys([*self._reads, *read]), written)
         self._client.close()
 
-    def _emit(self, state: str, written: Iterable[str]) -> None:
+    def _emit(self, state: str, read: Iterable[str], written: Iterable[str]) -> None:
         from openlineage.client import event_v2 as ol  # noqa: PLC0415
 
         kind: RunState = ol.RunState[state]
@@ -82,7 +87,7 @@ class _Told:
             run=ol.Run(runId=self._run_id),
             job=ol.Job(namespace=_NAMESPACE, name=self._job),
             producer=_PRODUCER + importlib.metadata.version("clwl-spark"),
-            inputs=[ol.InputDataset(*_named(self._lake, x)) for x in self._reads if self._is(x)],
+            inputs=[ol.InputDataset(*_named(self._lake, x)) for x in read if self._is(x)],
             outputs=[ol.OutputDataset(*_named(self._lake, x)) for x in written],
         )
         try:
@@ -93,14 +98,17 @@ class _Told:
 
     def _is(self, table: str) -> bool:
         """Whether a table is there; of a catalog's one that is read, it is taken for granted."""
-        return not self._lake.is_here or self._before[table] is not None
+        return not self._lake.is_here or self._before.get(table) is not None
 
 
 def _versions(lake: Lake) -> Mapping[str, int | None]:
-    """The newest version of each table; None = it is not there, or in a catalog."""
+    """The newest version of each table, those of hops too; None = not there, or in a catalog."""
+    from clwl_spark.routing.hops.lakes import later_hops  # noqa: PLC0415  (all of routing)
+
     if not lake.is_here:
         return dict.fromkeys(TABLES)
-    return {x: newest_version(lake.path(x)) for x in TABLES}
+    names = dict.fromkeys(here.name_of(x) for here in (lake, *later_hops(lake)) for x in TABLES)
+    return {x: newest_version(lake.path(x)) for x in names}
 
 
 def _named(lake: Lake, table: str) -> tuple[str, str]:

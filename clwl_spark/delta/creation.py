@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from clwl_spark.delta.used import note_written
 from clwl_spark.errors import CannotWriteError, is_full_disk
 from clwl_spark.storage.files import is_file, write_new
 from clwl_spark.storage.places import is_store, joined
@@ -138,6 +139,7 @@ def create_in_folder(folder: str, table: Table) -> bool:
     first = joined(folder, LOG, _FIRST)
     if is_file(first) if is_store(folder) else not _is_blank(Path(folder)):
         return False
+    note_written(folder)
     try:
         write_new(first, "".join(f"{json.dumps(x)}\n" for x in _first_commit(table)))
     except OSError as error:

@@ -25,6 +25,7 @@ from clwl_spark.delta.protocol import (
     rows_of,
     unread_features,
 )
+from clwl_spark.delta.used import note_read
 from clwl_spark.storage.files import files_in, first_missing, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 
@@ -54,6 +55,7 @@ def dataset_of(
         table, other columns, a file that is elsewhere, or a table that delta-rs does not know how
         to read (deletion vectors, column mapping).
     """
+    note_read(folder)
     if is_absent(folder):
         return dataset(wanted.empty_table())
     found = as_of(folder, version, partial(_readable_rows, folder))
@@ -169,6 +171,7 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
     Returns:
         The rows; None where Spark has to read: as by `dataset_of`, or without statistics.
     """
+    note_read(folder)
     table = opened(folder)
     if table is None:
         return None

@@ -21,6 +21,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.delta.protocol import add_actions, cached_rows, rows_of
+from clwl_spark.delta.used import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
 from clwl_spark.spark.frames import frame_from_arrow
@@ -42,6 +43,7 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
         table: one of whose reader features this package has all.
         folder: the table's.
     """
+    note_read(folder)
     fields = json.loads(table.schema().to_json())
     types = StructType([StructField(x.name, x.dataType) for x in StructType.fromJson(fields)])
     actions = add_actions(table)

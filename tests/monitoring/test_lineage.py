@@ -2,9 +2,15 @@
 
 import json
 
+import pyarrow as pa
 import pytest
+from deltalake import write_deltalake
 
 from clwl_spark.cli import main
+from clwl_spark.cli.lineage import lineage_of
+from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.tables import MESSAGES
 
 TOLD = ("--set", "lineage=true", "--quiet")
 
@@ -47,6 +53,19 @@ def test_a_command_tells_what_it_reads_and_what_it_wrote(events, tmp_path):
     assert {x["namespace"] for x in end["outputs"]} == {"file"}
     assert main(["explain", "--from", "QM1", "--object", "Q1", *lake, *TOLD]) == 0
     assert events()[1]["outputs"] == []
+    assert main(["state", *lake, *TOLD]) == 0
+    assert "router_memory" in names(events()[1]["inputs"])
+
+
+def test_outputs_are_what_the_command_wrote_of_hops_too_and_not_what_others_did(
+    events, spark, tmp_path
+):
+    lake = Lake(spark, str(tmp_path))
+    with lineage_of("route", lake, ()):
+        write_deltalake(lake.path("snapshots"), pa.table({"snapshot_id": ["S"]}))
+        lake_at(lake, 2).create([MESSAGES])
+    outputs = names(events()[1]["outputs"])
+    assert outputs == {"messages_hop2"} | (set() if lake.is_embedded else {"snapshots"})
 
 
 @pytest.mark.usefixtures("spark")
