@@ -17,7 +17,7 @@ from pyspark.errors import PySparkException
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import states_of
-from clwl_spark.errors import LakeStateError
+from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.logs import OnProgress
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import (
@@ -290,7 +290,8 @@ def follow(
 ) -> Iterator[RunSummary]:
     """Route what comes, run after run, until `stop` says so; a summary for each run that routed.
 
-    Each run reads the snapshots anew, so one that arrives counts from its `valid_from` on.
+    Each run reads the snapshots anew, so one that arrives counts from its `valid_from` on. A run
+    that another writer has got in the way of is gone on with at the next look.
     """
     lake.expect("messages")
     routed_version = None
@@ -300,10 +301,14 @@ def follow(
             # The number alone may be that of a table which was here before.
             version = states_of(lake, ["messages"]) or lake.version("messages")
             if version != routed_version:
-                summary = _route(lake, options, progress, facts_cache, pool)
-                routed_version = version
-                if summary.batch_id is not None:
-                    yield summary
+                try:
+                    summary = _route(lake, options, progress, facts_cache, pool)
+                except OtherWriterError as error:
+                    structlog.get_logger().warning("again", why=str(error))
+                else:
+                    routed_version = version
+                    if summary.batch_id is not None:
+                        yield summary
             waited = time.monotonic() + poll_seconds
             while not stop() and time.monotonic() < waited:
                 time.sleep(min(0.2, poll_seconds))

@@ -219,3 +219,22 @@ def test_following_sees_messages_that_were_made_anew_or_are_gone(
     shutil.rmtree(lake.path("messages"))
     with pytest.raises(MissingLakeError, match="no table 'messages'"):
         next(batches)
+
+
+def test_plans_of_a_snapshot_that_is_changed_meanwhile_are_made_anew(
+    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lake = Lake(spark, str(tmp_path))
+    _fill(lake)
+
+    def plans(*given: Any) -> Plans:
+        monkeypatch.setattr(plan_maker, "make_plans", make_plans)
+        made = make_plans(*given)
+        lake.delete("queues", "qmgr", *NAMES[2:])
+        row = SNAPSHOT | {"loaded_at": AT}
+        lake.merge("snapshots", lake.arrow_rows("snapshots", [[*map(row.get, SNAPSHOTS.names)]]))
+        return made
+
+    monkeypatch.setattr(plan_maker, "make_plans", plans)
+    assert next(_followed(lake)) == 8
+    assert {x["dest_qmgr"] for x in lake.rows("outcomes")} == {NAMES[1]}

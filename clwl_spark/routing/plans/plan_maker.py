@@ -13,8 +13,9 @@ from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.planning.carried import COPIED_FROM, carried_over
-from clwl_spark.planning.plans import Ladder, judged_by, make_plans, unjudged
+from clwl_spark.planning.plans import Ladder, Plans, judged_by, make_plans, unjudged
 from clwl_spark.routing.plans.lines import Line, Lines, ends_of
+from clwl_spark.routing.plans.unchanged import Written, as_written, refuse_changed
 from clwl_spark.routing.plans.variants import varied
 from clwl_spark.routing.state.resets import judged_pairs, resets_among
 from clwl_spark.snapshots.catalog import Pin
@@ -50,7 +51,7 @@ class PlanMaker:
         self._lake = lake
         self._pins = pins
         self._ladder = ladder
-        self._read_snapshots: set[str] = set()
+        self._read_snapshots: Written = {}
         self._read: Topology | None = None
         self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
         self.lines = Lines(lake, pins)
@@ -111,8 +112,7 @@ class PlanMaker:
         types = {x.object_type for x in bases.values()}
         found = unjudged(self._rows(bases), topology, self._ladder, keep, types)
         made = judged_by(self._ladder, varied(found, wanted, keep), keep)
-        self._append(ROUTE_CANDIDATES.name, made.candidates)
-        self._append(ROUTE_PLANS.name, keep(self._with_epochs(made.plans)))
+        self._write(made, keep)
 
     def _make_new(self, new: DataFrame, rows: int) -> None:
         """Plan so many requests that have no plan."""
@@ -122,8 +122,7 @@ class PlanMaker:
             return
         topology = self.topology(sorted({snapshot_id for snapshot_id, _ in asked}))
         made = make_plans(new, topology, self._ladder, keep, {x for _, x in asked})
-        self._append(ROUTE_CANDIDATES.name, made.candidates)
-        self._append(ROUTE_PLANS.name, keep(self._with_epochs(made.plans)))
+        self._write(made, keep)
 
     def _without_carried(self, new: DataFrame) -> DataFrame:
         """Copy the plans that the snapshot before has already; the requests that are left."""
@@ -147,8 +146,16 @@ class PlanMaker:
         self._lake.append(ROUTE_CANDIDATES.name, candidates.select(*ROUTE_CANDIDATES.names))
         plans = _copied(known.drop(c.SNAPSHOT_ID, c.RESET_EPOCH), carried)
         placed = self._with_epochs(plans)
+        refuse_changed(self._lake, self._read_snapshots)
         self._lake.append(ROUTE_PLANS.name, placed.select(*ROUTE_PLANS.names))
         return new.join(carried, c.PLAN_ID, "left_anti")
+
+    def _write(self, made: Plans, keep: Materialize) -> None:
+        """Append plans, after their candidates."""
+        self._append(ROUTE_CANDIDATES.name, made.candidates)
+        plans = keep(self._with_epochs(made.plans))
+        refuse_changed(self._lake, self._read_snapshots)
+        self._append(ROUTE_PLANS.name, plans)
 
     def _append(self, table: str, frame: DataFrame) -> None:
         """Append rows that are worked out; without Spark, where they fit in memory."""
@@ -161,8 +168,8 @@ class PlanMaker:
         Raises:
             LakeStateError: it has a key more than once.
         """
-        if self._read is None or not set(snapshot_ids) <= self._read_snapshots:
-            self._read_snapshots |= set(snapshot_ids)
+        if self._read is None or not set(snapshot_ids) <= self._read_snapshots.keys():
+            self._read_snapshots = as_written(self._lake, snapshot_ids) | self._read_snapshots
             self._read = consistent_topology(self._lake, sorted(self._read_snapshots), checkpoint)
         return self._read
 
@@ -186,6 +193,7 @@ class PlanMaker:
         pairs = frame_from_rows(self._lake.spark, new, _VIEWED_PAIRS)
         differences = self._differences({(x, y) for _, x, y in new}, keep)
         found = resets(pairs, differences, keep)
+        refuse_changed(self._lake, self._read_snapshots)
         self._lake.append(SNAPSHOT_RESETS.name, found, None, len(new))
 
     def _make_resets_along(
@@ -212,6 +220,7 @@ class PlanMaker:
             (qmgr, later, earlier, any((qmgr, x) in there for x in ends))
             for qmgr, later, earlier, ends in may
         ]
+        refuse_changed(self._lake, self._read_snapshots)
         self._lake.append(SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, found))
 
     def known_resets(self) -> DataFrame:

@@ -1,0 +1,34 @@
+"""Until a snapshot has plans anybody may change it, also while its first ones are made."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import OtherWriterError
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import columns as c
+
+Written = dict[str, dict[str, Any]]
+"""By snapshot, when it was written and whether that goes on; nothing of one that is not there."""
+
+
+def as_written(lake: Lake, snapshot_ids: Iterable[str]) -> Written:
+    """What table `snapshots` says of some now."""
+    names = (c.SNAPSHOT_ID, c.LOADED_AT, c.BEING_WRITTEN)
+    found = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name, names=names).to_pylist()}
+    return {x: found.get(x, {}) for x in snapshot_ids}
+
+
+def refuse_changed(lake: Lake, read: Written) -> None:
+    """Refuse to write what comes of snapshots that are not as they were read: it stays for good.
+
+    Raises:
+        OtherWriterError: one was changed meanwhile, or is being written.
+    """
+    now = as_written(lake, read)
+    for name, then in read.items():
+        if now[name] != then or then.get(c.BEING_WRITTEN):
+            raise OtherWriterError(
+                f"snapshot '{name}' of {lake.root} was being written while its plans were made: "
+                "run the command again when it is whole; nothing is lost"
+            )
