@@ -10,6 +10,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import MissingLakeError
+from clwl_spark.routing.hops.lakes import later_hops
 from clwl_spark.routing.maintenance.creation import upgrade_tables
 from clwl_spark.tables import SNAPSHOTS
 
@@ -17,7 +18,7 @@ from clwl_spark.tables import SNAPSHOTS
 def run(common: Common, options: UpgradeWords) -> int:
     """Upgrade the tables, or tell what would be done, and return the exit code."""
     with at_work("upgrade", common, needs=SNAPSHOTS.name, reads=()) as work:
-        found = upgrade_tables(work.lake, dry_run=options.dry_run)
+        found = upgrade_tables([work.lake, *later_hops(work.lake)], dry_run=options.dry_run)
         if not found:
             raise MissingLakeError(SNAPSHOTS.name, f"lake {work.lake.root}")
         lacking = [x for x in found if x.columns or x.checks]

@@ -1,6 +1,7 @@
 """`clwl upgrade`: lakes that earlier versions wrote get what tables of this one have."""
 
 import json
+import shutil
 import tarfile
 from pathlib import Path
 
@@ -98,3 +99,12 @@ def test_a_snapshot_of_a_lake_of_a_release_is_quarantined_without_java(lake, cap
     assert json.loads(capsys.readouterr().out)["status"] == "QUARANTINED"
     heads = DeltaTable(lake / "snapshots").to_pyarrow_dataset().to_table().to_pylist()
     assert [x["status"] for x in heads if x["snapshot_id"] == "S1"] == ["QUARANTINED"]
+
+
+@pytest.mark.parametrize("lake", ["state-1"], indirect=True)
+def test_the_tables_of_later_hops_are_upgraded_too(lake, capsys):
+    for name in ("messages", "runs"):
+        shutil.copytree(lake / name, lake / f"{name}_hop2")
+    lacked = {x["table"]: x for x in document(capsys, ["upgrade", "--lake", str(lake)])["tables"]}
+    assert lacked["runs_hop2"]["columns"] == lacked["runs"]["columns"]
+    assert "memory_version" in [x.name for x in DeltaTable(lake / "runs_hop2").schema().fields]

@@ -1,6 +1,7 @@
 """Every table of the contract, made empty before anybody writes a row."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from clwl_spark.delta.creation import create_statement
@@ -20,14 +21,14 @@ def create_tables(lake: Lake) -> list[Creation]:
     return lake.create(TABLES.values())
 
 
-def upgrade_tables(lake: Lake, *, dry_run: bool) -> list[Behind]:
+def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[Behind]:
     """Give the tables that are there what this version's have and those of earlier ones lack.
 
     Columns that are added are null in the rows that are there, and optional for who writes. No row
     changes, no table is made, and what is not the contract's stays.
 
     Args:
-        lake: the lake.
+        lakes: the lake, and those of its later hops.
         dry_run: only tell.
 
     Returns:
@@ -36,11 +37,14 @@ def upgrade_tables(lake: Lake, *, dry_run: bool) -> list[Behind]:
     Raises:
         EngineError: a table has features that engine embedded does not write.
     """
-    found = [(x, lake.behind(x)) for x in TABLES.values()]
-    there = [(table, behind) for table, behind in found if behind is not None]
-    if not dry_run:
-        lake.create([table for table, behind in there if behind.columns or behind.checks])
-    return [behind for _, behind in there]
+    told: list[Behind] = []
+    for lake in lakes:
+        own = [y for x, y in TABLES.items() if lake is lakes[0] or lake.name_of(x) != x]
+        there = [(x, behind) for x in own if (behind := lake.behind(x)) is not None]
+        if not dry_run:
+            lake.create([table for table, behind in there if behind.columns or behind.checks])
+        told += [replace(behind, table=lake.name_of(x.name)) for x, behind in there]
+    return told
 
 
 def create_statements(place: str, *, in_catalog: bool) -> dict[str, str]:
