@@ -265,6 +265,7 @@ def test_a_late_outcome_is_replayed_in_its_batch_and_takes_no_reset_back():
         (went(2, "A", plan_id=7), "gone from route_plans"),
         (went(2, "A", cluster="OTHER"), "routes that their plans have not"),
         (went(0, "A", out_of_order=True), "hides in which batch"),
+        (went(0, "A", out_of_order=True), "after an import"),
     ],
 )
 def test_a_memory_that_cannot_be_told_is_not_guessed(odd, why):

@@ -45,7 +45,8 @@ NOT_KNOWN: Final = -1
 _NO_PLAN: Final = "plans of its outcomes are gone from route_plans"
 _NO_ROUTE: Final = "outcomes have routes that their plans have not"
 _NO_BATCH: Final = (
-    "messages came out of order, and compaction or clean-up of outcomes hides in which batch"
+    "compaction or clean-up of outcomes hides in which batch they came, which matters after an "
+    "import, and where messages or snapshots came out of order"
 )
 
 
