@@ -30,7 +30,9 @@ from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.snapshots.catalog import MissingSnapshotError
+from clwl_spark.studies.where.find import wanted_message, where_is
 from clwl_spark.tables import HOPS, TABLES
+from clwl_spark.tables.moments import micros
 
 OPTIONS = RouteOptions(state_partitions=2)
 COMPARED = [name for name in HOPS.names if name != "plan_id"]
@@ -196,6 +198,10 @@ def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spa
     DeltaTable(lake.path("snapshots")).update(new_values={"status": "VALID"}, predicate=later)
     follow_messages(lake, OPTIONS, 2)
     assert hop_figures(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
+    wanted = wanted_message("QMA:2", micros(START.replace(hour=12)))
+    (found,) = where_is(lake, wanted, Edition.SECOND)
+    assert [x["state"] for x in (*found["hops"], found)] == ["SENT", "REJECTED", "REJECTED"]
+    assert found["summary"] == f"It was set aside on {found['hops'][0]['dest_qmgr']}: NO_SNAPSHOT."
 
 
 def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):

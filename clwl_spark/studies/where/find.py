@@ -8,7 +8,7 @@ Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
 
 import re
 import shlex
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count, takewhile
 from typing import Any, Final
@@ -20,7 +20,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.routing.hops.lakes import lake_at
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.explain import UnknownMessageError
 from clwl_spark.studies.reallocate.waiting import (
@@ -34,11 +33,19 @@ from clwl_spark.studies.reallocate.waiting import (
     waiting_outcomes,
 )
 from clwl_spark.studies.reallocate.who_waits import WhoWaits, senders_frame
+from clwl_spark.studies.where.later import (
+    GONE,
+    ON_ITS_WAY,
+    is_at,
+    later_outcomes,
+    rows_in_order,
+    set_aside_after,
+)
 from clwl_spark.studies.where.wording import Move, Place, State, summary, way, words
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
-from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ, HOP
+from clwl_spark.tables.journeys import HOP
 from clwl_spark.tables.moments import moment_at, moment_text
 
 Document = dict[str, Any]
@@ -139,11 +146,7 @@ def where_is(lake: Lake, wanted: Wanted, edition: Edition) -> list[Document]:
 
 def _outcomes(lake: Lake, wanted: Wanted) -> list[_Row]:
     found = lake.read_or_empty(OUTCOMES.name).where(wanted.condition)
-    return [] if found.isEmpty() else _rows(outcomes_now(lake, found, wanted.at))
-
-
-def _rows(frame: DataFrame) -> list[_Row]:
-    return [row.asDict() for row in frame.orderBy(c.QMGR, c.PUT_SEQ, c.DEST_QMGR).collect()]
+    return [] if found.isEmpty() else rows_in_order(outcomes_now(lake, found, wanted.at))
 
 
 def _by_message(rows: Iterable[_Row]) -> dict[_Key, list[_Row]]:
@@ -157,13 +160,14 @@ def _document(lake: Lake, wanted: Wanted, edition: Edition, first: Sequence[_Row
     """All of a message's way."""
     fates = _Fates(lake, wanted, edition)
     hops = places = [fates.place(1, row) for row in first]
-    for hop, rows in _later(lake, first[0], wanted.at).items():
+    for hop, rows in later_outcomes(lake, first[0], wanted.at).items():
         places = [
-            fates.place(hop, row, has_come=_is_at(row, places, _GONE))
+            fates.place(hop, row, has_come=is_at(row, places, GONE))
             for row in rows
-            if _is_at(row, places, _ON_ITS_WAY)
+            if is_at(row, places, ON_ITS_WAY)
         ]
         hops = [*hops, *places]
+    hops = [*hops, *set_aside_after(lake, first[0], places)]
     put = first[0]
     return {
         **_put(put),
@@ -213,36 +217,14 @@ def _move_of(row: Mapping[str, Any]) -> Move | None:
     return None if row[MOVED_AT] is None else Move(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
-def _later(lake: Lake, put: _Row, at: int) -> dict[int, list[_Row]]:
-    """The outcomes of a message's later hops, by hop."""
-    if not lake.exists(HOPS.name):
-        return {}
-    same = (F.col(c.QMGR) == put[c.QMGR]) & (F.col(c.PUT_SEQ) == put[c.PUT_SEQ])
-    same = same & F.col(c.MESSAGE_ID).eqNullSafe(F.lit(put[c.MESSAGE_ID]))
-    on = lake.read(HOPS.name).where(same & (F.col(HOP) > 1)).select(HOP, AT_QMGR, AT_SEQ)
-    places: dict[int, set[tuple[str, int]]] = {}
-    for hop, qmgr, number in on.collect():
-        places.setdefault(hop, set()).add((qmgr, number))
-    found = {}
-    for hop, of_hop in sorted(places.items()):
-        here = lake_at(lake, hop)
-        of = frame_from_rows(lake.spark, sorted(of_hop), f"{c.QMGR} string, {c.PUT_SEQ} long")
-        rows = here.read(OUTCOMES.name).join(F.broadcast(of), [c.QMGR, c.PUT_SEQ], "left_semi")
-        found[hop] = _rows(outcomes_now(here, rows, at))
-    return found
-
-
-_GONE: Final = frozenset({State.SENT, State.ON_XMITQ})
-_ON_ITS_WAY: Final = _GONE | {State.WAITS, State.NOT_YET}
-
-
-def _is_at(row: _Row, before: Iterable[Place], states: Collection[State]) -> bool:
-    """Whether a place before leads to this queue manager; a channel of no cluster may to any."""
-    led = [x for x in before if x.state in states]
-    return any(not x.row[c.CHANNEL] or x.row[c.DEST_QMGR] == row[c.QMGR] for x in led)
-
-
-_ORDER: Final = (State.WAITS, State.FAILED, State.ON_XMITQ, State.ARRIVED, State.SENT)
+_ORDER: Final = (
+    State.WAITS,
+    State.FAILED,
+    State.REJECTED,
+    State.ON_XMITQ,
+    State.ARRIVED,
+    State.SENT,
+)
 
 
 def _state(places: Sequence[Place]) -> State:

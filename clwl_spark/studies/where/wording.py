@@ -47,7 +47,8 @@ class Place:
 
     Attributes:
         hop: 1 = where it was put.
-        row: its outcome there, with the channel and transmission queue that it has now.
+        row: its outcome there, with the channel and transmission queue that it has now; or its row
+            of those that were set aside.
         state: how far it has come.
         routes: what it was chosen from.
         moved: what re-allocation did to it; None = nothing.
@@ -101,11 +102,18 @@ def _is(place: Place) -> str:
         return f"it is {_local(row)} of {row[c.QMGR]}, unless something has taken it"
     if place.state == State.ON_XMITQ:
         return f"it is on {row[c.XMITQ]} of {row[c.QMGR]}, or was sent by that queue's channel"
-    if place.state == State.FAILED:
-        return f"its put on {row[c.QMGR]} ended with {reason_text(row[c.REASON])}"
+    if place.state in (State.FAILED, State.REJECTED):
+        return _ended(place)
     if place.state == State.NOT_PUT_YET:
         return "it was put later"
     return f"it was sent to {row[c.DEST_QMGR]}, {_at_the_end(row)}"
+
+
+def _ended(place: Place) -> str:
+    row = place.row
+    if place.state == State.REJECTED:
+        return f"it was set aside on {row[c.QMGR]}: {row[c.ERROR]}"
+    return f"its put on {row[c.QMGR]} ended with {reason_text(row[c.REASON])}"
 
 
 def _at_the_end(row: Mapping[str, Any]) -> str:
@@ -123,6 +131,8 @@ def _local(row: Mapping[str, Any]) -> str:
 def way(place: Place) -> str:
     """Where it goes from there, and of how many routes that is one."""
     row = place.row
+    if place.state == State.REJECTED:
+        return f"set aside with {row[c.ERROR]}"
     if row[c.REASON] != 0:
         return f"ends with {reason_text(row[c.REASON])}"
     if row[c.IS_LOCAL]:
@@ -164,6 +174,7 @@ _TOLD = {
     State.ARRIVED: "it has come to where it was to go",
     State.ON_XMITQ: "whether that queue's channel has sent it is not known",
     State.NOT_YET: "it has not come here yet; this is its way from here",
+    State.REJECTED: "it could not be routed here, so its way from here is not known",
     State.NOT_PUT_YET: "it was put, or chose anew, after the moment that is asked about",
 }
 
