@@ -13,6 +13,7 @@ from clwl_spark.cli.moments import Moment, micros_if, micros_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import ROUTED, at_work
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.reallocate.events import check_backlog
 from clwl_spark.studies.where.find import Wanted, wanted_message, where_is
@@ -54,8 +55,9 @@ def _message(found: Mapping[str, Any]) -> RenderableType:
     """A message for a reader."""
     put = f"{found['qmgr']}:{found['put_seq']}, put {found['put_time']} to {found['object_name']}"
     parts: list[RenderableType] = [Text(f"{put}: {found['summary']}", style="bold")]
+    word = "from" if found["object_type"] == ObjectType.TOPIC else "on"
     for hop in found["hops"]:
-        on = f" on {hop['object_qmgr']}" if hop["object_qmgr"] else ""
+        on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
         parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{on}: {hop['way']}"))
         parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))
     return Group(*parts)

@@ -15,6 +15,7 @@ from worlds import put_rows
 
 from clwl_spark.algorithm.semantics import Wanted as WantedSemantics
 from clwl_spark.cli import main
+from clwl_spark.cli.where import _message
 from clwl_spark.delta.writes import append_rows
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition
@@ -223,6 +224,14 @@ def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_p
     (found,) = where_is(lake, Wanted(micros(half(2)), None, "GATE", 1), Edition.SECOND)
     chosen_from = [[x["channel"] for x in hop["chosen_from"]] for hop in found["hops"]]
     assert chosen_from == [["TO.QM1"], ["TO.QM2"]]
+
+
+def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it():
+    put = {"qmgr": "PUB", "put_seq": 1, "put_time": "", "object_name": "news", "summary": ""}
+    hop = {**put, "hop": 2, "qmgr": "HOST", "object_qmgr": "PUB", "way": "", "state": "", "why": ""}
+    for kind, word in (("TOPIC", "from"), ("QUEUE", "on")):
+        shown = _message({**put, "object_type": kind, "hops": [hop]})
+        assert f"HOST  news {word} PUB" in shown.renderables[1].plain
 
 
 def test_every_copy_that_was_sent_is_told():
