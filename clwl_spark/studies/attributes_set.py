@@ -3,7 +3,8 @@
 One decides a request
 - of a rule, if a candidate has it set and the rule took a candidate of the request away;
 - PUT(DISABLED) also if the put fails by it before there is a choice;
-- CLWLUSEQ, which may keep its rule from acting, if a candidate that has it set is local;
+- CLWLUSEQ, which may keep its rule from acting, if a candidate that has it set is local; that of
+  a queue manager, if it is why a local instance does not take all;
 - CLWLMRUC, if a choice has more remote routes than that;
 - CLWLWGHT, if the routes of a choice that get messages do not all have the same 1000 div CLWLWGHT;
 - DEFBIND, of puts that leave it to the queue, if an instance or an alias on the way that has it
@@ -19,7 +20,7 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import LARGEST_STEP, Reason
+from clwl_spark.mq.vocabulary import LARGEST_STEP, PlanKind, Reason
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, Topology, own_qmgrs
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
@@ -165,6 +166,15 @@ def _by_locality(met: _Met) -> DataFrame:
     return met.touched.where(c.IS_LOCAL)
 
 
+def _by_locality_of_qmgr(met: _Met) -> DataFrame:
+    """Requests whose local instance is one among others, and has no CLWLUSEQ of its own."""
+    queues = _defined(met.base.topology, "queues").where(_is_set("queues", c.CLWLUSEQ))
+    of_queues = met.base.plans.where(F.col(c.KIND) == PlanKind.QUEUE.value).select(c.PLAN_ID)
+    local = met.judged.where(F.col(c.IS_LOCAL) & ~F.col(c.USES_LOCAL))
+    own = queues.select(F.col(c.QMGR).alias(c.DEST_QMGR), F.col(c.QUEUE).alias(c.DEST_OBJECT))
+    return local.join(own, [c.DEST_QMGR, c.DEST_OBJECT], "left_anti").join(of_queues, c.PLAN_ID)
+
+
 def _by_recent_use(met: _Met) -> DataFrame:
     return by_recent_use(met.base, met.having)
 
@@ -211,6 +221,7 @@ _ATTRIBUTES: Final = (
     _Attribute("CLWLRANK of queues", "queues", c.CLWLRANK, _by_rules(3, 4)),
     _Attribute("PUT(DISABLED)", "queues", c.PUT_ENABLED, _by_disabled_puts),
     _Attribute("CLWLUSEQ of queues", "queues", c.CLWLUSEQ, _by_locality),
+    _Attribute("CLWLUSEQ of queue managers", "queue_managers", c.CLWLUSEQ, _by_locality_of_qmgr),
     _Attribute("SUSPEND QMGR", "cluster_channels", c.SUSPENDED, _by_rules(7)),
     _Attribute("NETPRTY", "cluster_channels", c.NETPRTY, _by_rules(12)),
     _Attribute("CLWLPRTY of channels", "cluster_channels", c.CLWLPRTY, _by_rules(13)),

@@ -135,6 +135,25 @@ def test_an_attribute_that_nobody_meets_is_idle(found):
     assert idle["CLWLRANK of queues"]["messages_decided"] == 8
 
 
+def test_clwluseq_of_a_queue_manager_decides_where_its_queue_leaves_that_to_it(spark, tmp_path):
+    world = [
+        snapshot("S1"),
+        qmgr("QM1", clwluseq="ANY"),
+        qmgr("QM2"),
+        rcvr("QM1"),
+        rcvr("QM2"),
+        *(queue("QM2", name, "K") for name in ("LEFT", "OWN", "FAR")),
+        queue("QM1", "LEFT", "K"),
+        queue("QM1", "OWN", "K", clwluseq="ANY"),
+    ]
+    counts = {("QM1", "LEFT"): 1, ("QM1", "OWN"): 2, ("QM1", "FAR"): 4, ("QM2", "LEFT"): 8}
+    idle = insights_of(spark, tmp_path, world, counts).idle
+    assert [(x["attribute"], x["set_on"], x["messages_decided"]) for x in idle] == [
+        ("CLWLUSEQ of queue managers", 1, 1),
+        ("CLWLUSEQ of queues", 1, 2),
+    ]
+
+
 def test_views_that_differ_are_counted_by_observer(found):
     assert list(found.views) == [
         {"observer": "APP", "differs": 1, "unknown": 1, "absent": 5, "table": "queues"},
