@@ -144,7 +144,7 @@ class Moved:
     @property
     def stranded(self) -> pd.DataFrame:
         """One row per request of which nothing gets away any more, and something did before."""
-        return frame_of(self.answer.moves.stranded, (*_PUT, BEFORE, AFTER))
+        return frame_of(self.answer.moves.stranded, (*_PUT, BEFORE, AFTER, c.VIA))
 
     @property
     def new_hosts(self) -> pd.DataFrame:

@@ -7,6 +7,7 @@ from worlds import put_rows
 from clwl_spark.studies.what_if.moves import moves
 
 PUT = {"qmgr": "ME", "object_type": "QUEUE", "object_name": "Q", "object_qmgr": ""}
+VIAS = ("LOCAL", "CLUSTER")
 FAILED = {"reason": 2085}
 
 
@@ -16,7 +17,7 @@ def to(qmgr, **more):
 
 def side(spark, folder, ends, statuses=()):
     """A routed lake: so many outcomes of each end, under one snapshot with these statuses."""
-    lake = lake_with(spark, folder, ["outcomes", "channel_status"])
+    lake = lake_with(spark, folder, ["outcomes", "channel_status", "route_plans"])
     rows = [{"plan_id": 1, "is_local": False, **PUT, **end} for end, n in ends for _ in range(n)]
     told = [
         {**PUT, "put_seq": number, "snapshot_id": "S", "bound": False, "out_of_order": False, **row}
@@ -24,6 +25,7 @@ def side(spark, folder, ends, statuses=()):
     ]
     put_rows(lake, "outcomes", told)
     put_rows(lake, "channel_status", statuses)
+    put_rows(lake, "route_plans", [{"plan_id": x, "via": y} for x, y in enumerate(VIAS, 1)])
     return lake
 
 
@@ -70,7 +72,13 @@ def stuck(spark, tmp_path_factory):
 def test_messages_that_wait_for_their_only_channel_are_stranded(stuck):
     assert stuck.waiting == (0, 10)
     (request,) = stuck.stranded
-    assert request == {**PUT, "before": 10, "after": 10}
+    assert request == {**PUT, "via": "LOCAL", "before": 10, "after": 10}
+
+
+def test_own_puts_are_stranded_though_what_came_over_a_channel_stays_here(spark, tmp_path):
+    ends = [(to("A"), 3), (to("ME", plan_id=2, channel=None, is_local=True), 2)]
+    found = moves(side(spark, tmp_path / "up", ends), side(spark, tmp_path / "down", ends, STUCK))
+    assert found.stranded == [{**PUT, "via": "LOCAL", "before": 3, "after": 3}]
 
 
 def test_messages_that_wait_where_they_went_do_not_go_elsewhere(stuck):

@@ -11,7 +11,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.waits import WAY, ways_that_wait
-from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables import OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
 BEFORE: Final = "before"
@@ -38,7 +38,7 @@ class Moves:
         by_qmgr: (dest_qmgr, before, after).
         by_channel: (dest_qmgr, channel, before, after) of remote channels.
         by_reason: (qmgr, ..., reason, before, after) of what fails on either side.
-        stranded: (qmgr, ..., before, after) of requests of which nothing gets away after, and
+        stranded: (qmgr, ..., via, before, after) of requests of which nothing gets away after, and
             something did before.
         busiest: the remote channel with the highest load, before and after; rows of `by_channel`.
     """
@@ -86,7 +86,7 @@ def moves(before: Lake, after: Lake) -> Moves:
         F.sum(F.when(F.col("side") == side, F.col("count")).otherwise(0)).alias(side)
         for side in (BEFORE, AFTER)
     ]
-    rows = checkpoint(sides[0].union(sides[1]).groupBy(*_REQUEST, *_END).agg(*counts))
+    rows = checkpoint(sides[0].union(sides[1]).groupBy(*_REQUEST, c.VIA, *_END).agg(*counts))
     totals = rows.agg(
         *_totals("all", F.lit(True)),
         *_totals("failed", F.col(c.REASON) != 0),
@@ -116,10 +116,11 @@ def _counted(lake: Lake) -> DataFrame:
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
     outcomes = lake.read(OUTCOMES.name)
     waiting = ways_that_wait(lake, outcomes).withColumn(_WAITS, F.lit(True))
-    counted = outcomes.groupBy(c.SNAPSHOT_ID, *_REQUEST, *ends).count()
-    joined = counted.join(waiting, list(WAY), "left")
+    counted = outcomes.groupBy(c.SNAPSHOT_ID, c.PLAN_ID, *_REQUEST, *ends).count()
+    vias = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
+    joined = counted.join(waiting, list(WAY), "left").join(vias, c.PLAN_ID, "left")
     filled = joined.fillna({_WAITS: False})
-    return filled.groupBy(*_REQUEST, *_END).agg(F.sum("count").alias("count"))
+    return filled.groupBy(*_REQUEST, c.VIA, *_END).agg(F.sum("count").alias("count"))
 
 
 def _totals(name: str, which: Any) -> list[Any]:  # noqa: ANN401  (a Column)
@@ -159,9 +160,9 @@ def _stranded(rows: DataFrame) -> list[Row]:
         for side in (BEFORE, AFTER)
     ]
     puts = [F.sum(side).alias(side) for side in (BEFORE, AFTER)]
-    found = rows.groupBy(*_REQUEST).agg(*got, *puts)
+    found = rows.groupBy(*_REQUEST, c.VIA).agg(*got, *puts)
     lost = found.where("away_before > 0 AND away_after = 0 AND after > 0")
-    chosen = lost.drop("away_before", "away_after").orderBy(F.desc(AFTER), *_REQUEST)
+    chosen = lost.drop("away_before", "away_after").orderBy(F.desc(AFTER), *_REQUEST, c.VIA)
     return [row.asDict() for row in chosen.collect()]
 
 
