@@ -39,6 +39,13 @@ def test_one_host_named_gets_all_until_others_change(lake):
     assert ("the application", "") in others
 
 
+def test_beside_a_named_host_that_shares_nothing_a_new_one_joins_the_cluster(lake):
+    found, own, others = needed(lake, "into_cluster_2", "QMA", "CQ1", "QMB")
+    assert found["design"] == "ONE_HOST_NAMED"
+    assert own[0] == "DEFINE CHANNEL(BLUE.NEW) CHLTYPE(CLUSRCVR) CONNAME('...') CLUSTER(BLUE)"
+    assert others == {("the application", ""), ("QMB", "ALTER QLOCAL(CQ1) CLUSTER(...)")}
+
+
 def test_an_alias_on_each_host_comes_with_the_host(lake):
     found, own, others = needed(lake, "into_cluster_2", "QMX", "CQ1", "CQM")
     assert found["design"] == "ALIAS_ON_EACH_HOST"

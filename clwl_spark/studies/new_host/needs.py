@@ -205,7 +205,8 @@ def changes(way: Way, rows: Sequence[Row]) -> list[Need]:
     if way.asked_qmgr in way.hosts:
         why = f"the put names queue manager {way.asked_qmgr}: put to the queue's name alone"
         needs.append(Need("the application", "", why))
-    if design_of(way, rows) == Design.NOT_SHARED:
+    is_shared = any(row[c.CLUSTER] for row in _of_hosts(way, rows))
+    if not is_shared and not _naming_one(way, rows):
         needs += [
             Need(row[c.QMGR], f"ALTER {row[c.QTYPE]}({named(row[c.QUEUE])}) CLUSTER(...)",
                  "it is shared in no cluster: share it on each host, in a cluster of all of them")

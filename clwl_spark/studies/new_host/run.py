@@ -98,7 +98,8 @@ def new_host(
         UnknownQueueManagerError: the snapshot has no such queue manager to put at.
     """
     request = TraceRequest(place, snapshot_id, ladder)
-    way = _way(trace(lake, request))
+    traced = trace(lake, request)
+    way = _way(traced)
     if not way.hosts:
         raise UsageError(
             f"{place.object_name} put at {place.qmgr} comes to no queue in snapshot {snapshot_id}: "
@@ -109,7 +110,7 @@ def new_host(
     topology = consistent_topology(lake, [snapshot_id])
     known = topology.queues.where(F.col(c.QUEUE).isin(sorted(way.names)))
     rows = _owned(known, c.QUEUE)
-    used = _clusters(way, rows)
+    used = _clusters(way, rows) or _clusters_to(way.hosts, traced)
     counts = F.col(c.CLUSTER).isin(sorted(used)) | (F.col(c.QMGR) == new)
     channels = _owned(topology.cluster_channels.where(counts), c.CHANNEL)
     defined = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
@@ -175,3 +176,9 @@ def _clusters(way: Way, rows: Sequence[Row]) -> set[str]:
         for row in rows
         if row[c.QMGR] in way.hosts and row[c.QUEUE] in way.names and row[c.CLUSTER]
     }
+
+
+def _clusters_to(hosts: frozenset[str], found: Trace) -> set[str]:
+    """The clusters over which messages come to the hosts."""
+    routes = (route for hop in found.hops for route in hop.routes if not route[c.IS_LOCAL])
+    return {route[c.CLUSTER] for route in routes if route[c.DEST_QMGR] in hosts}
