@@ -124,3 +124,14 @@ def check_names(options: Mapping[str, Any], kind: Any) -> None:  # noqa: ANN401 
     for name in options:
         if name not in known:
             raise UsageError(f"no option {name!r}: {did_you_mean(name, known)}")
+
+
+def check_texts(*given: object) -> None:
+    """Refuse what is no text where one is asked for, such as a list of names.
+
+    Raises:
+        UsageError: there is one.
+    """
+    for one in given:
+        if not isinstance(one, str):
+            raise UsageError(f"{one!r} is of type {type(one).__name__}: give one text in its place")

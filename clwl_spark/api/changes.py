@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clwl_spark.api.answers import Moved
+from clwl_spark.api.asked import check_texts
 from clwl_spark.api.rules import Rules
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.engines.batch import of_lake
@@ -41,6 +42,7 @@ def change_of(
         UsageError: neither words nor another snapshot, or both.
         UnknownChangeError: a change is not understood.
     """
+    check_texts(*words)
     files = [scripts] if isinstance(scripts, str | Path) else scripts
     if bool(words or scripts) == (to is not None):
         raise UsageError("say what changes: words or scripts, or to=SNAPSHOT, one of the two")

@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.api.answers import ROUTE
+from clwl_spark.api.asked import check_texts
 from clwl_spark.api.shown import frame_of
 from clwl_spark.cli.commands.what_if import Swept
 from clwl_spark.delta.lake import Lake
@@ -30,6 +31,7 @@ EXPECTED: Final = "expected"
 _OBJECT: Final = (c.OBJECT_NAME, MESSAGES_OF, c.KIND, c.REASON)
 _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _REQUEST: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, c.DEST_QMGR, c.CHANNEL)
+_PAIRS: Final = "{('QM1', 'ORDERS'): 3}"
 _PARTS: Final = {
     Swept.CHANNELS: (Part.CHANNEL,),
     Swept.QUEUE_MANAGERS: (Part.QMGR,),
@@ -77,7 +79,7 @@ def shares_of(
         UnknownQueueManagerError: the snapshot does not define the queue manager.
         UsageError: no object, or a number of messages that is not whole and above 0.
     """
-    counts = {puts: 1} if isinstance(puts, str) else dict(puts)
+    counts = {puts: 1} if isinstance(puts, str) else _counts(puts, "{'ORDERS': 3}")
     asked = [_put(qmgr, name, count) for name, count in counts.items()]
     if not asked:
         raise UsageError("name what is put to, as in 'ORDERS' or {'ORDERS': 3, 'INVOICES': 1}")
@@ -135,7 +137,10 @@ def sweep_of(
         MissingLakeError: there are no messages.
     """
     parts = dict.fromkeys(part for word in swept for part in _PARTS[_swept(word)])
-    told = [_put(qmgr, name, count) for (qmgr, name), count in puts.items()]
+    counts = _counts(puts, _PAIRS)
+    if not all(isinstance(x, tuple) and len(x) == 2 for x in counts):  # noqa: PLR2004  (a pair)
+        raise UsageError(f"puts {puts!r}: give queue manager and object of each, as in {_PAIRS}")
+    told = [_put(qmgr, name, count) for (qmgr, name), count in counts.items()]
     topology = consistent_topology(lake, [snapshot_id])
     known = names_defined(topology) if told else frozenset()
     for put in told:
@@ -151,7 +156,16 @@ def sweep_of(
     return frame
 
 
+def _counts(puts: Any, example: str) -> dict[Any, int]:  # noqa: ANN401  (whatever was given)
+    try:
+        return dict(puts)
+    except (TypeError, ValueError):
+        told = f"puts {puts!r}: give the number of messages of each, as in {example}"
+        raise UsageError(told) from None
+
+
 def _put(qmgr: str, name: str, count: object) -> Puts:
+    check_texts(qmgr, name)
     if not name or type(count) is not int or count < 1:
         raise UsageError(f"{name!r}: {count!r}: give a name and a whole number of messages from 1")
     return Puts(qmgr, name, messages=float(count))

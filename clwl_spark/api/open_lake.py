@@ -12,6 +12,7 @@ from clwl_spark.api.asked import (
     ExplainOptions,
     TraceOptions,
     check_names,
+    check_texts,
 )
 from clwl_spark.api.changes import change_of, moved_by
 from clwl_spark.api.judged import Paths, judged
@@ -69,6 +70,7 @@ class OpenLake(RoutedLake):
         Raises:
             UsageError: an unknown option or word.
         """
+        check_texts(qmgr, object_name, object_qmgr or "")
         check_names(options, ExplainOptions)
         ladder = self._rules.ladder(
             options.pop("exit_function", None), options.pop("algorithm", None)
@@ -102,6 +104,7 @@ class OpenLake(RoutedLake):
             UnknownQueueManagerError: the snapshot does not define a queue manager.
             UsageError: an unknown option or word.
         """
+        check_texts(qmgr, object_name, object_qmgr or "")
         check_names(options, TraceOptions)
         ladder = self._rules.ladder(
             options.pop("exit_function", None), options.pop("algorithm", None)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from os import PathLike
 from pathlib import Path
 from types import TracebackType
 from typing import Self, Unpack
@@ -14,6 +15,7 @@ from clwl_spark.api.asked import (
     ConformOptions,
     LoadOptions,
     WhereOptions,
+    check_texts,
 )
 from clwl_spark.api.happened import (
     Happened,
@@ -87,6 +89,7 @@ class RoutedLake:
             qmgr: only what is put there; None = anywhere.
             object_type: QUEUE or TOPIC, only what is put to such objects; None = to any.
         """
+        check_texts(object_name)
         return happened(self._rules, WhichPuts(object_name, qmgr, object_type), since, until)
 
     @releasing()
@@ -104,6 +107,7 @@ class RoutedLake:
             One row per hop of each message that has the identifier; `attrs["summary"]` has a
             sentence for each of these.
         """
+        check_texts(message)
         return whereabouts(self.tables, message, options)
 
     @releasing()
@@ -148,6 +152,7 @@ class RoutedLake:
             NothingLoadedError: no message in any of the files, or under `strict` a piece that
                 cannot be read.
         """
+        check_texts(*(x for x in paths if not isinstance(x, PathLike)))
         return loaded(self.tables, paths, options)
 
     @releasing()
@@ -169,6 +174,7 @@ class RoutedLake:
 
         >>> lake.table("outcomes").where("reason = 0").groupBy("channel").count()
         """
+        check_texts(name)
         return table_of(self.tables, name)
 
     @releasing()
@@ -215,6 +221,7 @@ class RoutedLake:
             UnknownQuestionError: there is none of that name.
             UsageError: it has no such parameter.
         """
+        check_texts(name)
         question = with_parameters(question_named(name), object_name, *span_of(since, until))
         return answer_of(self.tables, question, limit)
 

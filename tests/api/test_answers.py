@@ -152,6 +152,27 @@ def test_routing_goes_on_where_it_ended(lake):
         lake.route(algorithm="v8")
 
 
+def test_an_argument_of_another_type_is_refused_with_what_to_give(lake):
+    for ask, arguments in (
+        (lake.shares, ("GATE", ["Q"])),
+        (lake.shares, ("GATE", {1: 2})),
+        (lake.shares, (["GATE"], "Q")),
+        (lake.what_if, (["STOP CHANNEL(TO.QM1)"],)),
+        (lake.explain, ("GATE", ["Q"])),
+        (lake.trace, (["GATE"], "Q")),
+        (lake.where, (17,)),
+        (lake.incident, (["Q"], "14:00")),
+        (lake.ask, (["runs"],)),
+        (lake.table, (["runs"],)),
+        (lake.load, (["puts.csv"],)),
+    ):
+        with pytest.raises(UsageError, match=": give "):
+            ask(*arguments)
+    for puts in ({"GATE:Q": 3}, {"AQ": 3}, {("GATE",): 3}, [("GATE", "Q")]):
+        with pytest.raises(UsageError, match=r"give .*\('QM1', 'ORDERS'\)"):
+            lake.sweep(puts=puts)
+
+
 def test_errors_are_the_package_s(lake, tmp_path):
     with pytest.raises(MissingSnapshotError, match="no snapshot 'S9'"):
         lake.explain("GATE", "Q", snapshot="S9")
