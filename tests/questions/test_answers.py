@@ -269,3 +269,17 @@ def test_a_snapshot_without_a_moment_is_never_in_force():
     ]
     found = asked_of("unused-queues", snapshots=heads, queues=queues)
     assert [x["queue"] for x in found] == ["OF.S1"]
+
+
+def test_a_queue_that_a_later_hop_comes_to_is_used():
+    heads = [{"snapshot_id": "S1", "status": "VALID", "valid_from": NOON}]
+    names = ("ALIAS", "BEHIND", "SHUT", "news")
+    queues = [{"snapshot_id": "S1", "qmgr": "B", "queue": x, "cluster": "K"} for x in names]
+    hop = {"hop": 2, "object_type": "QUEUE", "reason": 0}
+    hops = [
+        {**hop, "object_name": "ALIAS", "dest_object": "BEHIND"},
+        {**hop, "object_name": "SHUT", "reason": 2051},
+        {**hop, "object_name": "news", "object_type": "TOPIC"},
+    ]
+    found = asked_of("unused-queues", snapshots=heads, queues=queues, hops=hops)
+    assert [x["queue"] for x in found] == ["SHUT", "news"]
