@@ -126,6 +126,11 @@ def test_an_open_puts_its_messages_to_one_object(rich):
     assert {(row["n"], row["objects"]) for row in opens.collect()} == {(10, 1)}
 
 
+def test_opens_may_be_longer_than_all_traffic(spark):
+    spec = GenerateSpec(messages=20, senders=1, messages_per_open=2**63 - 1)
+    assert {row[c.OPEN_ID] for row in messages(spark, spec).collect()} == set(range(1, 9))
+
+
 def test_groups_have_an_id_and_nothing_else_has(rich):
     grouped = F.col(c.BIND) == "ON_GROUP"
     assert rich.where(grouped != F.col(c.GROUP_ID).isNotNull()).count() == 0

@@ -62,7 +62,7 @@ def _in_turn(numbered: DataFrame, senders: int) -> DataFrame:
 def _opened(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
     """Add the open a message belongs to: eight opens at a time take turns."""
     before = F.col(c.PUT_SEQ) - F.lit(1)
-    block = d.whole(before, _LANES * spec.messages_per_open)
+    block = d.whole(before, min(_LANES * spec.messages_per_open, spec.messages))
     opens = block * F.lit(_LANES) + before % F.lit(_LANES) + F.lit(1)
     draw = d.draw(spec, "open", F.col(_SENDER), F.col(c.OPEN_ID))
     return sent.withColumn(c.OPEN_ID, opens).withColumn(_OPEN_DRAW, draw)
