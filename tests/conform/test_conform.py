@@ -351,8 +351,13 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
         "qmgr": "APP1", "object_type": "CHANNEL", "object_name": "TO.SRV1", "remote_qmgr": "",
         "from_time": NOON, "to_time": NOON + timedelta(seconds=16), "messages": 7,
     }  # fmt: skip
-    found = conform(lake_of(world(), puts, [], observed_counts=[count]), Wanted())
-    (row,) = found.counts
+    others = [
+        {**count, "from_time": NOON + timedelta(seconds=4), "messages": 4},
+        {**count, "object_name": "TO.SRV9", "messages": 0},
+    ]
+    found = conform(lake_of(world(), puts, [], observed_counts=[count, *others]), Wanted())
+    row, *rest = found.counts
+    assert [(x["channel"], x["predicted"]) for x in rest] == [("TO.SRV1", 4), ("TO.SRV9", 0)]
     assert (row["channel"], row["counted"], row["predicted"]) == ("TO.SRV1", 7, 5)
     assert (row["from"], row["to"]) == ("2024-05-06T12:00:00Z", "2024-05-06T12:00:16Z")
 

@@ -3,6 +3,7 @@
 Source: CONTRACT, `observed_counts`.
 """
 
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
@@ -13,6 +14,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_at, moment_text
 
 _FROM, _TO, _MESSAGES = "from_time", "to_time", "messages"
+_COUNTED, _PREDICTED, _SIGN = "counted", "predicted", "sign"
 _CHANNEL = "CHANNEL"
 _INTERVAL = (c.QMGR, c.CHANNEL, _FROM, _TO)
 
@@ -36,27 +38,41 @@ def counted(lake: Lake, wanted: Wanted) -> list[Document]:
     if wanted.until is not None:
         rows = rows.where(F.col(_TO) <= F.lit(moment_at(wanted.until)))
     counts = rows.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO).agg(
-        F.sum(_MESSAGES).alias("counted")
+        F.sum(_MESSAGES).alias(_COUNTED)
     )
-    sent = lake.read(OUTCOMES.name).where(F.col(c.CHANNEL).isNotNull())
-    sent = sent.select(c.QMGR, c.CHANNEL, c.PUT_TIME)
-    during = counts.join(sent, [c.QMGR, c.CHANNEL]).where(
-        (F.col(c.PUT_TIME) >= F.col(_FROM)) & (F.col(c.PUT_TIME) < F.col(_TO))
-    )
-    predicted = during.groupBy(*_INTERVAL).agg(F.count(F.lit(1)).alias("predicted"))
-    both = counts.join(predicted, list(_INTERVAL), "left").fillna({"predicted": 0})
+    both = _with_predicted(counts, lake.read(OUTCOMES.name))
     found = [
         {
             c.QMGR: row[c.QMGR],
             c.CHANNEL: row[c.CHANNEL],
             "from": moment_text(row[_FROM].astimezone()),
             "to": moment_text(row[_TO].astimezone()),
-            "counted": int(row["counted"] or 0),
-            "predicted": int(row["predicted"]),
+            "counted": int(row[_COUNTED] or 0),
+            "predicted": max(int(row[_PREDICTED]), 0),
         }
         for row in both.collect()
     ]
     return sorted(found, key=_order)
+
+
+def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
+    """Counts with the messages that were sent before their end, less those before their beginning.
+
+    A join would hold each message against every count of its channel.
+
+    Grain: one row per count.
+    """
+    of = [c.QMGR, c.CHANNEL]
+    sent = outcomes.select(*of, c.PUT_TIME).join(counts.select(*of).distinct(), of)
+    rows = sent.withColumn(_SIGN, F.lit(0))
+    for end, sign in ((_FROM, -1), (_TO, 1)):
+        ends = counts.withColumns({c.PUT_TIME: F.col(end), _SIGN: F.lit(sign)})
+        rows = rows.unionByName(ends, allowMissingColumns=True)
+    is_put = (F.col(_SIGN) == 0).cast("int")
+    order = Window.partitionBy(*of).orderBy(c.PUT_TIME, is_put)
+    before = F.sum(is_put).over(order.rowsBetween(Window.unboundedPreceding, Window.currentRow))
+    signed = rows.withColumn(_PREDICTED, before * F.col(_SIGN)).where(F.col(_SIGN) != 0)
+    return signed.groupBy(*_INTERVAL, _COUNTED).agg(F.sum(_PREDICTED).alias(_PREDICTED))
 
 
 def _order(count: Document) -> tuple[int, str, str, str]:
