@@ -345,6 +345,13 @@ def test_the_other_order_of_the_rules_is_the_version(lake_of):
     assert one.fits == one.of
 
 
+def test_what_explains_no_message_more_is_not_named(lake_of):
+    puts = messages(60, "APP1", "ORDERS")
+    full = [{**x, "reason": 2053} for x in ways(world(), puts)]
+    one = only(conform(lake_of(world(), puts, full), Wanted()))
+    assert (one.cause, one.fits, one.of) == ("UNKNOWN", 0, 60)
+
+
 def test_counts_of_channels_stand_beside_outcomes(lake_of):
     puts = messages(30, "APP1", "ORDERS")
     count = {

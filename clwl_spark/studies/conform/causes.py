@@ -93,7 +93,7 @@ class Trials:
         return self._asis
 
     def ranked(self) -> list[Hypothesis]:
-        """All of them, the best first; the last resort, that nothing is known, among them."""
+        """All, the best first; that nothing is known comes before those that explain no more."""
         nothing = Supposed(Cause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
         found = [
             self._made(nothing, Trial(), self._asis, 0.0),
@@ -105,7 +105,10 @@ class Trials:
         least = min(x.bits for x in found)
         if least > _BITS[Cause.WEIGHT] + self._bits_of_weight() + log2(self._asis.compared + 1):
             found += self._of_weights()
-        return sorted(found, key=lambda x: x.bits)
+        asis, *others = found
+        idle = [x for x in others if x.fits <= asis.fits]
+        better = [x for x in others if x.fits > asis.fits]
+        return [*sorted([asis, *better], key=_by_bits), *sorted(idle, key=_by_bits)]
 
     def _bits_of_weight(self) -> float:
         return log2(self._channels) + log2(len(_weights()))
@@ -230,6 +233,10 @@ class Trials:
             trial=trial,
             also=one.also,
         )
+
+
+def _by_bits(x: Hypothesis) -> float:
+    return x.bits
 
 
 def _by_wrong(x: OtherWeight) -> tuple[int, int, int, int]:
