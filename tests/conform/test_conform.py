@@ -352,6 +352,13 @@ def test_what_explains_no_message_more_is_not_named(lake_of):
     assert (one.cause, one.fits, one.of) == ("UNKNOWN", 0, 60)
 
 
+@pytest.mark.parametrize(("reason", "cause"), [(2268, "WEIGHT"), (2035, "UNKNOWN")])
+def test_put_that_is_disabled_explains_its_own_reasons_alone(lake_of, reason, cause):
+    puts, model = messages(6, "APP1", "ORDERS"), world(HOSTS[:1])
+    failed = [{**x, "reason": reason} for x in ways(model, puts)]
+    assert only(conform(lake_of(model, puts, failed), Wanted())).cause == cause
+
+
 def test_counts_of_channels_stand_beside_outcomes(lake_of):
     puts = messages(30, "APP1", "ORDERS")
     count = {

@@ -1,7 +1,7 @@
 """Whether what a record tells of a message may mean a route, or the end of a plan without one."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 import numpy as np
 import pandas as pd
@@ -9,13 +9,19 @@ from numpy.typing import NDArray
 
 from clwl_spark.algorithm.choose import Choices
 from clwl_spark.algorithm.transmit import TransmissionQueues, now
-from clwl_spark.mq.vocabulary import PlanKind
+from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.tables import columns as c
 
 Ends = Sequence[tuple[Any, ...]]
 """(reason, dest_qmgr, channel, xmitqs) of routes, or of plans' ends: a transmission queue for each
 set of them that the queue manager had, since those of a message's own snapshot count (P16)."""
+_NO_ROUTE: Final = (
+    Reason.PUT_INHIBITED,
+    Reason.CLUSTER_PUT_INHIBITED,
+    Reason.NO_DESTINATIONS_AVAILABLE,
+)
+"""What a put may end with where the rules leave it no route."""
 
 
 def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
@@ -47,7 +53,7 @@ def _is_it(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
     """Whether a record may mean an end; -1 is the reason of a choice without routes."""
     own, (reason, *told) = kind
     if reason or end[0]:
-        return bool(reason and end[0]) and end[0] in (-1, reason)
+        return bool(reason in _NO_ROUTE if end[0] == -1 else reason == end[0])
     goes = (*end[1:3], end[3][own])
     return all(x is None or x == there for x, there in zip(told, goes, strict=True))
 
