@@ -451,12 +451,16 @@ def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of,
         truth[name] = [*truth[name], *({**x, "snapshot_id": "S2"} for x in rows)]
     truth["snapshots"][1]["valid_from"] = puts[400]["put_time"]
     model = world(weight=weight)
-    one = only(conform(lake_of(model, puts, ways(truth, puts)), Wanted()))
+    lake = lake_of(model, puts, ways(truth, puts))
+    one = only(conform(lake, Wanted()))
     assert 400 < one.put_seq < 410
     assert (one.cause, one.fits, one.of) == ("STATUS_KNOWN_LATE", one.of, one.of)
     assert one.of < 200
     first = one.hypotheses[0]
     assert first["from_put_seq"] is None or 380 < first["from_put_seq"] <= one.put_seq
+    monkeypatch.setattr("clwl_spark.studies.conform.evidence.MOST", 300)
+    beyond = only(conform(lake, Wanted()))
+    assert (beyond.put_seq, beyond.cause) == (one.put_seq, "")
 
 
 def test_puts_that_share_one_open_are_held_as_the_lake_has_bound_them(spark, tmp_path):

@@ -80,14 +80,16 @@ class Evidence:
 
 
 def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> list[Evidence]:
-    """The evidence on queue managers, in their order.
+    """The evidence on queue managers, in their order; none where MOST messages come before.
 
     Args:
         lake: routed.
         first: by queue manager, put_seq of its first disagreement.
         binding_ttl: that the lake was routed with.
     """
-    bounds = _bounds(lake, first)
+    bounds = {x: up_to for x, up_to in _bounds(lake, first).items() if first[x] <= up_to}
+    if not bounds:
+        return []
     semantics = semantics_of(lake)
     puts = _puts(lake, bounds, semantics)
     near = matched(lake, bounds=bounds)
