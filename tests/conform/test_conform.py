@@ -65,15 +65,16 @@ def test_records_are_matched_by_put_seq_or_message_id_and_told_apart_where_not(l
     unrouted = message("APP1", "ORDERS", 99)
     lake = lake_of(world(), puts, [*records, nameless, untold, unknown])
     put_rows(lake, "messages", [unrouted])
-    put_rows(lake, "observed_routes", [{**records[0], "put_seq": 99}])
+    by_id = {**records[2], "message_id": unrouted["message_id"]}
+    put_rows(lake, "observed_routes", [{**records[0], "put_seq": 99}, by_id])
     found = conform(lake, Wanted())
-    assert (found.seen, found.compared, found.agree) == (12, 6, 6)
+    assert (found.seen, found.compared, found.agree) == (13, 6, 6)
     assert {x["reason"]: x["n"] for x in found.not_compared} == {
         NotCompared.AMBIGUOUS.value: 2,
         NotCompared.NAMELESS.value: 1,
         NotCompared.UNTOLD.value: 1,
         NotCompared.NO_MESSAGE.value: 1,
-        NotCompared.NO_OUTCOME.value: 1,
+        NotCompared.NO_OUTCOME.value: 2,
     }
 
 

@@ -110,7 +110,7 @@ def matched(lake: Lake, wanted: Wanted = ALL, bounds: Mapping[str, int] | None =
     those known by their message_id): qmgr, put_seq, object_name and put_time of the message, or the
     record where there is none; reason, dest_qmgr, channel of its outcome, of a publication of one
     copy; `seen_*` what the record tells; `agrees`, null where `why_not` says why the two are not
-    compared.
+    compared; message_id, null where the record is matched by put_seq.
     """
     records = within(_records(lake, wanted), bounds)
     outcomes = within(lake.read(OUTCOMES.name), bounds).select(
@@ -148,8 +148,11 @@ def tallied(pairs: DataFrame) -> DataFrame:
 def lost(lake: Lake, pairs: DataFrame) -> int:
     """How many of the records without outcome have no row of `messages` either."""
     without = pairs.where(F.col(WHY_NOT) == NotCompared.NO_OUTCOME.value)
-    messages = lake.read_or_empty(MESSAGES.name).select(c.QMGR, c.PUT_SEQ)
-    return without.join(messages, [c.QMGR, c.PUT_SEQ], "left_anti").count()
+    messages = lake.read_or_empty(MESSAGES.name)
+    for name in (x for x in (c.PUT_SEQ, c.MESSAGE_ID) if x in messages.columns):
+        known = messages.select(c.QMGR, name).dropna().distinct()
+        without = without.join(known, [c.QMGR, name], "left_anti")
+    return without.count()
 
 
 def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
@@ -204,7 +207,8 @@ def _usable(records: DataFrame) -> DataFrame:
 
 def _by_seq(lake: Lake, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
     """Those that tell put_seq: a queue's as they are; with any outcome, where one has several."""
-    known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull()).drop(c.MESSAGE_ID)
+    known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull())
+    known = known.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
     of = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
     routed = of.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
     pairs = _judged(known.join(routed, [c.QMGR, c.PUT_SEQ], "left"))
@@ -224,6 +228,7 @@ def _by_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
 _COLUMNS: Final = (
     c.QMGR,
     c.PUT_SEQ,
+    c.MESSAGE_ID,
     c.OBJECT_NAME,
     c.PUT_TIME,
     *TOLD,
@@ -231,7 +236,7 @@ _COLUMNS: Final = (
     AGREES,
     WHY_NOT,
 )
-_OF_RECORD: Final = (c.QMGR, *_OF_PUT.values(), *_SEEN.values())
+_OF_RECORD: Final = (c.QMGR, c.MESSAGE_ID, *_OF_PUT.values(), *_SEEN.values())
 
 
 def _judged(pairs: DataFrame) -> DataFrame:
