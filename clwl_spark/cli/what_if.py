@@ -12,6 +12,7 @@ from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.engines.batch import of_lake
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
 from clwl_spark.snapshots.catalog import chosen_snapshot
@@ -99,6 +100,7 @@ def _answer(answer: WhatIf, sides: Sides, limit: int) -> list[RenderableType]:
     """A sentence, and what moves."""
     found = answer.moves
     lines = [f"What if: {'; '.join(answer.said)}", *_sentences(answer, sides)]
+    via = [c.VIA] if any(x[c.VIA] == Via.CLUSTER for x in found.stranded) else []
     tables = [
         _compared("queue manager", found.by_qmgr, (c.DEST_QMGR,), limit),
         _compared("channel", found.by_channel, (c.CHANNEL, c.DEST_QMGR), limit),
@@ -106,7 +108,7 @@ def _answer(answer: WhatIf, sides: Sides, limit: int) -> list[RenderableType]:
             "object", found.by_object, (c.QMGR, c.OBJECT_NAME, c.DEST_QMGR, c.CHANNEL), limit
         ),
         _compared("failing", found.by_reason, (c.QMGR, c.OBJECT_NAME, c.REASON), limit),
-        _compared("stranded", found.stranded, (c.QMGR, c.OBJECT_NAME), limit),
+        _compared("stranded", found.stranded, (c.QMGR, c.OBJECT_NAME, *via), limit),
     ]
     return ["\n".join(lines), *(part for table in tables for part in table)]
 
@@ -159,6 +161,7 @@ _HEADINGS: Final = {
     c.DEST_QMGR: "to",
     c.CHANNEL: "channel",
     c.REASON: "reason",
+    c.VIA: "via",
 }
 
 
