@@ -160,3 +160,19 @@ def spoilt(chosen: random.Random, samples: list[bytes]) -> bytes:
     for _ in range(chosen.randint(0, 9)):
         data[chosen.randrange(len(data))] = chosen.choice(b"()'\",:;*+-{}[] \n\0A1")
     return bytes(data)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "DEF CHL(A) CHLTYPE(CLUSSDR) PASSWORD('it''s (hush) hush') CLWLWGHT(500)",
+        "DEF CHL(A) CHLTYPE(CLUSSDR) password (hush) CLWLFOO(1)",
+        "DEF CHL(A) CHLTYPE(CLUSSDR) PASSWORD('hush) hush) CLUSTER('K')",
+        "ALTER QMGR SSLCRYP('GSK_PKCS11=a;b;hush;c') KEYRPWD('hush') CLWLUSEQ(MAYBE)",
+        "  PASSWORD('hush')",
+    ],
+)
+def test_a_reject_has_no_password(text):
+    (reject,) = read_own(f"DEF QL(BEFORE)\n{text}").rejects
+    assert "(***" in reject.text
+    assert "hush" not in reject.text + reject.reason

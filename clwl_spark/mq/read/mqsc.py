@@ -10,6 +10,7 @@ from typing import NamedTuple
 from lark import Lark, Token, Transformer
 from lark.exceptions import UnexpectedInput
 
+from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS
 from clwl_spark.mq.read.records import Attributes, PieceRefusedError
 from clwl_spark.mq.read.values import CONVERTED
@@ -160,7 +161,7 @@ def attributes_behind(text: str) -> Attributes:
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
     found = list(_ATTRIBUTE.finditer(rest.strip()))
     if "".join(x[0] for x in found) != rest.strip():
-        reason = f"not a valid MQSC command near '{rest.strip()[-30:]}'"
+        reason = f"not a valid MQSC command near '{without_passwords(rest.strip())[-30:]}'"
         raise PieceRefusedError(reason)
     return {x[1].upper(): (x[2] or "()")[1:-1] for x in found}
 
@@ -192,7 +193,8 @@ def parse(text: str) -> Command:
         command = _PARSER.parse(text)
     except UnexpectedInput as error:
         place = getattr(error, "pos_in_stream", None)
-        near = text[place : place + 30] if isinstance(place, int) else text[-30:]
+        start = len(without_passwords(text[:place])) if isinstance(place, int) else -30
+        near = without_passwords(text)[start:][:30]
         reason = f"not a valid MQSC command near '{near}'"
         raise PieceRefusedError(reason) from error
     if not isinstance(command, Command) or (command.kind != "qmgr" and not command.name):

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.passwords import without_passwords
 
 Attributes = dict[str, str]
 """MQSC keyword in upper case -> value; a blank value is ''."""
@@ -33,6 +34,10 @@ class Reject:
     line: int
     text: str
     reason: str
+
+    def __post_init__(self) -> None:
+        """It is printed, and kept in the lake: no password of the text comes along."""
+        object.__setattr__(self, "text", without_passwords(self.text))
 
 
 @dataclass(frozen=True, slots=True)
