@@ -239,9 +239,11 @@ for _panel, _commands in PANELS.items():
 def _report_failure(error: Exception, *, verbose: bool) -> int:
     """Say what went wrong in one sentence; return the exit code."""
     from clwl_spark.cli.failures import failure
+    from clwl_spark.present.printable import printable
 
     if verbose:
-        sys.stderr.write(without_secrets("".join(traceback.format_exception(error))))
+        told = without_secrets("".join(traceback.format_exception(error)))
+        sys.stderr.write(printable(told, "\t\n"))
     sentence, exit_code = failure(error)
     _complain(sentence)
     return exit_code

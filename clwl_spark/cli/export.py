@@ -32,7 +32,7 @@ def run(common: Common, options: ExportWords) -> int:
             work.lake, options.snapshot, options.qmgr, None if to_output else options.out
         )
         for text in exported.texts:
-            work.screen.out.write(text)
+            work.screen.write(text)
         for row in exported.left_out:
             note(f"left out: {row}")
         document = export_document(exported, options)

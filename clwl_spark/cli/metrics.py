@@ -40,7 +40,7 @@ def run(common: Common, options: MetricsWords) -> int:
         if options.out is not None:
             write_whole(options.out, text, "--out")
         elif not common.as_json:
-            work.screen.out.write(text)
+            work.screen.write(text)
         work.screen.document({"at": found.at.isoformat(), **_document(found)})
     return 0
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stdout
@@ -17,6 +18,8 @@ from clwl_spark.present.printable import Printable, printable
 
 PIPED_WIDTH: Final = 160
 _TAB: Final = "\t"
+_CONTROLS: Final = re.compile("[\x7f-\x9f]")
+"""Those that `json` leaves as they are; U+009B begins a command like ESC [."""
 
 
 @dataclass(frozen=True)
@@ -48,8 +51,13 @@ class Screen:
         if self.as_json:
             if self.engine:
                 content = self._with_engine(content)
-            self.out.write(json.dumps(content, indent=2, ensure_ascii=False, default=str) + "\n")
+            text = json.dumps(content, indent=2, ensure_ascii=False, default=str)
+            self.out.write(_CONTROLS.sub(lambda x: f"\\u{ord(x[0]):04x}", text) + "\n")
             self.out.flush()
+
+    def write(self, text: str) -> None:
+        """Write a text for another program: as it is, but to a terminal without its commands."""
+        self.out.write(printable(text, "\t\n") if self.out.isatty() else text)
 
     def _with_engine(
         self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]

@@ -81,6 +81,21 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     assert not commands & set(said)
 
 
+def test_nor_do_they_in_json_in_mqsc_or_in_a_traceback(capsys, tmp_path):
+    evil = "\x1bc\x9b2Jä"
+    document, piped, terminal = StringIO(), StringIO(), StringIO()
+    terminal.isatty = lambda: True
+    Screen(document, as_json=True).document({"name": evil})
+    assert '"name": "\\u001bc\\u009b2Jä"' in document.getvalue()
+    for out in (piped, terminal):
+        Screen(out).write(f"{evil}\n")
+    assert (piped.getvalue(), terminal.getvalue()) == (f"{evil}\n", "\ufffdc\ufffd2Jä\n")
+    assert main(["snapshots", "--config", str(tmp_path / evil), "--verbose"]) == WRONG_USAGE
+    said = capsys.readouterr().err
+    assert "Traceback" in said
+    assert not {"\x1b", "\x9b"} & set(said)
+
+
 @pytest.mark.parametrize("name", ["[/x]", "prices/[eu]/gold", "sport:tennis:live", "a\\"])
 def test_a_name_is_shown_as_it_is_in_titles_cells_and_sentences(name):
     parts = listing(["the name in its cell"], [[name]], title=name), name
