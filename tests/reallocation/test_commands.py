@@ -121,6 +121,7 @@ def test_a_history_of_events_is_a_table(capsys, lake):
         (["--qmgr", "GATE"], "name the event with --qmgr, --channel, --status and --at"),
         ([*EVENT, "--events", "t"], "--events is a history"),
         (["--events", "nowhere"], "check --lake"),
+        (["--events", "s3://key:word@bucket/events"], "--events has credentials in its URI"),
         (["--events", "outcomes"], "table 'outcomes'"),
         ([*EVENT[:-1], "soon"], "--at 'soon' is no moment"),
         ([*EVENT[:-1], "2020-01-01T00:00:00Z"], "is before its last one"),

@@ -16,6 +16,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Edition
 from clwl_spark.snapshots.catalog import Pin, SnapshotCatalog, snapshot_catalog
+from clwl_spark.storage.places import has_credentials
 from clwl_spark.studies.reallocate.known_channels import UnknownEventError, refuse_unknown
 from clwl_spark.studies.reallocate.who_waits import (
     ALL_WAIT,
@@ -97,8 +98,11 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
         MissingLakeError: there is no such table.
         MissingColumnsError: it lacks columns.
         UnknownEventError: a cell is null that says which event it is.
-        UsageError: an event's `since` and `backlog` cannot be followed.
+        UsageError: an event's `since` and `backlog` cannot be followed, or the URI has credentials.
     """
+    if has_credentials(table):
+        reason = "--events has credentials in its URI: they come from the environment"
+        raise UsageError(reason)
     place, slash, name = table.rstrip("/").rpartition("/")
     source = Lake(lake.spark, place or slash) if slash else lake
     moments = {x: F.unix_micros(x) for x in (w.AT, w.SINCE)}
