@@ -1,6 +1,7 @@
 """A snapshot as texts: one file per queue manager, each made by a worker of its own rows."""
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -147,11 +148,15 @@ def _make(folder: Path) -> None:
 
 
 def _written(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
-    """Write the files of one queue manager; `/` and `%` of its name are escaped."""
+    """Write the files of one queue manager; `/` and `%` of its name are escaped.
+
+    So is a dot at its beginning: `ingest` passes over hidden files.
+    """
+    name = re.sub(r"^\.", "%2E", quote(qmgr, safe=""))
     paths = []
     for number, text in enumerate(texts, 1):
         part = f"~{number}" if number > 1 else ""
-        path = folder / f"{quote(qmgr, safe='')}{part}{SUFFIX}"
+        path = folder / f"{name}{part}{SUFFIX}"
         path.write_text(text, encoding="utf-8")
         paths.append(path)
     return paths

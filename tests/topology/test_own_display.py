@@ -246,3 +246,9 @@ def test_a_null_that_another_program_displays_is_exported_as_the_default(world):
     world.take(text, snapshot="BACK")
     (row,) = world.queue(snapshot="BACK")
     assert (row["clwlrank"], row["put_enabled"], row["clwlprty"]) == (0, True, 4)
+
+
+def test_a_queue_manager_that_begins_with_a_dot_is_exported_to_a_file_that_is_read(world, tmp_path):
+    world.take(DUMP.format("../QM", ""))
+    files = export(world.lake, "S", None, tmp_path / "out").files
+    assert [x.name for x in files] == ["%2E.%2FQM.mqsc"]
