@@ -10,15 +10,7 @@ from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.timeline import refuse_followed
 from clwl_spark.snapshots.write import DROPPED, first_used, withdraw
-from clwl_spark.tables import (
-    OUTCOMES,
-    RUNS,
-    SNAPSHOT_RESETS,
-    SNAPSHOTS,
-    TABLES,
-    TOPIC_CONFLICTS,
-    TOPIC_COSTS,
-)
+from clwl_spark.tables import OUTCOMES, RUNS, SNAPSHOTS, TABLES, TOPIC_CONFLICTS, TOPIC_COSTS
 from clwl_spark.tables import columns as c
 
 DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *OF_SNAPSHOTS)
@@ -53,12 +45,10 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 def _refuse_needed(lake: Lake, snapshot_id: str) -> None:
     """Refuse to drop what outcomes were derived from, or will be."""
     it = F.lit(snapshot_id)
-    resets = lake.read_or_empty(SNAPSHOT_RESETS.name)
-    between = resets.where((F.col(c.SNAPSHOT_ID) == it) | (F.col(c.PREVIOUS_ID) == it))
     # Messages under a snapshot of a timeline may have the plan of an earlier one.
     is_step = snapshot_id in lake.steps()
     outcomes = lake.read_or_empty(OUTCOMES.name).where((F.col(c.SNAPSHOT_ID) == it) & is_step)
-    if first_used(lake, frozenset({snapshot_id})) or not (between.isEmpty() and outcomes.isEmpty()):
+    if first_used(lake, frozenset({snapshot_id})) or not outcomes.isEmpty():
         raise LakeStateError(
             f"snapshot '{snapshot_id}' of {lake.root} has been used by routing: it stays, since "
             "outcomes are explained by it; nothing was deleted"

@@ -24,7 +24,7 @@ from clwl_spark.snapshots.inspection import (
 )
 from clwl_spark.snapshots.timeline import refuse_steps
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import HOPS, ROUTE_PLANS, SNAPSHOTS, TABLES
+from clwl_spark.tables import HOPS, ROUTE_PLANS, SNAPSHOT_RESETS, SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 
@@ -33,6 +33,11 @@ DROPPED: Final = "(being dropped)"
 
 _ROWS_PER_FILE: Final = 1_000_000
 """At 3 to 6 bytes a row, as measured: a file of a few megabytes."""
+_ALSO_USED_IN: Final = (
+    (SNAPSHOT_RESETS.name, c.SNAPSHOT_ID),
+    (SNAPSHOT_RESETS.name, c.PREVIOUS_ID),
+    (HOPS.name, c.SNAPSHOT_ID),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,13 +160,19 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
 
 
 def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
-    """One of the snapshots that has plans, or that a later hop was routed with; None = none."""
-    asked = (c.SNAPSHOT_ID, sorted(snapshot_ids))
+    """One of the snapshots that routing has used; None = none.
+
+    It has plans, or a later hop was routed with it, or messages passed it by: whether it resets a
+    history is written down (P21).
+    """
+    ids = sorted(snapshot_ids)
+    places = [(ROUTE_PLANS.name, c.SNAPSHOT_ID)]
+    others = [(name, column) for name, column in _ALSO_USED_IN if lake.exists(name)]
     # Table hops is large: it is not read for snapshots that are new.
-    of_hops = lake.exists(HOPS.name) and lake.rows(SNAPSHOTS.name, *asked)
-    for table in (ROUTE_PLANS, HOPS) if of_hops else (ROUTE_PLANS,):
-        rows = lake.read_or_empty(table.name, *asked)
-        if used := rows.select(c.SNAPSHOT_ID).limit(1).collect():
+    if others and lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, ids):
+        places += others
+    for table, column in places:
+        if used := lake.read_or_empty(table, column, ids).select(column).limit(1).collect():
             return str(used[0][0])
     return None
 

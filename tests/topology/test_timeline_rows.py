@@ -18,6 +18,7 @@ from clwl_spark.snapshots.timeline import (
     refuse_steps,
     write_moments,
 )
+from clwl_spark.snapshots.write import Snapshot, first_used, write_snapshot
 
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
 STATUS = {"qmgr": "L", "channel": "TO.A", "chltype": "CLUSSDR", "remote_qmgr": "A"}
@@ -145,4 +146,7 @@ def test_a_snapshot_on_either_side_of_a_reset_stays(spark, tmp_path, column):
     put_rows(lake, "snapshot_resets", [reset | {column: "S1"}])
     with pytest.raises(LakeStateError, match="has been used by routing"):
         drop_snapshot(lake, "S1")
+    assert first_used(lake, frozenset({"APART"})) is None
+    with pytest.raises(LakeStateError, match="has been used by routing and would change"):
+        write_snapshot(lake, Snapshot("S1", NOON, "emptied"), {})
     assert len(of(lake, "cluster_channels", "S1")) == 2
