@@ -161,6 +161,14 @@ def judged_by(ladder: Ladder, found: Unjudged, keep: Materialize) -> Plans:
     )
 
 
+def exit_for(ladder: Ladder, plans: DataFrame, topology: Topology) -> Rule | None:
+    """The ladder's exit, told all that it may ask for, where plans are judged once more."""
+    if ladder.exit_function is None:
+        return None
+    senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
+    return seeing_all(ladder.exit_function, plans, viewers(senders, topology), topology)
+
+
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
     """Add `first_open`; what the first edition does not know is null in it."""
     if edition == Edition.FIRST:

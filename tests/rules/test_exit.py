@@ -108,6 +108,16 @@ def test_routing_asks_the_exit_too(capsys, lake):
     assert {tuple(row) for row in outcomes} == {("QM2", 30)}
 
 
+def test_messages_that_choose_anew_show_the_exit_as_much(capsys, lake, own_exit):
+    own_exit.by_name = lambda rows: rows.where("object_name = 'Q' AND qmid = 'QM2_ID'")
+    assert main(["route", "--lake", lake.root, "--exit", f"{EXAMPLES}:prefer_qmgr:QM2"]) == 0
+    capsys.readouterr()
+    event = ["--qmgr", "QM1", "--channel", "TO.QM2", "--status", "STOPPED", "--backlog", "5"]
+    words = ["reallocate", "--lake", lake.root, "--at", "2030-01-01T00:00:00Z", *event]
+    assert main([*words, "--exit", "my_exit:by_name"]) == 0
+    assert [x["outcome"] for x in lake.rows("reallocations")] == ["STILL_FAVOURED"] * 5
+
+
 @pytest.mark.parametrize("status", sorted(STATUS_TIERS))
 def test_which_channel_states_are_good(spark, status):
     rows = candidates(

@@ -18,7 +18,7 @@ from clwl_spark.algorithm.request import REQUEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm
 from clwl_spark.planning.facts import FACTS, facts, senders
-from clwl_spark.planning.plans import Ladder, make_plans, plan_id
+from clwl_spark.planning.plans import Ladder, exit_for, make_plans, plan_id
 from clwl_spark.planning.topics import routed_directly
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.marking import CHOICE_KEY
@@ -108,7 +108,7 @@ def judge(
     situated = keep(situated)
     choosing = situated.where(~F.col(IS_DIRECT))
     rows = _with_event_status(candidates.withColumnRenamed(c.PLAN_ID, "base_id"), choosing)
-    again = keep(eliminate(keep(rows), ladder.algorithm, ladder.exit_function))
+    again = keep(eliminate(keep(rows), ladder.algorithm, exit_for(ladder, choosing, topology)))
     said = _verdicts(again, choosing, ladder.algorithm)
     judged = situated.join(said, c.PLAN_ID, "left").withColumn(
         c.REASON, F.coalesce("choice_reason", c.REASON)

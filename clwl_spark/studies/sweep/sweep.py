@@ -19,11 +19,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType
-from clwl_spark.planning.plans import Ladder, Plans, judged_by, unjudged
+from clwl_spark.planning.plans import Ladder, Plans, exit_for, judged_by, unjudged
 from clwl_spark.rules import eliminate
-from clwl_spark.rules.exit import seeing_all
 from clwl_spark.rules.routes import ROUTE_ORDER
-from clwl_spark.snapshots.views import VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import Topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize, checkpoint
 from clwl_spark.studies.shares.expected import SHARE, route_shares
@@ -144,11 +143,7 @@ def case_ends(base: Base, cases: Sequence[Case]) -> DataFrame:
     met = base.candidates.join(affected.where(F.col(c.PLAN_ID) == F.col(_LIKE)), c.PLAN_ID)
     rows = _with_hits(met, hits).withColumn(c.PLAN_ID, own_id)
     names = [x for x in ROUTE_CANDIDATES.names if x != c.ELIMINATED_BY]
-    exit_function = base.ladder.exit_function
-    if exit_function is not None:
-        senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-        known = viewers(senders, base.topology)
-        exit_function = seeing_all(exit_function, plans, known, base.topology)
+    exit_function = exit_for(base.ladder, plans, base.topology)
     rows = rows.select(*names, SHARE_BEFORE)
     judged = checkpoint(eliminate(rows, base.ladder.algorithm, exit_function))
     ends = route_shares(plans, judged, base.topology, [SHARE_BEFORE])
