@@ -32,6 +32,11 @@ def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any
             f"{what} '{reference}' cannot be imported ({error}): write module:function, {shape} on "
             "the Python path"
         ) from error
+    except Exception as error:
+        raise ExitFunctionError(
+            f"{what} '{reference}' cannot be imported ({type(error).__name__}: {error}): correct "
+            "its module"
+        ) from error
     if not callable(function):
         raise ExitFunctionError(f"{what} '{reference}' is not a function: name one")
     given = (data,) if data else ()

@@ -158,6 +158,16 @@ def test_an_error_of_the_exit_is_told_as_its_own(capsys, lake, own_exit, exit_, 
     assert said in told
 
 
+@pytest.mark.parametrize(
+    ("text", "said"), [("def f(x) return x", "SyntaxError"), ("{}['HOST']", "KeyError: 'HOST'")]
+)
+def test_a_module_that_fails_is_told_as_the_exit(tmp_path, monkeypatch, text, said):
+    (tmp_path / "failing_exit.py").write_text(text)
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(ExitFunctionError, match=f"'failing_exit:f' cannot be imported .{said}"):
+        load_exit("failing_exit:f")
+
+
 def test_an_exit_that_takes_other_arguments_is_refused(capsys, lake, own_exit):
     own_exit.plain = lambda destinations: destinations
     own_exit.nothing = lambda destinations: destinations.limit(0)
