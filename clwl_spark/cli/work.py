@@ -13,7 +13,7 @@ from pyspark.logger import PySparkLogger
 from pyspark.sql import SparkSession
 from rich.text import Text
 
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.cli.failures import refusals_named
 from clwl_spark.cli.lineage import lineage_of
 from clwl_spark.cli.moments import moment_of
@@ -33,16 +33,17 @@ from clwl_spark.logs import LogFormat, Loudness, configure_logs
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.fitness import Waiting, waiting_messages
 from clwl_spark.routing.engines.workers import start_soon
+from clwl_spark.routing.ledger.runs import newest_run
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import SERVERLESS, Settings, read_settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.semantics import semantics_in, semantics_of
 from clwl_spark.spark.embedded import without_panic_texts
 from clwl_spark.spark.limits import limit
 from clwl_spark.spark.local_settings import SMALL_WORK
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage import access, places
-from clwl_spark.tables import MESSAGES, OUTCOMES, TOPOLOGY
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, TOPOLOGY
 
 _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
 """They print an error that is raised as well, so it would be told twice."""
@@ -80,7 +81,12 @@ class Work:
 
     def routed_by(self) -> Ladder:
         """The rules that the lake's messages were routed by, with the exit of the settings."""
-        return Ladder(semantics_of(self.lake), load_exit(self.settings.exit))
+        last = newest_run(self.lake) if self.lake.exists(RUNS.name) else None
+        was, now = (last or {}).get("exit_function"), self.settings.exit
+        if was not in (None, now):
+            why = "the lake was routed with another exit than this answer is by: give that one"
+            structlog.get_logger().warning("other exit", was=was, now=now, why=why)
+        return Ladder(semantics_in(last) if last else NEWEST, load_exit(now))
 
 
 @dataclass(frozen=True, slots=True)

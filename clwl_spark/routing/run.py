@@ -79,6 +79,9 @@ WRITTEN: Final = (
 )
 BESIDE_OUTCOMES: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
 """Those that are written row by row; `outcomes` gets whole files, which asks less of it."""
+_PLANS_STAY: Final = (
+    "requests that have a plan keep it, as the exit of that time left it: route into another lake"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +153,11 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
     """Route the run's micro-batch, if there is one; else nothing is written."""
     if not run.resumed and all_taken(call.lake, run):
         return RunSummary(run.run_id, engine=_engine_of_nothing(call))
+    if run.exit_function not in (None, call.options.exit_function):
+        structlog.get_logger().warning(
+            "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
+        )
+    run = replace(run, exit_function=call.options.exit_function)
     ladder = Ladder(run.semantics, call.exit_function, call.options.is_onward)
     if call.exit_function is not None:
         run = replace(run, pins=apart(run.pins))

@@ -99,6 +99,12 @@ RUNS: Final = Table(
             "What Spark's stream says of the batch, by Spark's words; null = no stream routed it",
             optional=True,
         ),
+        Column(
+            "exit_function",
+            "string",
+            "The cluster workload exit that the run was given; blank = none, null = not known",
+            optional=True,
+        ),
     ),
 )
 ROUTER_MEMORY: Final = Table(

@@ -116,6 +116,18 @@ def test_messages_that_choose_anew_show_the_exit_as_much(capsys, lake, own_exit)
     words = ["reallocate", "--lake", lake.root, "--at", "2030-01-01T00:00:00Z", *event]
     assert main([*words, "--exit", "my_exit:by_name"]) == 0
     assert [x["outcome"] for x in lake.rows("reallocations")] == ["STILL_FAVOURED"] * 5
+    assert "other exit" in capsys.readouterr().err
+
+
+def test_a_run_warns_of_another_exit_than_that_of_the_plans(capsys, lake):
+    first = f"{EXAMPLES}:prefer_qmgr:QM2"
+    assert main(["route", "--lake", lake.root, "--exit", first]) == 0
+    assert "other exit" not in capsys.readouterr().err
+    more = {"qmgr": "QM1", "put_seq": 31, "object_name": "Q", "put_time": START}
+    put_rows(lake, "messages", [more])
+    assert main(["route", "--lake", lake.root]) == 0
+    assert "requests that have a plan keep it" in capsys.readouterr().err
+    assert {x["batch_id"]: x["exit_function"] for x in lake.rows("runs")} == {0: first, 1: ""}
 
 
 @pytest.mark.parametrize("status", sorted(STATUS_TIERS))

@@ -83,6 +83,7 @@ class Run:
             `router_memory`, and not yet by one that does.
         resumed: a killed run of the same batch is gone on with.
         written: messages of the batch where all its tables were written, else None.
+        exit_function: the cluster workload exit, at first that of the run before; None = not known.
     """
 
     run_id: str
@@ -100,6 +101,7 @@ class Run:
     is_first_here: bool = False
     resumed: bool = False
     written: int | None = None
+    exit_function: str | None = None
 
     @property
     def buckets(self) -> int:

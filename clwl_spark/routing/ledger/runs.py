@@ -35,6 +35,7 @@ _PACKAGES: Final = ("clwl-spark", "pyspark", "delta-spark", "pyarrow", "pandas",
 _BATCH: Final = "batch_id"
 _CHECKPOINT: Final = "checkpoint"
 _STREAM: Final = "stream"
+_EXIT: Final = "exit_function"
 
 
 def begin(lake: Lake, wanted: Wanted = ANY, duplicates: Duplicates = Duplicates.KEEP) -> Run:
@@ -103,6 +104,7 @@ def after(row: Mapping[str, Any]) -> Run:
         taken=_upto(row),
         checkpoint=_checkpoint_of(row),
         is_first_here=row.get("memory_version") is None,
+        exit_function=row.get(_EXIT),
     )
 
 
@@ -237,6 +239,7 @@ def _again(lake: Lake, row: dict[str, Any]) -> Run:
         is_first_here=memory_version is None,
         resumed=True,
         written=row["messages"] if row[c.STATUS] == DONE else None,
+        exit_function=row.get(_EXIT),
     )
 
 
@@ -256,7 +259,7 @@ def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
 
 
 def _write(lake: Lake, row: Mapping[str, Any]) -> None:
-    lake.merge(RUNS.name, lake.arrow_rows(RUNS.name, [[row[x] for x in RUNS.names]]))
+    lake.merge(RUNS.name, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
 
 
 def summary_of(lake: Lake, run: Run) -> RunSummary:
@@ -303,6 +306,7 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
         run.semantics.null_open_id.value if run.semantics.shares_null_opens else None,
         summary.own_opens,
         None,
+        run.exit_function,
     )
     return lake.arrow_rows(RUNS.name, [row])
 
