@@ -369,6 +369,7 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
     others = [
         {**count, "from_time": NOON + timedelta(seconds=4), "messages": 4},
         {**count, "object_name": "TO.SRV9", "messages": 0},
+        count,  # written twice, it is one count
     ]
     found = conform(lake_of(world(), puts, [], observed_counts=[count, *others]), Wanted())
     row, *rest = found.counts

@@ -134,14 +134,15 @@ def _difference_text(messages: int, expected: int, lowest: int, highest: int) ->
 
 
 def _usable(counts: pd.DataFrame) -> pd.DataFrame:
-    """Counts that can be compared, each once; their times in microseconds."""
+    """Counts that can be compared, each once (the greatest); their times in microseconds."""
     needed = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, "messages", *_TIMES]
     usable = counts.dropna(subset=needed).fillna({c.REMOTE_QMGR: ""})
     for name in _TIMES:
         moments = pd.to_datetime(usable[name], utc=True).dt.tz_localize(None)
         usable[name] = moments.astype("datetime64[us]").astype("int64")
     usable = usable[usable["from_time"] < usable["to_time"]]
-    return usable.drop_duplicates(subset=list(OBSERVED_COUNTS.keys))
+    greatest_first = usable.sort_values("messages", ascending=False)
+    return greatest_first.drop_duplicates(subset=list(OBSERVED_COUNTS.keys)).sort_index()
 
 
 def _moments(counts: pd.DataFrame) -> list[int]:

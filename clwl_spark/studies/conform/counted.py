@@ -37,7 +37,10 @@ def counted(lake: Lake, wanted: Wanted) -> list[Document]:
         rows = rows.where(F.col(_FROM) >= F.lit(moment_at(wanted.since)))
     if wanted.until is not None:
         rows = rows.where(F.col(_TO) <= F.lit(moment_at(wanted.until)))
-    counts = rows.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO).agg(
+    # A count that is there twice is one, as for `clwl validate --observed`.
+    keyed = rows.fillna({c.REMOTE_QMGR: ""}).groupBy(*OBSERVED_COUNTS.keys)
+    once = keyed.agg(F.max(_MESSAGES).alias(_MESSAGES))
+    counts = once.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO).agg(
         F.sum(_MESSAGES).alias(_COUNTED)
     )
     both = _with_predicted(counts, lake.read(OUTCOMES.name))
