@@ -28,10 +28,9 @@ def event(object_type, name, change="CHANGED", **attributes):
 
 def changes(rows, *events):
     definitions = Definitions({x: [y for of, y in rows if of == x] for x, _ in rows})
-    before = dict(definitions.rows)
     for one in events:
         definitions.take(one)
-    return [*definitions.changes_since(before)]
+    return definitions.changes()
 
 
 def brief(found, *names):

@@ -29,10 +29,9 @@ def after(rows, *events):
 
 def changes(rows, *events):
     statuses = Statuses(rows, OWNERS)
-    before = dict(statuses.rows)
     for one in events:
         statuses.take(one)
-    return statuses.changes_since(before)
+    return statuses.changes()
 
 
 def test_a_new_status_keeps_the_transmission_queue_and_forgets_backlog_and_alteration():

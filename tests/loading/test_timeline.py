@@ -2,6 +2,7 @@
 
 import json
 import random
+import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.traffic import records_of
 from clwl_spark.snapshots.write import write_topology
 from clwl_spark.studies.load.clocks import clock_differences, out_of_order
+from clwl_spark.studies.load.definitions import Definitions
 from clwl_spark.studies.synthetic import GenerateSpec, messages, topology
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
@@ -453,6 +455,15 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
     assert statuses(lake, second) == {("QM1", "NEW.QM2", "CLUSSDR", "QM2"): "RUNNING"}
     assert [x["cluster"] for x in rows_of(lake, "queues", third)] == [""]
     assert rows_of(lake, "queues", fourth) == []
+
+
+def test_an_event_costs_no_more_where_there_are_more_objects():
+    definitions, began = Definitions({}), time.process_time()
+    for number in range(5_000):
+        definitions.take({"qmgr": "QM1", "object_type": "QUEUE", "object_name": f"Q{number}",
+                          "change": "CHANGED", "attributes": "{}", "source": ""})  # fmt: skip
+        assert len(definitions.changes()) == 1
+    assert time.process_time() - began < 3
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ Source: SEMANTICS S2 (own rows, and those of everybody), P1 (defaults).
 """
 
 import json
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
@@ -24,6 +25,9 @@ TABLE_OF: Final = {
 _NO_CONTENT: Final = (c.SOURCE, c.ALTERED)
 Row = Mapping[str, Any]
 Key = tuple[Any, ...]
+Object = tuple[str, str, str]
+"""(table, queue manager, name)."""
+_NAMED_BY: Final = dict(TABLE_OF.values())
 
 
 class Definitions:
@@ -32,12 +36,13 @@ class Definitions:
     Rows of other queue managers' views stay: what they see of a change, and when, no event tells.
 
     Attributes:
-        rows: by table and key, without snapshot_id.
+        rows: by object, and then by key; without snapshot_id.
     """
 
     def __init__(self, rows: Mapping[str, Iterable[Row]]) -> None:
         """Begin with the rows of a snapshot, by table."""
-        self.rows: dict[tuple[str, Key], Row] = {}
+        self.rows: dict[Object, dict[Key, Row]] = defaultdict(dict)
+        self._earlier: dict[Object, dict[Key, Row]] = {}
         for table, found in rows.items():
             for row in found:
                 self._put(table, {x: row[x] for x in TABLES[table].names if x != c.SNAPSHOT_ID})
@@ -45,13 +50,15 @@ class Definitions:
     def take(self, event: Row) -> None:
         """Take an event, a row of `config_events`."""
         table, name = TABLE_OF[event["object_type"]]
-        before = [*self._of(table, name, event)]
-        for key, _ in before:
-            del self.rows[table, key]
+        of = (table, event[c.QMGR], event["object_name"])
+        rows = self.rows[of]
+        self._earlier.setdefault(of, dict(rows))
+        keys = [x for x, row in rows.items() if row[c.OBSERVER] in (EVERYBODY, event[c.QMGR])]
+        before = [rows.pop(x) for x in keys]
         if event["change"] == DELETED:
             return
         told = json.loads(event["attributes"])
-        mine = [row for _, row in before] or [self._new(table, name, event)]
+        mine = before or [self._new(table, name, event)]
         if c.CLUSTER in told:
             # One row for each that sees it so: its clusters are now this one.
             mine = [*{row[c.OBSERVER]: row for row in mine}.values()]
@@ -61,29 +68,10 @@ class Definitions:
             known = {x: y for x, y in told.items() if x in row}
             self._put(table, {**row, **known, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
 
-    def changes_since(self, earlier: Mapping[tuple[str, Key], Row]) -> Iterator[RowChange]:
-        """The rows that differ from those of an earlier moment, in the order of their keys."""
-        for at in sorted({*self.rows, *earlier}, key=repr):
-            now, before = self.rows.get(at), earlier.get(at)
-            if now is before:
-                continue
-            if now is None and before is not None:
-                yield RowChange(at[0], before, REMOVED, "")
-            elif now is not None and (before is None or _content(now) != _content(before)):
-                change = ADDED if before is None else CHANGED
-                yield RowChange(at[0], now, change, str(now[c.SOURCE] or ""))
-
-    def _of(self, table: str, name: str, event: Row) -> Iterator[tuple[Key, Row]]:
-        """The rows of everybody's and of its own view of the event's object."""
-        qmgr = event[c.QMGR]
-        for (of, key), row in [*self.rows.items()]:
-            if (
-                of == table
-                and row[c.QMGR] == qmgr
-                and row[c.OBSERVER] in (EVERYBODY, qmgr)
-                and (not name or row[name] == event["object_name"])
-            ):
-                yield key, row
+    def changes(self) -> list[RowChange]:
+        """The rows that differ from those of the call before, in the order of objects and keys."""
+        earlier, self._earlier = self._earlier, {}
+        return [x for of in sorted(earlier) for x in _changes(of[0], earlier[of], self.rows[of])]
 
     @staticmethod
     def _new(table: str, name: str, event: Row) -> Row:
@@ -97,7 +85,21 @@ class Definitions:
 
     def _put(self, table: str, row: Row) -> None:
         keys = (x for x in TABLES[table].keys if x != c.SNAPSHOT_ID)
-        self.rows[table, tuple(row[x] for x in keys)] = row
+        of = (table, row[c.QMGR], row.get(_NAMED_BY[table], ""))
+        self.rows[of][tuple(row[x] for x in keys)] = row
+
+
+def _changes(
+    table: str, earlier: Mapping[Key, Row], rows: Mapping[Key, Row]
+) -> Iterator[RowChange]:
+    """What became of the rows of an object."""
+    for key in sorted({*rows, *earlier}, key=repr):
+        now, before = rows.get(key), earlier.get(key)
+        if now is None:
+            yield RowChange(table, earlier[key], REMOVED, "")
+        elif before is None or _content(now) != _content(before):
+            change = ADDED if before is None else CHANGED
+            yield RowChange(table, now, change, str(now[c.SOURCE] or ""))
 
 
 def _content(row: Row) -> dict[str, Any]:

@@ -35,6 +35,7 @@ class Statuses:
             channels: (owner, name) of its CLUSRCVRs.
         """
         self.rows: dict[Key, Row] = {}
+        self._earlier: dict[Key, Row | None] = {}
         self._by_channel: dict[tuple[str, str], list[Key]] = defaultdict(list)
         self._owners: dict[str, set[str]] = defaultdict(set)
         for qmgr, channel in channels:
@@ -60,21 +61,22 @@ class Statuses:
             named = dict(zip(_KEY, key, strict=True))
             now = {c.STATUS: event[c.STATUS], c.BACKLOG: None, c.ALTERED: None}
             if before.get(c.STATUS) != event[c.STATUS]:
+                self._earlier.setdefault(key, self.rows.get(key))
                 self._put({**before, **named, **now, c.SOURCE: event[c.SOURCE]})
         return bool(keys)
 
-    def changes_since(self, earlier: Mapping[Key, Row]) -> list[RowChange]:
-        """The rows with another status or backlog than at an earlier moment, by their keys."""
+    def changes(self) -> list[RowChange]:
+        """The rows with another status or backlog than at the call before, by their keys."""
+        earlier, self._earlier = self._earlier, {}
         return [
             RowChange(
                 CHANNEL_STATUS.name,
                 row,
-                CHANGED if key in earlier else ADDED,
+                ADDED if before is None else CHANGED,
                 str(row[c.SOURCE] or ""),
             )
-            for key, row in sorted(self.rows.items())
-            if row is not earlier.get(key)
-            and (key not in earlier or _content(earlier[key]) != _content(row))
+            for before, row in ((earlier[x], self.rows[x]) for x in sorted(earlier))
+            if before is None or _content(before) != _content(row)
         ]
 
     def _put(self, row: Row) -> None:

@@ -168,7 +168,6 @@ class Timeline:
         events = sorted(filter(self._is_in_time, [*changed, *told]), key=_in_order)
         elsewhere = 0
         for step in _steps(events, self.options.step):
-            before, defined = dict(statuses.rows), dict(definitions.rows)
             for event in step:
                 if c.STATUS not in event:
                     definitions.take(event)
@@ -176,7 +175,7 @@ class Timeline:
                         statuses.know(event[c.QMGR], event[c.OBJECT_NAME])
                 elif not statuses.take(event):
                     elsewhere += 1
-            changes = [*statuses.changes_since(before), *definitions.changes_since(defined)]
+            changes = [*statuses.changes(), *definitions.changes()]
             if changes:
                 at = step[-1][AT]
                 name = f"{self.options.base}@{moment_text(at)}"
