@@ -233,6 +233,7 @@ def small(lake, load, tmp_path, events, *words, code=0, base=()):
         text.write_text(
             "ALTER QMGR REPOS(K) CLWLUSEQ(LOCAL)\n"
             "DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('a')\n"
+            "SUSPEND QMGR CLUSTER(K)\n"
         )
         other = tmp_path / "qm2.mqsc"
         other.write_text(
@@ -440,11 +441,14 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
                clwlQueueRank=3, clwlUseq="Useq As Queue Mgr", usage="Normal"),
         config(70, "QM2", "Channel", 2367, **receiver, clwlChannelWeight=20),
         event(75, "QM1", "NEW.QM2", "RUNNING"),
+        config(76, "QM1", "Channel", 2369, **receiver | {"channelName": "TO.QM1"}),
+        config(77, "QM1", "Channel", 2367, **receiver | {"channelName": "NEW.QM1"}),
+        config(200, "QM1", "Channel", **receiver | {"channelName": "NEW.QM1", "clusterName": "L"}),
         config(200, "QM2", "Queue", queueName="ORDERS", queueType="Local", clusterName=""),
         config(300, "QM2", "Queue", 2369, queueName="ORDERS", queueType="Local"),
     ]  # fmt: skip
     found = small(lake, load, tmp_path, events)
-    assert (found["rows"]["config_events"], found["timeline"]["snapshots"]) == (4, 4)
+    assert (found["rows"]["config_events"], found["timeline"]["snapshots"]) == (7, 4)
     first, second, third, fourth = sorted(
         x["snapshot_id"] for x in lake.rows("snapshots") if x["base"]
     )
@@ -453,6 +457,9 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
     new = [x for x in rows_of(lake, "cluster_channels", second) if x["channel"] == "NEW.QM2"]
     assert [(x["qmgr"], x["clwlwght"], x["qmtype"]) for x in new] == [("QM2", 20, "NORMAL")]
     assert statuses(lake, second) == {("QM1", "NEW.QM2", "CLUSSDR", "QM2"): "RUNNING"}
+    for name, standing in ((second, ("REPOS", True)), (third, ("NORMAL", None))):
+        (own,) = [x for x in rows_of(lake, "cluster_channels", name) if x["qmgr"] == "QM1"]
+        assert (own["qmtype"], own.get("suspended")) == standing
     assert [x["cluster"] for x in rows_of(lake, "queues", third)] == [""]
     assert rows_of(lake, "queues", fourth) == []
 

@@ -22,6 +22,7 @@ TABLE_OF: Final = {
     QMGR: (QUEUE_MANAGERS.name, ""),
 }
 """Type of the object -> its table, and the column that names it; '' = its queue manager does."""
+_NEWCOMER: Final = {c.QMTYPE: QmType.NORMAL.value, c.SUSPENDED: None}
 _NO_CONTENT: Final = (c.SOURCE, c.ALTERED)
 Row = Mapping[str, Any]
 Key = tuple[Any, ...]
@@ -39,8 +40,19 @@ class Definitions:
         rows: by object, and then by key; without snapshot_id.
     """
 
-    def __init__(self, rows: Mapping[str, Iterable[Row]]) -> None:
-        """Begin with the rows of a snapshot, by table."""
+    def __init__(self, rows: Mapping[str, Iterable[Row]], receivers: Iterable[Row] = ()) -> None:
+        """Begin with a snapshot.
+
+        Args:
+            rows: its rows, by table.
+            receivers: the CLUSRCVRs that the line began with. They tell what no event does: where
+                a queue manager is suspended, and of which clusters it is a full repository.
+        """
+        told = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
+        self._standing = {
+            (x[c.QMGR], x[c.CLUSTER]): {y: x[y] for y in _NEWCOMER}
+            for x in sorted(told, key=lambda x: x[c.OBSERVER] != EVERYBODY)
+        }
         self.rows: dict[Object, dict[Key, Row]] = defaultdict(dict)
         self._earlier: dict[Object, dict[Key, Row]] = {}
         for table, found in rows.items():
@@ -62,11 +74,19 @@ class Definitions:
         if c.CLUSTER in told:
             # One row for each that sees it so: its clusters are now this one.
             mine = [*{row[c.OBSERVER]: row for row in mine}.values()]
-        if table == CLUSTER_CHANNELS.name and told.get(c.CLUSTER) == "":
-            return
         for row in mine:
             known = {x: y for x, y in told.items() if x in row}
-            self._put(table, {**row, **known, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
+            self._change(table, row, {**known, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
+
+    def _change(self, table: str, row: Row, told: Row) -> None:
+        """Put a row with other values; a CLUSRCVR of no cluster has none."""
+        now = {**row, **told}
+        if table == CLUSTER_CHANNELS.name:
+            if not now[c.CLUSTER]:
+                return
+            if now[c.CLUSTER] != row[c.CLUSTER]:
+                now |= self._standing.get((now[c.QMGR], now[c.CLUSTER]), _NEWCOMER)
+        self._put(table, now)
 
     def changes(self) -> list[RowChange]:
         """The rows that differ from those of the call before, in the order of objects and keys."""
@@ -79,8 +99,6 @@ class Definitions:
         row |= {c.OBSERVER: EVERYBODY, c.QMGR: event[c.QMGR]}
         if name:
             row |= {name: event["object_name"], c.CLUSTER: ""}
-        if table == CLUSTER_CHANNELS.name:
-            row[c.QMTYPE] = QmType.NORMAL.value
         return row
 
     def _put(self, table: str, row: Row) -> None:

@@ -18,7 +18,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.configuration import CHANNEL
 from clwl_spark.snapshots.timeline import Line, Moment, line_of, refuse_taken, write_moments
 from clwl_spark.studies.load.clocks import ClockDifference, clock_differences, out_of_order
-from clwl_spark.studies.load.definitions import TABLE_OF, Definitions
+from clwl_spark.studies.load.definitions import TABLE_OF, Definitions, Row
 from clwl_spark.studies.load.files import Refused
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.statuses import Statuses
@@ -161,9 +161,11 @@ class Timeline:
         Raises:
             LakeStateError: a snapshot has the name of one of them already.
         """
+        first = (c.SNAPSHOT_ID, [self.line.root.snapshot_id])
+        receivers = self.lake.in_memory(CLUSTER_CHANNELS.name, *first).to_pylist()
         statuses = self._statuses()
         told, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
-        definitions = self._definitions(changed)
+        definitions = self._definitions(changed, receivers)
         successor = self.line.successor
         events = sorted(filter(self._is_in_time, [*changed, *told]), key=_in_order)
         elsewhere = 0
@@ -208,14 +210,15 @@ class Timeline:
         channels = self.lake.in_memory(CLUSTER_CHANNELS.name, *of, names=names)
         return Statuses(rows, zip(*(channels[x].to_pylist() for x in names), strict=True))
 
-    def _definitions(self, events: Iterable[Mapping[str, Any]]) -> Definitions:
+    def _definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
         """Those of the queue managers that events change, at the end of the line."""
         qmgrs = {x[c.QMGR] for x in events}
         tables = {table for table, _ in TABLE_OF.values()} if qmgrs else set()
         found = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
         of = pa.array(sorted(qmgrs), pa.string())
         return Definitions(
-            {x: y.filter(pc.is_in(y[c.QMGR], of)).to_pylist() for x, y in found.items()}
+            {x: y.filter(pc.is_in(y[c.QMGR], of)).to_pylist() for x, y in found.items()},
+            receivers,
         )
 
     def _events(self, table: Table, new: Mapping[str, pa.Table]) -> list[dict[str, Any]]:
