@@ -290,6 +290,18 @@ def test_a_status_of_the_moment_that_defines_its_channel_is_taken_whoever_report
     assert statuses(lake, found["last"]) == {(reporter, "NEW.QM2", "CLUSSDR", "QM2"): "RETRYING"}
 
 
+def test_a_status_is_of_who_has_the_channel_by_then(lake, load, tmp_path):
+    receiver = {"channelName": "TO.QM2", "channelType": "Clusrcvr", "clusterName": "K"}
+    events = [
+        config(1, "QM2", "Channel", 2369, **receiver),
+        event(2, "QM1", "TO.QM2", "RETRYING"),
+        config(3, "QM3", "Channel", 2367, **receiver),
+        event(4, "QM1", "TO.QM2", "STOPPED"),
+    ]
+    found = statuses(lake, small(lake, load, tmp_path, events)["timeline"]["last"])
+    assert {x[3]: y for x, y in found.items()} == {"QM2": "RETRYING", "QM3": "STOPPED"}
+
+
 def test_a_receiver_s_stop_is_of_all_its_instances(lake, load, tmp_path):
     events = [
         event(1, "QM2", "TO.QM2", "RUNNING", remoteQueueMgrName="QM1", channelType="CLUSRCVR"),

@@ -88,6 +88,11 @@ class Definitions:
                 now |= self._standing.get((now[c.QMGR], now[c.CLUSTER]), _NEWCOMER)
         self._put(table, now)
 
+    def is_receiver(self, qmgr: str, channel: str) -> bool:
+        """Whether a queue manager has this CLUSRCVR in a cluster, as it sees that itself."""
+        rows = self.rows[CLUSTER_CHANNELS.name, qmgr, channel].values()
+        return any(x[c.OBSERVER] in (EVERYBODY, qmgr) for x in rows)
+
     def changes(self) -> list[RowChange]:
         """The rows that differ from those of the call before, in the order of objects and keys."""
         earlier, self._earlier = self._earlier, {}

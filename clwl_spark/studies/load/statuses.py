@@ -17,6 +17,7 @@ _KEY: Final = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_QMGR)
 _OF_CLUSTERS: Final = (ChannelType.CLUSSDR.value, ChannelType.CLUSRCVR.value)
 _STOPPED: Final = "STOPPED"
 Key = tuple[str, str, str, str]
+Receiver = tuple[str, str]
 Row = Mapping[str, Any]
 
 
@@ -27,19 +28,24 @@ class Statuses:
         rows: by key, without snapshot_id.
     """
 
-    def __init__(self, rows: Iterable[Row], channels: Iterable[tuple[str, str]]) -> None:
+    def __init__(
+        self, rows: Iterable[Row], channels: Iterable[Receiver], first: Iterable[Receiver] = ()
+    ) -> None:
         """Begin with a snapshot.
 
         Args:
             rows: its rows of `channel_status`.
             channels: (owner, name) of its CLUSRCVRs.
+            first: those that the line began with.
         """
         self.rows: dict[Key, Row] = {}
         self._earlier: dict[Key, Row | None] = {}
         self._by_channel: dict[tuple[str, str], list[Key]] = defaultdict(list)
         self._owners: dict[str, set[str]] = defaultdict(set)
-        for qmgr, channel in channels:
-            self._owners[channel].add(qmgr)
+        self._former: dict[str, set[str]] = defaultdict(set)
+        for owners, found in ((self._owners, channels), (self._former, first)):
+            for qmgr, channel in found:
+                owners[channel].add(qmgr)
         for row in rows:
             self._put({x: row[x] for x in CHANNEL_STATUS.names if x != c.SNAPSHOT_ID})
 
@@ -49,9 +55,13 @@ class Statuses:
         is_sender = ChannelType.CLUSSDR.value
         return {(x[0], x[3], x[1]) for x in self.rows if x[2] == is_sender and x[0] != x[3]}
 
-    def know(self, qmgr: str, channel: str) -> None:
-        """Learn of a CLUSRCVR."""
-        self._owners[channel].add(qmgr)
+    def know(self, qmgr: str, channel: str, *, is_there: bool = True) -> None:
+        """Learn of a CLUSRCVR, or that it is gone."""
+        if is_there:
+            self._owners[channel].add(qmgr)
+            self._former[channel].add(qmgr)
+        else:
+            self._owners[channel].discard(qmgr)
 
     def take(self, event: Row) -> bool:
         """Take an event, a row of `status_events`; False = its channel is of no cluster here."""
@@ -90,10 +100,10 @@ class Statuses:
 
         What it does not tell is what the snapshot has of the channel: its type is CLUSRCVR on its
         owner. Of a CLUSRCVR that stopped, all instances are; otherwise one without a queue manager
-        at the other end is one of its own.
+        at the other end is one of its own. A deleted channel is of those who had it.
         """
         qmgr, channel = event[c.QMGR], event[c.CHANNEL]
-        owners = self._owners.get(channel, set())
+        owners = self._owners[channel] or self._former[channel]
         kind = event[c.CHLTYPE] or _OF_CLUSTERS[qmgr in owners]
         if kind not in _OF_CLUSTERS or not owners:
             return []
@@ -102,8 +112,15 @@ class Statuses:
             return [(qmgr, channel, kind, other)]
         known = [x for x in self._by_channel[qmgr, channel] if x[2] == kind]
         if kind == ChannelType.CLUSSDR.value:
-            return known or [(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
+            return _senders(qmgr, channel, owners, known)
         return (known if event[c.STATUS] == _STOPPED else []) or [(qmgr, channel, kind, "")]
+
+
+def _senders(qmgr: str, channel: str, owners: set[str], known: Iterable[Key]) -> list[Key]:
+    """The CLUSSDRs to the owners of a channel: those that are known, or else one to each."""
+    kind = ChannelType.CLUSSDR.value
+    to_owners = [x for x in known if x[3] in owners]
+    return to_owners or [(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
 
 
 def _content(row: Row) -> tuple[str | None, int | None]:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import groupby
+from operator import itemgetter
 from typing import Any, Final
 
 import pyarrow as pa
@@ -163,20 +164,14 @@ class Timeline:
         """
         first = (c.SNAPSHOT_ID, [self.line.root.snapshot_id])
         receivers = self.lake.in_memory(CLUSTER_CHANNELS.name, *first).to_pylist()
-        statuses = self._statuses()
+        statuses = self._statuses(receivers)
         told, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
         definitions = self._definitions(changed, receivers)
         successor = self.line.successor
         events = sorted(filter(self._is_in_time, [*changed, *told]), key=_in_order)
         elsewhere = 0
         for step in _steps(events, self.options.step):
-            for event in step:
-                if c.STATUS not in event:
-                    definitions.take(event)
-                    if event[c.OBJECT_TYPE] == CHANNEL:
-                        statuses.know(event[c.QMGR], event[c.OBJECT_NAME])
-                elif not statuses.take(event):
-                    elsewhere += 1
+            elsewhere += sum(not _take(x, statuses, definitions) for x in step)
             changes = [*statuses.changes(), *definitions.changes()]
             if changes:
                 at = step[-1][AT]
@@ -202,13 +197,14 @@ class Timeline:
         """Write these snapshots."""
         write_moments(self.lake, self.line, self._moments)
 
-    def _statuses(self) -> Statuses:
+    def _statuses(self, receivers: Iterable[Row]) -> Statuses:
         """Those at the end of the line."""
         of = (c.SNAPSHOT_ID, [self.line.last])
         rows = self.lake.in_memory(CHANNEL_STATUS.name, *of).to_pylist()
         names = (c.QMGR, c.CHANNEL)
         channels = self.lake.in_memory(CLUSTER_CHANNELS.name, *of, names=names)
-        return Statuses(rows, zip(*(channels[x].to_pylist() for x in names), strict=True))
+        named = itemgetter(*names)
+        return Statuses(rows, map(named, channels.to_pylist()), map(named, receivers))
 
     def _definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
         """Those of the queue managers that events change, at the end of the line."""
@@ -262,6 +258,17 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
         for row in lake.in_memory(table.name, names=table.keys).to_pylist()
     }
     return Timeline(lake, line, options, frozenset(known))
+
+
+def _take(event: Row, statuses: Statuses, definitions: Definitions) -> bool:
+    """Take an event; False = it is of a channel of no cluster."""
+    if c.STATUS in event:
+        return statuses.take(event)
+    definitions.take(event)
+    if event[c.OBJECT_TYPE] == CHANNEL:
+        channel = (event[c.QMGR], event[c.OBJECT_NAME])
+        statuses.know(*channel, is_there=definitions.is_receiver(*channel))
+    return True
 
 
 def _in_order(event: Mapping[str, Any]) -> tuple[datetime, bool, str, str]:
