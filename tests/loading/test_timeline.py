@@ -359,6 +359,10 @@ def test_an_event_behind_the_end_of_the_line_is_a_reject(lake, load, tmp_path):
     assert "up to which the timeline goes already" in reject["reason"]
     assert found["timeline"]["snapshots"] == 0
     assert reject["reason"].endswith("load the event in a file of its own")
+    for words, lines in ((["STARTING", "RETRYING"], []), (["RUNNING"], [1])):
+        same_second = [event(300, "QM1", "TO.QM2", x) for x in words]
+        again = small(lake, load, tmp_path, [*same_second, event(400, "QM1", "NO", "RUNNING")])
+        assert [x["line"] for x in again["rejects"]] == lines
     assert main(["snapshots", "--lake", lake.root, "--drop", found["timeline"]["last"]]) == 0
     assert small(lake, load, tmp_path, events[:1])["timeline"]["snapshots"] == 2
 

@@ -31,7 +31,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import AT
+from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE
 from clwl_spark.tables.moments import SECOND, micros, moment_text
 
 _RUNNING: Final = "RUNNING"
@@ -98,13 +98,13 @@ class Timeline:
         lake: where it is.
         line: as far as it goes by now.
         options: how it grows.
-        known: table and key of the events that the lake had before.
+        known: what the events that the lake had before say, by table and key.
     """
 
     lake: Lake
     line: Line
     options: TimelineOptions
-    known: frozenset[tuple[Any, ...]]
+    known: Mapping[tuple[Any, ...], tuple[Any, ...]]
     _moments: list[Moment] = field(default_factory=list)
 
     def judge(self, files: Iterable[LoadFile]) -> None:
@@ -133,18 +133,21 @@ class Timeline:
                 found[places[fault.at]] = _order_words(qmgr, is_ahead=fault.is_ahead) + moment_text(
                     fault.other
                 )
+        last = {_key(table, x): _said(x) for x in events}
         for at, event in enumerate(events):
-            why = self._too_early(table, event)
+            key = _key(table, event)
+            why = self._too_early(
+                event, is_new=self.known.get(key) not in (_said(event), last[key])
+            )
             if why:
                 found.setdefault(at, why)
         return {at: _refusal(events[at], why) for at, why in found.items()}
 
-    def _too_early(self, table: Table, event: Mapping[str, Any]) -> str:
+    def _too_early(self, event: Mapping[str, Any], *, is_new: bool) -> str:
         """Why an event comes too late to be used; '' = it does not."""
         root, begins = self.line.root, self.line.root.valid_from or 0
         if micros(event[AT]) < begins:
             return f"it is before snapshot {root.snapshot_id}, with which the timeline begins"
-        is_new = (table.name, *(event[x] for x in table.keys)) not in self.known
         if self.line.last != root.snapshot_id and is_new and event[AT] <= self.line.last_from:
             return (
                 f"it is not after {moment_text(self.line.last_from)}, up to which the timeline "
@@ -253,11 +256,20 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
             "be used by routing; see with `clwl validate` what the gates refused"
         )
     known = {
-        (table.name, *(row[x] for x in table.keys))
+        _key(table, row): _said(row)
         for table in (STATUS_EVENTS, CONFIG_EVENTS)
-        for row in lake.in_memory(table.name, names=table.keys).to_pylist()
+        for row in lake.in_memory(table.name).to_pylist()
     }
-    return Timeline(lake, line, options, frozenset(known))
+    return Timeline(lake, line, options, known)
+
+
+def _key(table: Table, event: Row) -> tuple[Any, ...]:
+    return table.name, *(event[x] for x in table.keys)
+
+
+def _said(event: Row) -> tuple[Any, ...]:
+    """What an event says of its channel or object; of those of one key the last one counts."""
+    return tuple(event.get(x) for x in (c.STATUS, CHANGE, ATTRIBUTES))
 
 
 def _take(event: Row, statuses: Statuses, definitions: Definitions) -> bool:
