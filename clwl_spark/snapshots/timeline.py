@@ -67,8 +67,8 @@ class Line:
         root: the whole one.
         last: the last of them; the root where none follows.
         last_from: since when that one is in force.
-        successor: the first valid whole snapshot that comes into force later, before which the line
-            has to end; None = there is none.
+        successor: the first valid whole snapshot that comes into force after the root, from which
+            on the line does not grow; None = there is none.
     """
 
     root: SnapshotHead
@@ -96,7 +96,7 @@ def line_of(lake: Lake, base: str) -> Line:
     last = max((x for x in steps.values() if x.root == base), key=_place, default=None)
     name = base if last is None else last.snapshot_id
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
-    since = catalog.pins_of([name])[0].valid_from
+    since = root.valid_from or 0
     later = (x for x in catalog.pins if x.valid_from > since and x.snapshot_id not in steps)
     return Line(root, name, rows[0][c.VALID_FROM], next(later, None))
 

@@ -381,6 +381,9 @@ def test_a_line_ends_where_a_newer_snapshot_comes_into_force(lake, load, tmp_pat
     assert len(lake.in_memory("status_events")) == 3
     assert main(["load", "--timeline", "S", "--lake", lake.root]) == 0
     assert "1 events are left to `clwl load --timeline T`" in capsys.readouterr().err
+    whole_snapshot(lake, "BETWEEN", 50)
+    found = small(lake, load, tmp_path, [event(150, "QM1", "TO.QM2", "RETRYING")])
+    assert found["timeline"]["snapshots"] == 0
 
 
 def test_a_line_takes_no_name_that_another_snapshot_has(lake, load, tmp_path):
