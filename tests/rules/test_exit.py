@@ -192,6 +192,8 @@ def test_an_exit_that_takes_other_arguments_is_refused(capsys, lake, own_exit):
     assert "must return a DataFrame" in capsys.readouterr().err
     assert main([*words, "my_exit:absent"]) == 2
     assert explained(capsys, lake, "my_exit:nothing", "--object", "Q")["plan"]["reason"] == 2270
+    assert main([*words, "my_exit:nothing"]) == 0
+    assert "the exit leaves no destination" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

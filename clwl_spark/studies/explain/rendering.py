@@ -6,7 +6,8 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via, reason_text
+from clwl_spark.algorithm.ladder import EXIT
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Reason, Via, reason_text
 from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.studies.explain.wording import verdict_text
 from clwl_spark.tables import columns as c
@@ -46,6 +47,9 @@ def headline(explanation: Explanation) -> str:
     start = f"{plan[c.QMGR]} {verb} {asked}{via}: "
     if plan[c.REASON] != 0:
         meaning = _MEANINGS.get(plan[c.REASON], "")
+        by_exit = any(x[c.ELIMINATED_BY] == EXIT for x in explanation.candidates)
+        if by_exit and plan[c.REASON] == Reason.NO_DESTINATIONS_AVAILABLE:
+            meaning = "the exit leaves no destination"
         ends = reason_text(plan[c.REASON])
         return f"{start}ends with {ends}" + (f" - {meaning}" if meaning else "")
     return start + _destination(explanation)
