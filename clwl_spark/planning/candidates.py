@@ -22,7 +22,7 @@ def candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:
         channels: `channels.channels_asked` with status.
 
     Grain: one row per (plan_id, choice, instance, channel, instance cluster, channel cluster),
-    with the columns of `schemas.ROUTE_CANDIDATES` less `eliminated_by`.
+    with the columns of `tables.ROUTE_CANDIDATES` less `eliminated_by`.
     """
     of_qmgr = channels.withColumnRenamed(c.QMGR, c.DEST_QMGR)
     joined = instances.where(F.col(c.REASON) == 0).join(

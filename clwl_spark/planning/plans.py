@@ -35,8 +35,8 @@ class Plans:
     """What requests lead to.
 
     Attributes:
-        plans: one row per request: `schemas.ROUTE_PLANS` less `reset_epoch`.
-        candidates: one row per candidate: `schemas.ROUTE_CANDIDATES`.
+        plans: one row per request: `tables.ROUTE_PLANS` less `reset_epoch`.
+        candidates: one row per candidate: `tables.ROUTE_CANDIDATES`.
     """
 
     plans: DataFrame
@@ -84,8 +84,8 @@ class Ladder:
 def plan_id() -> Column:
     """The plan's id: a hash of the request, so that it needs no look-up and never changes.
 
-    64 bits: among a million plans two share an id with a chance of 3e-8; `assert_unique` in the
-    routing's planning refuses such a pair.
+    64 bits: among a million plans two share an id with a chance of 3e-8; routing refuses such a pair
+    (`plan_maker.shared_id`).
     """
     return F.xxhash64(*REQUEST)
 

@@ -85,7 +85,7 @@ def eliminate(
     most clusters use few of the attributes.
 
     Args:
-        candidates: columns of `schemas.ROUTE_CANDIDATES` and `kind`.
+        candidates: columns of `tables.ROUTE_CANDIDATES` and `kind`.
         algorithm: which order of the rules.
         exit_function: the cluster workload exit: takes the rows in play, returns those it keeps.
     """

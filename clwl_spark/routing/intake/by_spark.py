@@ -40,7 +40,7 @@ def with_requests(messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:
     """Add `error`, `snapshot_id` and the message's request after defaults.
 
     Args:
-        messages: rows of `messages`, as `contract.require` gives them.
+        messages: rows of `messages`, as `tables.require` gives them.
         pins: valid snapshots by (valid_from, snapshot_id); requests are made in the heads of lines.
 
     Grain: one row per message, before and after.

@@ -18,7 +18,7 @@ _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 
 
 def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per block in, one row per outcome out (`schemas.OUTCOMES`)."""
+    """One row per block in, one row per outcome out (`tables.OUTCOMES`)."""
     for batch in batches:
         for at in range(batch.num_rows):
             data, answers, payload = (
@@ -28,7 +28,7 @@ def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatc
 
 
 def unpack_history(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per bucket in, one row per channel out (`schemas.BALANCE_HISTORY`)."""
+    """One row per bucket in, one row per channel out (`tables.BALANCE_HISTORY`)."""
     for batch in batches:
         for data in batch.column(DATA):
             yield from from_ipc(data.as_buffer()).select(BALANCE_HISTORY.names).to_batches()

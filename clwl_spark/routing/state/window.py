@@ -21,7 +21,7 @@ _NO_ID: Final = -(2**63)
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """Messages, an entry of each array for each; `of_slices` puts them in order.
+    """Messages, an entry of each array for each; `in_order` puts them in order.
 
     Attributes:
         sender: place of the queue manager.

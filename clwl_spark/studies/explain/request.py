@@ -80,8 +80,8 @@ class Explanation:
 
     Attributes:
         request: what was asked.
-        plan: the columns of `schemas.ROUTE_PLANS`.
-        candidates: the columns of `schemas.ROUTE_CANDIDATES` and `why`, in route order.
+        plan: the columns of `tables.ROUTE_PLANS`.
+        candidates: the columns of `tables.ROUTE_CANDIDATES` and `why`, in route order.
         routes: in route order, copies of a publication one after the other; a local route has
             the channel and cluster of its CLUSRCVR and no transmission queue.
         warnings: what makes the answer less useful than it looks.

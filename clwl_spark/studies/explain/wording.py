@@ -1,6 +1,6 @@
 """Candidates and plans in an administrator's words: which attribute lost, to what, on whom.
 
-Rows are dicts with the columns of `schemas.ROUTE_CANDIDATES`. Pure Python, no Spark.
+Rows are dicts with the columns of `tables.ROUTE_CANDIDATES`. Pure Python, no Spark.
 Source: SEMANTICS 4 (the rules and their order), R1, R3, R4.
 """
 

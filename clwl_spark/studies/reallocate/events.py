@@ -92,7 +92,7 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     Args:
         lake: where a bare name is looked for.
         table: name of a table of the lake, or folder or URI of a Delta table, with the columns of
-            `schemas.CHANNEL_EVENTS`.
+            `tables.CHANNEL_EVENTS`.
 
     Raises:
         MissingLakeError: there is no such table.
@@ -234,7 +234,7 @@ def _who_waits(
 
 
 def done_events(lake: Lake) -> DataFrame:
-    """The events that count, one row each (`schemas.REALLOCATION_EVENTS`)."""
+    """The events that count, one row each (`tables.REALLOCATION_EVENTS`)."""
     events = lake.read_or_empty(REALLOCATION_EVENTS.name)
     return events.where(F.col(w.PROGRESS) == w.Progress.DONE.value)
 

@@ -54,7 +54,7 @@ class Judged:
     Attributes:
         plans: one row per (situation, request): the columns of `route_plans` with a plan_id of
             its own, the situation, `request_key`, `is_direct` and `deciding_rule`.
-        candidates: one row per candidate: `schemas.ROUTE_CANDIDATES`.
+        candidates: one row per candidate: `tables.ROUTE_CANDIDATES`.
     """
 
     plans: DataFrame

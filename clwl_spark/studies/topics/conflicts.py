@@ -56,7 +56,7 @@ def conflicts(definitions: DataFrame) -> DataFrame:
         definitions: `cluster_definitions`.
 
     Grain: one row per definition and attribute that is not the same everywhere, columns of
-    `schemas.TOPIC_CONFLICTS`. The earliest by ALTERED, then by queue manager, is the one that was
+    `tables.TOPIC_CONFLICTS`. The earliest by ALTERED, then by queue manager, is the one that was
     there first; who agrees with it is told by AMQ9466, who does not by AMQ9465.
     """
     said = F.explode(F.map_from_arrays(*_attributes(definitions)))

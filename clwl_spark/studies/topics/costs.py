@@ -118,7 +118,7 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
         channels: rows of `cluster_channels`: who is in which cluster.
         subscriptions: rows of `subscriptions`; proxies are not counted, but worked out.
 
-    Grain: one row per (snapshot_id, cluster, topic, qmgr), columns of `schemas.TOPIC_COSTS`.
+    Grain: one row per (snapshot_id, cluster, topic, qmgr), columns of `tables.TOPIC_COSTS`.
     """
     members = members_of(channels)
     topics = one_row_each(definitions)
