@@ -84,8 +84,8 @@ class Ladder:
 def plan_id() -> Column:
     """The plan's id: a hash of the request, so that it needs no look-up and never changes.
 
-    64 bits: among a million plans two share an id with a chance of 3e-8; routing refuses such a pair
-    (`plan_maker.shared_id`).
+    64 bits: among a million plans two share an id with a chance of 3e-8; routing refuses such a
+    pair (`plan_maker.shared_id`).
     """
     return F.xxhash64(*REQUEST)
 
