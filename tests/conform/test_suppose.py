@@ -3,6 +3,7 @@
 import pytest
 from conform.senders import candidate, evidence, hosts, plan, put
 
+from clwl_spark.rules import eliminate
 from clwl_spark.studies.conform.suppose import Cause, supposed
 
 WORLDS = {
@@ -143,3 +144,21 @@ def test_a_change_is_of_every_plan_that_has_the_channel_and_plans_count_from_0(f
 
 def test_no_route_is_supposed_for_a_name_that_leads_nowhere(found):
     assert {left(x) for x in found["no candidates"]} == {""}
+
+
+def test_of_plans_that_differ_in_their_names_alone_one_is_judged(spark, monkeypatch):
+    judged = []
+
+    def counting(frame, algorithm):
+        judged.append(frame.count())
+        return eliminate(frame, algorithm)
+
+    monkeypatch.setattr("clwl_spark.studies.conform.left.eliminate", counting)
+    ends = [(at, host) for at in range(30) for host in ("ABC", "BCD")[at % 2]]
+    rows = [candidate(host, plan_id=at, dest_object=f"Q{at}") for at, host in ends]
+    (each,) = supposed(spark, [evidence(rows, "A", plans=[plan(at) for at in range(30)])])
+    (one,) = (x for x in each if x.told == "TO.D to D was not up")
+    assert [(x["plan_id"], x["dest_object"], x["dest_qmgr"]) for x in one.routes.to_pylist()] == [
+        (at, f"Q{at}", host) for at, host in ends if host != "D"
+    ]
+    assert 0 < sum(judged) < 2 * len(rows)

@@ -19,10 +19,8 @@ from numpy.typing import NDArray
 
 from clwl_spark.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm, PlanKind
-from clwl_spark.rules import eliminate
-from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
-from clwl_spark.tables import ROUTE_CANDIDATES
+from clwl_spark.studies.conform.left import survive
 from clwl_spark.tables import columns as c
 
 
@@ -111,7 +109,7 @@ def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposed]]: 
         for part, size in zip(parts, sizes, strict=True):
             tables.append(_numbered(part, x, first, size))
             first += size * x.plans.num_rows
-    judged = _survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
+    judged = survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
     other = _judged_by_other(spark, evidence)
     found, first = [], 0
     for x, own, new, version in zip(evidence, changes, unknown, other, strict=True):
@@ -251,7 +249,7 @@ def _changed(x: Evidence, changes: Sequence[_Change]) -> pa.Table:
     """The candidates once for each change, with it, one behind the other."""
     base = _asked(x.candidates)
     size = base.num_rows
-    arrays = {name: np.array(base[name].to_pylist(), dtype=object) for name in _CHANGED}
+    arrays = {name: np.array(base[name].to_pylist()) for name in _CHANGED}
     made: dict[str, list[NDArray[Any]]] = {name: [] for name in _CHANGED}
     for change in changes:
         cells = {name: values.copy() for name, values in arrays.items()}
@@ -262,7 +260,7 @@ def _changed(x: Evidence, changes: Sequence[_Change]) -> pa.Table:
     for name in _CHANGED:
         values = np.concatenate(made[name]) if changes else np.empty(0, dtype=object)
         at = table.schema.get_field_index(name)
-        table = table.set_column(at, name, pa.array(values.tolist(), table.schema.field(name).type))
+        table = table.set_column(at, name, pa.array(values, table.schema.field(name).type))
     return table
 
 
@@ -319,19 +317,12 @@ def _numbered(rows: pa.Table, x: Evidence, first: int, sets: int) -> pa.Table:
     return rows.set_column(at, c.PLAN_ID, pa.array(number, pa.int64()))
 
 
-def _survive(spark: Any, rows: pa.Table, algorithm: Algorithm) -> pa.Table:  # noqa: ANN401
-    """The rows that rules leave, by plan_id."""
-    frame = frame_from_arrow(spark, rows.drop_columns([c.ELIMINATED_BY]))
-    names = [*ROUTE_CANDIDATES.names]
-    return _survivors(to_arrow(eliminate(frame, algorithm).select(*names))).sort_by(c.PLAN_ID)
-
-
 def _judged_by_other(spark: Any, evidence: Sequence[Evidence]) -> list[pa.Table]:  # noqa: ANN401
     """What the other order of the rules leaves of each queue manager's candidates."""
     sizes = np.cumsum([0, *(x.plans.num_rows for x in evidence)])
     numbers = zip(evidence, sizes.tolist(), strict=False)
     tables = [_numbered(_asked(x.candidates), x, first, 1) for x, first in numbers]
-    rows = _survive(spark, pa.concat_tables(tables), _other(evidence[0].semantics.algorithm))
+    rows = survive(spark, pa.concat_tables(tables), _other(evidence[0].semantics.algorithm))
     return [_cut(rows, int(a), int(b - a)) for a, b in pairwise(sizes)]
 
 
