@@ -42,11 +42,13 @@ def plain(record: Sequence[Any]) -> tuple[Any, ...]:
 
 def fitting(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
     """(kinds, ends) whether what a record tells, of a message with a set of queues, fits an end."""
-    found = np.zeros((max(len(kinds), 1), len(ends)), np.bool_)
+    distinct: dict[tuple[Any, ...], int] = {}
+    places = [distinct.setdefault(x, len(distinct)) for x in ends]
+    found = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
     for kind, at in kinds.items():
-        for place, end in enumerate(ends):
+        for place, end in enumerate(distinct):
             found[at, place] = _is_it(kind, end)
-    return found
+    return found.take(places, axis=1)
 
 
 def _is_it(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
