@@ -30,6 +30,7 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
+from clwl_spark.studies.conform import match
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import NotCompared, Wanted
 from clwl_spark.studies.conform.wording import summary
@@ -76,6 +77,23 @@ def test_records_are_matched_by_put_seq_or_message_id_and_told_apart_where_not(l
         NotCompared.NO_MESSAGE.value: 1,
         NotCompared.NO_OUTCOME.value: 2,
     }
+
+
+@pytest.mark.parametrize("untold", ["put_seq", "message_id"])
+def test_the_best_copy_is_looked_for_only_where_there_are_several(lake_of, monkeypatch, untold):
+    puts = messages(3, "APP1", "ORDERS")
+    puts.append(puts[-1])
+    records = [{**x, untold: None} for x in ways(world(), puts)]
+    best_copy, asked = match._best_copy, set()
+
+    def telling(pairs, *key):
+        asked.update(x["put_seq"] for x in pairs.collect())
+        return best_copy(pairs, *key)
+
+    monkeypatch.setattr(match, "_best_copy", telling)
+    pairs = match.matched(lake_of(world(), puts, [*records, records[0]])).collect()
+    assert sorted((x["put_seq"], x["agrees"]) for x in pairs) == [(x, True) for x in (1, 2, 3, 3)]
+    assert asked == {3}
 
 
 def test_a_record_of_a_message_that_was_routed_twice_is_compared_once(lake_of):

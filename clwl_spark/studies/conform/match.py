@@ -211,18 +211,26 @@ def _by_seq(lake: Lake, records: DataFrame, outcomes: DataFrame) -> Sequence[Dat
     known = known.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
     of = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
     routed = of.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
-    pairs = _judged(known.join(routed, [c.QMGR, c.PUT_SEQ], "left"))
-    has_copies = _has_publications(lake) or _has_equal_numbers(outcomes)
-    return [_best_copy(pairs) if has_copies else pairs.select(*_COLUMNS)]
+    if _has_publications(lake) or not _repeated(routed, c.PUT_SEQ).isEmpty():
+        return _each_once(known, routed, c.PUT_SEQ)
+    return [_judged(known, routed, c.PUT_SEQ).select(*_COLUMNS)]
 
 
 def _by_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
     """Those that tell message_id alone."""
     no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
     known = _usable(records).where(no_seq).drop(c.PUT_SEQ)
-    pairs = known.join(outcomes, [c.QMGR, c.MESSAGE_ID], "left")
-    pairs = pairs.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ))
-    return [_best_copy(_judged(pairs), c.MESSAGE_ID)]
+    return _each_once(known, outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ)), c.MESSAGE_ID)
+
+
+def _each_once(known: DataFrame, outcomes: DataFrame, key: str) -> Sequence[DataFrame]:
+    """Distinct records; the best copy is dear, and looked for only where there are several."""
+    several = _repeated(outcomes, key)
+    lone, others = (known.join(several, [c.QMGR, key], x) for x in ("left_anti", "left_semi"))
+    return [
+        _judged(lone.distinct(), outcomes, key).select(*_COLUMNS),
+        _best_copy(_judged(others, outcomes, key), key),
+    ]
 
 
 _COLUMNS: Final = (
@@ -239,8 +247,9 @@ _COLUMNS: Final = (
 _OF_RECORD: Final = (c.QMGR, c.MESSAGE_ID, *_OF_PUT.values(), *_SEEN.values())
 
 
-def _judged(pairs: DataFrame) -> DataFrame:
-    """Add whether the two agree; the message's own name and time win."""
+def _judged(known: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
+    """Records beside outcomes, and whether the two agree; the message's own name and time win."""
+    pairs = known.join(outcomes, [c.QMGR, key], "left")
     is_routed = F.col(_ROUTED_SEQ).isNotNull()
     own = {x: F.coalesce(F.col(f"own_{x}"), F.col(told)) for x, told in _OF_PUT.items()}
     why = F.when(~is_routed, F.lit(NotCompared.NO_OUTCOME.value))
@@ -258,7 +267,7 @@ def _agrees() -> Column:
     return (F.col(c.REASON) == reason) & ((reason != 0) | goes)
 
 
-def _best_copy(pairs: DataFrame, *more: str) -> DataFrame:
+def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     """Of several copies the one that agrees, else one to where it went; of several messages none.
 
     Grain: one row per distinct record.
@@ -266,7 +275,7 @@ def _best_copy(pairs: DataFrame, *more: str) -> DataFrame:
     agree = F.coalesce(AGREES, F.lit(False)).alias(AGREES)
     is_there = F.coalesce(F.col(_SEEN[c.DEST_QMGR]) == F.col(c.DEST_QMGR), F.lit(False))
     copy = F.struct(agree, is_there.alias("is_there"), *TOLD, WHY_NOT, *_OF_PUT)
-    by = dict.fromkeys((*_OF_RECORD, *more, *(() if more else (c.PUT_SEQ,))))
+    by = dict.fromkeys((*_OF_RECORD, key))
     best = pairs.groupBy(*by).agg(
         F.min(_ROUTED_SEQ).alias(_ROUTED_SEQ),
         F.max(_ROUTED_SEQ).alias(_LAST_SEQ),
@@ -275,7 +284,7 @@ def _best_copy(pairs: DataFrame, *more: str) -> DataFrame:
     several = F.coalesce(F.col(_ROUTED_SEQ) != F.col(_LAST_SEQ), F.lit(False))
     why = F.when(several, F.lit(NotCompared.AMBIGUOUS.value)).otherwise(F.col(f"copy.{WHY_NOT}"))
     told = best.withColumn(WHY_NOT, why)
-    if more:
+    if key == c.MESSAGE_ID:
         told = told.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
     columns = {x: F.col(f"copy.{x}") for x in (*TOLD, *_OF_PUT)} | {AGREES: agrees}
@@ -287,9 +296,9 @@ def _has_publications(lake: Lake) -> bool:
     return not plans.where(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value).isEmpty()
 
 
-def _has_equal_numbers(outcomes: DataFrame) -> bool:
-    """Whether a put_seq was routed more than once, as it is where duplicates are kept."""
-    return not outcomes.groupBy(c.QMGR, _ROUTED_SEQ).count().where(F.col("count") > 1).isEmpty()
+def _repeated(outcomes: DataFrame, key: str) -> DataFrame:
+    """The keys of several outcomes: of a publication, or where duplicates are kept."""
+    return outcomes.groupBy(c.QMGR, key).count().where(F.col("count") > 1).drop("count")
 
 
 def _apart(records: DataFrame) -> DataFrame:
