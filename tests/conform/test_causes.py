@@ -3,6 +3,7 @@
 import pytest
 from conform.senders import chosen, hosts, routes, sender
 
+from clwl_spark.routing.state.history import Memory
 from clwl_spark.studies.conform.causes import Trials
 from clwl_spark.studies.conform.suppose import Cause, Supposed
 
@@ -126,3 +127,9 @@ def test_an_alteration_is_found_whether_or_not_it_reset_the_factors(resets):
     went = altered({"A": 7, "C": 33}, {"A": 7, "B": 10, "C": 33}, resets=resets)
     best = ranked(went, hosts("ABC", A=7, C=33))[0]
     assert (best.fits, best.trial.weight, best.trial.resets) == (120, (1, 10), resets)
+
+
+def test_a_memory_that_was_imported_may_be_one_that_the_queue_manager_never_had():
+    best = ranked("ABC" * 10, memory=Memory(1, balance={("A", "TO.A"): (1, 20)}))[0]
+    assert (best.cause, best.fits) == (Cause.HISTORY_BEFORE_TRACE, 30)
+    assert best.told.endswith("was not the one that was imported")

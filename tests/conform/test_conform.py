@@ -30,6 +30,8 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
+from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.routing.state.memory_file import export_memory, import_memory
 from clwl_spark.studies.conform import match
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import NotCompared, Wanted
@@ -248,6 +250,20 @@ def test_a_history_before_the_trace_is_estimated_and_told(lake_of):
     ]
     assert one.start
     assert all(x["dest_seq_factor"] > 0 or x["dest_seq_number"] > 0 for x in one.start)
+
+
+def test_hypotheses_begin_with_a_memory_that_was_imported(spark, tmp_path):
+    truth = world(weight={"SRV2": 20}, status={"SRV3": "STOPPED"})
+    puts = messages(64, "APP1", "ORDERS")
+    export_memory(routed_lake(spark, tmp_path / "old", truth, puts[:4], SECOND), tmp_path / "file")
+    lake = lake_with(spark, tmp_path / "new")
+    import_memory(lake, tmp_path / "file", replace=False)
+    later = {"messages": puts[4:], "observed_routes": ways(truth, puts)[4:]}
+    for name, rows in {**world(weight={"SRV2": 20}), **later}.items():
+        put_rows(lake, name, rows)
+    route(lake, RouteOptions(state_partitions=1))
+    one = only(conform(lake, Wanted()))
+    assert (one.cause, one.fits, one.of) == ("STATUS_KNOWN_LATE", 60, 60)
 
 
 def test_a_status_for_some_time_is_told_with_the_event_near_it(lake_of):

@@ -190,6 +190,13 @@ def _by_validity(lake: Lake) -> list[str]:
     return [x[c.SNAPSHOT_ID] for x in rows]
 
 
+def first_memories(lake: Lake) -> dict[str, Memory]:
+    """What was imported before the lake's first batch; nothing once clean-up has deleted it."""
+    if imported_semantics(lake) is None:
+        return {}
+    return _before(lake, _runs_since(lake, 0)) or {}
+
+
 def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] | None:
     """What was remembered before the first of the batches: nothing, unless it was imported.
 

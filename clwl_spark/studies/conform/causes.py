@@ -129,7 +129,7 @@ class Trials:
                 yield self._made(one, trial, held, cost + ends * log2(len(whole.verdict) + 1))
 
     def _of_start(self) -> Iterator[Hypothesis]:
-        """That the history was not empty before the first message."""
+        """That the history before the first message was not the one that is known."""
         start = None if self._sender.begin else least_start(self._sender)
         if start is None:
             return
@@ -137,6 +137,8 @@ class Trials:
         factors = int(np.count_nonzero(start.factor))
         cost = numbers * log2(self._channels) + factors * log2(LARGEST_STEP)
         told = "channels were used before the first message that is known"
+        if self._sender.evidence.memory.balance:
+            told = "the history before the first message was not the one that was imported"
         one = Supposed(
             Cause.HISTORY_BEFORE_TRACE, told, None, self._sender.variants[0].routes, start.counters
         )

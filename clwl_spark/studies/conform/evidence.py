@@ -5,7 +5,7 @@ messages up to some way behind the first disagreement.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import reduce
 from operator import or_
@@ -20,6 +20,8 @@ from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning.facts import PLAN_COLUMNS, senders
 from clwl_spark.routing.engines.batch import RouteOptions
+from clwl_spark.routing.ledger.verify import first_memories
+from clwl_spark.routing.state.history import Memory
 from clwl_spark.routing.state.plan_steps import InForce, in_force
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -64,6 +66,7 @@ class Evidence:
         semantics: the lake's.
         in_force: tells the snapshot of a put; None = its plan does.
         binding_ttl: a binding without a message for longer is forgotten.
+        memory: before its first message: empty, unless it was imported.
     """
 
     qmgr: str
@@ -77,6 +80,12 @@ class Evidence:
     semantics: Semantics
     in_force: InForce | None = None
     binding_ttl: timedelta = TTL
+    memory: Memory = field(default_factory=Memory)
+
+    def pending(self) -> list[bool]:
+        """Of each snapshot, whether its reset is still to come before the first message."""
+        resets = set(self.resets) - self.memory.brought
+        return [name in resets for name in self.snapshots]
 
 
 def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> list[Evidence]:
@@ -103,6 +112,7 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
     pins = [x.snapshot_id for x in catalog.pins]
     snapshots = [*pins, *(x for x in used if x not in pins)]
     resets = resets_among(lake, neighbours(pins))
+    memories = first_memories(lake)
     told = puts.merge(
         _one_each(seen).assign(**{IS_SEEN: True}),
         on=[c.QMGR, c.PUT_SEQ],
@@ -125,6 +135,7 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
             semantics=semantics,
             in_force=in_force(catalog.pins),
             binding_ttl=binding_ttl,
+            memory=memories.get(qmgr, Memory()),
         )
         for qmgr in first
         if qmgr in by_qmgr

@@ -27,6 +27,7 @@ from clwl_spark.planning.facts import (
     SENDERS,
 )
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
+from clwl_spark.routing.state.history import balance_array
 from clwl_spark.studies.conform.ends import fitting, plain, plan_ends, queue_sets, route_ends
 from clwl_spark.studies.conform.evidence import IS_SEEN, SEEN, Evidence
 from clwl_spark.studies.conform.suppose import Supposed
@@ -92,8 +93,7 @@ class Sender:
 
     def resets_before(self, message: int) -> int:
         """The first message that brings a reset, of those before one."""
-        x = self.evidence
-        pending = [at for at, name in enumerate(x.snapshots) if name in set(x.resets)]
+        pending = np.flatnonzero(self.evidence.pending()).tolist()
         snapshot = self._snapshots(self.plan[:message], self.time[:message])
         if not pending or not len(snapshot):
             return message
@@ -212,16 +212,15 @@ class Sender:
     def _history(self, trial: Trial) -> History:
         if self._before is not None:
             return History._make(x.copy() for x in self._before)
-        x = self.evidence
-        size = len(self.channels)
-        balance = np.zeros((size, 2), np.int64)
+        memory = self.evidence.memory
+        balance = balance_array(memory, self.channels)
         if trial.start is not None:
             balance[:, 0], balance[:, 1] = trial.start.number, trial.start.factor
         return History(
-            np.array([int(balance[:, 0].max(initial=0))], np.int64),
+            np.array([balance[:, 0].max(initial=memory.counter)], np.int64),
             balance,
             np.array([-1], np.int64),
-            np.array([name in set(x.resets) for name in x.snapshots], np.bool_),
+            np.array(self.evidence.pending(), np.bool_),
             np.full(self._key_count, NOT_CHOSEN, np.int64),
             np.zeros(self._key_count, np.int64),
         )

@@ -36,7 +36,7 @@ _UNUSED: Final = -1
 
 
 def least_start(sender: Sender) -> Start | None:
-    """The least start that as many of the first choices fit as can be; None = empty fits as well.
+    """The least start that as many of the first choices fit as can be; None = the known, empty one.
 
     Args:
         sender: with what was seen of its messages.
@@ -48,7 +48,7 @@ def least_start(sender: Sender) -> Start | None:
     if left:
         left_with_ties, with_ties = _furthest(choices, len(sender.channels), has_ties=True)
         best = with_ties if left_with_ties < left else best
-    return best if best.counters else None
+    return best if best.counters or sender.evidence.memory.balance else None
 
 
 class _Choice(NamedTuple):

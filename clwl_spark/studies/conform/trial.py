@@ -35,7 +35,7 @@ class Trial:
         span: messages that have it, or the weight; others are as known. None = all have it.
         weight: (channel, CLWLWGHT) of one that is another; None = as known.
         resets: where the span begins or ends, all factors become 0.
-        start: of the history; None = empty.
+        start: of the history; None = as known.
         most: choices of others that may be supposed before a message.
         strays: patterns of records of no message that are choices, too, with their times.
     """
