@@ -1,6 +1,7 @@
 """What to do with frames that several steps read, so that each is worked out once."""
 
 import shutil
+import sys
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -184,6 +185,7 @@ def releasing() -> Iterator[None]:
             yield
     finally:
         _KEPT.reset(outer)
+        _forget_asked_frames()
         for spark, folder in block.folders.items():
             forget_folder(spark, folder)
         context = SparkContext._active_spark_context  # noqa: SLF001
@@ -191,6 +193,13 @@ def releasing() -> Iterator[None]:
             there = context._jsc.getPersistentRDDs()  # noqa: SLF001
             for rdd in filter(None, map(there.get, block.rdds)):
                 rdd.unpersist(False)
+
+
+def _forget_asked_frames() -> None:
+    """PySpark's Connect client keeps each frame that was asked `isEmpty`, with its plan's rows."""
+    frames = sys.modules.get("pyspark.sql.connect.dataframe")
+    if frames is not None and hasattr(frames.DataFrame.isEmpty, "cache_clear"):
+        frames.DataFrame.isEmpty.cache_clear()
 
 
 def inline(frame: DataFrame) -> DataFrame:

@@ -1,5 +1,8 @@
 """What an engine keeps for a block, in memory or in files, is given back."""
 
+import gc
+import weakref
+
 import pytest
 
 from clwl_spark.spark.embedded import is_embedded, scratch_folder
@@ -61,3 +64,13 @@ def test_a_large_frame_of_rows_at_hand_is_given_back(spark, monkeypatch):
         assert frame_from_arrow(spark, rows).count() == 5
         assert len(held(spark) - before) == 1
     assert held(spark) == before
+
+
+def test_a_frame_that_was_asked_whether_it_is_empty_is_not_kept(spark):
+    with releasing():
+        frame = spark.range(3)
+        assert not frame.isEmpty()
+    kept = weakref.ref(frame)
+    del frame
+    gc.collect()
+    assert kept() is None
