@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.parquet as pq
+import structlog
 from deltalake import CommitProperties, DeltaTable, WriterProperties, write_deltalake
 from deltalake.exceptions import DeltaError
 from deltalake.transaction import AddAction, RemoveAction
@@ -24,10 +25,16 @@ from deltalake.transaction import AddAction, RemoveAction
 from clwl_spark.delta.attempts import CommitOptions, commit
 from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.opening import delta_table
-from clwl_spark.delta.protocol import add_actions, unread_features, unwritten_features
-from clwl_spark.errors import OtherWriterError
+from clwl_spark.delta.protocol import (
+    add_actions,
+    is_odd_place,
+    opened,
+    unread_features,
+    unwritten_features,
+)
+from clwl_spark.errors import ClwlError, OtherWriterError
 from clwl_spark.storage.files import answers, copy_into, delete_file, parquet_source
-from clwl_spark.storage.places import is_store, joined
+from clwl_spark.storage.places import is_store, joined, name_of
 
 COMPACTION: Final = "clwl maintain: compaction"
 """The commit's userMetadata; its operation is WRITE, of files that change no data."""
@@ -37,22 +44,27 @@ _PLAIN: Final = re.compile(r"[\w=+@.-][\w=+@./-]*", re.ASCII)
 """A path below the table's folder that every writer spells alike in the log."""
 _CONFLICTS: Final = 8
 _NO_LIMIT: Final = 2**50
+_AT_A_TIME: Final = 10
+_ENOUGH_ROWS: Final = 1_000
+"""A file of so many is left alone by `compact_in_passing`, which so never has much to write."""
 
 File = dict[str, Any]
 """A row of `add_actions`."""
 
 
-def small_neighbours(table: DeltaTable) -> list[list[File]]:
+def small_neighbours(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[list[File]]:
     """The files that become one each: small ones of a partition, as they came, while they fit."""
     name, default = _TARGET_SIZE
     given = table.metadata().configuration.get(name, "")
     target = int(given) if given.isdecimal() else default
     parts = [f"partition.{x}" for x in table.metadata().partition_columns]
-    files = add_actions(table).select(["path", "size_bytes", "modification_time", *parts])
+    names = ["path", "size_bytes", "num_records", "modification_time", *parts]
+    files = add_actions(table).select(names)
     groups: dict[str, list[list[File]]] = defaultdict(lambda: [[]])
     filled: dict[str, int] = defaultdict(int)
     for file in files.sort_by("modification_time").to_pylist():
-        if file["size_bytes"] >= target or not _PLAIN.fullmatch(file["path"]):
+        is_large = file["size_bytes"] >= target or (file["num_records"] or 0) >= enough_rows
+        if is_large or not _PLAIN.fullmatch(file["path"]):
             continue
         partition = repr([file[x] for x in parts])
         if filled[partition] + file["size_bytes"] > target:
@@ -61,6 +73,25 @@ def small_neighbours(table: DeltaTable) -> list[list[File]]:
         groups[partition][-1].append(file)
         filled[partition] += file["size_bytes"]
     return [x for of_partition in groups.values() for x in of_partition if len(x) > 1]
+
+
+def compact_in_passing(folder: str) -> None:
+    """Keep the files few of a table that gets a row at a time, and is read each time.
+
+    What cannot be done now is left to the next call: no row depends on it.
+    """
+    table = opened(folder)
+    if table is None or is_odd_place(folder) or not _is_known(table):
+        return
+    if groups := [x for x in small_neighbours(table, _ENOUGH_ROWS) if len(x) >= _AT_A_TIME]:
+        try:
+            compact(folder, table, groups)
+        except (ClwlError, DeltaError, OSError) as error:
+            structlog.get_logger().warning("not compacted", table=name_of(folder), why=str(error))
+
+
+def _is_known(table: DeltaTable) -> bool:
+    return not (unread_features(table) or unwritten_features(table))
 
 
 def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
@@ -87,8 +118,7 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
     paths = {x["path"] for group in groups for x in group}
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
-        is_known = not (unread_features(newest) or unwritten_features(newest))
-        if not is_known or not paths <= set(add_actions(newest)["path"].to_pylist()):
+        if not _is_known(newest) or not paths <= set(add_actions(newest)["path"].to_pylist()):
             raise OtherWriterError(f"somebody else has rewritten files of {folder} meanwhile")
         given = options["commit_properties"]
         said = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}

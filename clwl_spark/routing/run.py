@@ -15,6 +15,7 @@ from typing import Final
 import structlog
 from pyspark.errors import PySparkException
 
+from clwl_spark.delta.compaction import compact_in_passing
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import states_of
 from clwl_spark.errors import LakeStateError, OtherWriterError
@@ -144,6 +145,8 @@ def _route_all(call: _Call) -> RunSummary:
             structlog.contextvars.bind_contextvars(run_id=run.run_id)
             with releasing():
                 summary = _route_new(call, run)
+            if summary.batch_id is not None and call.lake.is_here:
+                compact_in_passing(call.lake.path(RUNS.name))
         total = summary if total is None else _added(total, summary)
         if not run.resumed:
             return total

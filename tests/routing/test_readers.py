@@ -14,7 +14,9 @@ from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import DataFrame, SparkSession
 from worlds import put_rows
 
+from clwl_spark.delta import compaction
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.protocol import add_actions
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.planning.plans import Plans, make_plans
@@ -219,6 +221,23 @@ def test_following_sees_messages_that_were_made_anew_or_are_gone(
     shutil.rmtree(lake.path("messages"))
     with pytest.raises(MissingLakeError, match="no table 'messages'"):
         next(batches)
+
+
+def test_the_files_of_runs_do_not_grow_with_the_batches(
+    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(compaction, "_AT_A_TIME", 2)
+    monkeypatch.setattr(compaction, "_ENOUGH_ROWS", 3)
+    lake = Lake(spark, str(tmp_path))
+    _fill(lake)
+    batches, files = _followed(lake), []
+    for first in range(9, 14):
+        next(batches)
+        files.append(sorted(add_actions(DeltaTable(lake.path("runs")))["num_records"].to_pylist()))
+        put_rows(lake, "messages", _messages(1, first))
+    assert files == [[1], [2], [3], [1, 3], [2, 3]]
+    runs = sorted((x["batch_id"], x["status"], x["messages"]) for x in lake.rows("runs"))
+    assert runs == [(0, "DONE", 8), *((x, "DONE", 1) for x in range(1, 5))]
 
 
 def test_plans_of_a_snapshot_that_is_changed_meanwhile_are_made_anew(

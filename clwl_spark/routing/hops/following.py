@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.delta.compaction import compact_in_passing
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.mq.vocabulary import DefBind
@@ -92,6 +93,7 @@ class Following:
         if has_more(self.here, batch):
             claim(self.lake, batch, after)
             self._follow(batch)
+            compact_in_passing(self.lake.path(HOP_BATCHES.name))
 
     def _finished(self, batches: list[HopBatch]) -> HopBatch | None:
         """The newest of the batches, all of whose rows are written now."""
