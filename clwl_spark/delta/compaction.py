@@ -29,8 +29,7 @@ from clwl_spark.delta.protocol import (
     add_actions,
     is_odd_place,
     opened,
-    unread_features,
-    unwritten_features,
+    unknown_features,
 )
 from clwl_spark.errors import ClwlError, OtherWriterError
 from clwl_spark.storage.files import answers, copy_into, delete_file, parquet_source
@@ -81,17 +80,13 @@ def compact_in_passing(folder: str) -> None:
     What cannot be done now is left to the next call: no row depends on it.
     """
     table = opened(folder)
-    if table is None or is_odd_place(folder) or not _is_known(table):
+    if table is None or is_odd_place(folder) or unknown_features(table):
         return
     if groups := [x for x in small_neighbours(table, _ENOUGH_ROWS) if len(x) >= _AT_A_TIME]:
         try:
             compact(folder, table, groups)
         except (ClwlError, DeltaError, OSError) as error:
             structlog.get_logger().warning("not compacted", table=name_of(folder), why=str(error))
-
-
-def _is_known(table: DeltaTable) -> bool:
-    return not (unread_features(table) or unwritten_features(table))
 
 
 def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
@@ -118,7 +113,7 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
     paths = {x["path"] for group in groups for x in group}
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
-        if not _is_known(newest) or not paths <= set(add_actions(newest)["path"].to_pylist()):
+        if unknown_features(newest) or not paths <= set(add_actions(newest)["path"].to_pylist()):
             raise OtherWriterError(f"somebody else has rewritten files of {folder} meanwhile")
         given = options["commit_properties"]
         said = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}

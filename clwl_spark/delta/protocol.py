@@ -291,6 +291,11 @@ def unwritten_features(table: DeltaTable) -> list[str]:
     return sorted(set(protocol.writer_features or ()) - _KNOWN)
 
 
+def unknown_features(table: DeltaTable) -> list[str]:
+    """Features that keep this package from reading a table's rows and writing them anew."""
+    return [*unread_features(table), *unwritten_features(table)]
+
+
 def newest_transaction(table: DeltaTable, application: str) -> int:
     """The version of an application's newest transaction; NO_TRANSACTION = it has none."""
     newest = table.transaction_version(application)

@@ -25,7 +25,7 @@ from clwl_spark.delta.protocol import (
     is_odd_place,
     opened,
     opened_to_write,
-    unread_features,
+    unknown_features,
     unwritten_features,
 )
 from clwl_spark.errors import InputError
@@ -276,7 +276,7 @@ def _is_as_declared(
     found: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
 ) -> bool:
     """Whether a table with these properties is the contract's, but for columns that it lacks."""
-    if unread_features(found) or unwritten_features(found):
+    if unknown_features(found):
         return False
     if found.metadata().partition_columns or not has_properties(properties, table):
         return False

@@ -10,7 +10,7 @@ from typing import Any, Final
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.protocol import opened, unread_features, unwritten_features
+from clwl_spark.delta.protocol import opened, unknown_features
 from clwl_spark.delta.upkeep import Permission, TableUpkeep, maintain_folder
 from clwl_spark.errors import InputError, MissingLakeError, UsageError
 from clwl_spark.logs import OnProgress
@@ -161,7 +161,7 @@ def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
 def _unknown_features(lake: Lake, table: str) -> list[str]:
     """Features of a table in a folder that delta-rs does not know."""
     found = opened(lake.path(table)) if lake.is_here else None
-    return [] if found is None else [*unread_features(found), *unwritten_features(found)]
+    return [] if found is None else unknown_features(found)
 
 
 def _checkpoints(
