@@ -170,7 +170,7 @@ def _follow(work: Work, hops: int) -> int:
         )
         for summary in runs:
             if hops:
-                follow_messages(work.lake, options, hops, tell)
+                follow_messages(work.lake, options, hops, tell, is_repeated=True)
             _log(summary)
             told = _tell_quarantined(work, told)
             work.screen.show(summary_table(summary))

@@ -288,6 +288,19 @@ def twice(spark, tmp_path):
     return made_once(spark, tmp_path / "lake", "hops twice", make)
 
 
+def test_as_many_messages_arrive_as_old_ones_were_deleted(twice):
+    DeltaTable(twice.path("messages_hop2")).delete(f"put_seq >= {1 << 40}")
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    assert sum(row["hop"] == 2 for row in followed(twice, 2)) == 36
+
+
+def test_a_follower_takes_up_what_another_run_has_cut_off_meanwhile(twice):
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    followed(twice, 1)
+    follow_messages(twice, OPTIONS, 2, is_repeated=True)
+    assert hop_figures(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
+
+
 def test_what_a_later_hop_has_lost_is_named_found_and_repaired(twice):
     lose_newest_commit(twice, "router_memory_hop2")
     with pytest.raises(LakeStateError, match=r"table router_memory_hop2 of .* has lost batch 1"):

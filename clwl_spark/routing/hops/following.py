@@ -143,7 +143,7 @@ class Following:
     def _write(self, outcomes: DataFrame, batch: HopBatch) -> None:
         """Write the batch's tables; each write is done once, however often it is tried."""
         with releasing():
-            know = self._knowledge()
+            know = self._knowledge(outcomes)
             rows = followed(outcomes, self.hop, know, is_last=self.is_last)
             after = lake_at(self.lake, self.hop + 1)
             # The last hop leaves no tables.
@@ -156,22 +156,29 @@ class Following:
                 after.append(MESSAGES.name, going, batch.once(MESSAGES.name))
             self.lake.append(HOPS.name, rows.select(*HOPS.names), batch.once(HOPS.name))
 
-    def _knowledge(self) -> Knowledge:
-        """What the outcomes are joined with; small, so it is worked out once."""
-        plans = self.here.read(ROUTE_PLANS.name)
-        ids = [row[0] for row in plans.select(c.SNAPSHOT_ID).distinct().collect()]
-        ids = [*dict.fromkeys([*ids, *self.lake.steps()])]
+    def _knowledge(self, outcomes: DataFrame) -> Knowledge:
+        """What the outcomes are joined with, and nothing older; small, so worked out once."""
+        first = F.min(c.PUT_SEQ).alias(c.PUT_SEQ)
+        used = checkpoint(outcomes.groupBy(c.PLAN_ID, c.SNAPSHOT_ID).agg(first))
+        plans = self.here.read(ROUTE_PLANS.name).join(used, c.PLAN_ID, "left_semi")
+        # A step of a timeline may use a plan that was made for another snapshot.
+        of_plans = plans.select(c.SNAPSHOT_ID, F.lit(None).cast("bigint").alias(c.PUT_SEQ))
+        both = used.drop(c.PLAN_ID).unionByName(of_plans)
+        firsts = both.groupBy(c.SNAPSHOT_ID).agg(first).collect()
+        ids = [name for name, _ in firsts if name is not None]
         defined = checkpoint(defined_qmgrs(read_topology(self.lake, ids)))
         links = self.lake.read(XMITQ_LINKS.name)
         found = broadcast_if_small(with_other_ends(plans, defined, links), checkpoint)
-        return Knowledge(found, defined, self._groups())
+        since = min((x for _, x in firsts if x is not None), default=0)
+        return Knowledge(found, defined, self._groups(since))
 
-    def _groups(self) -> DataFrame | None:
-        """The groups that messages are in, where some queue has DEFBIND(GROUP)."""
+    def _groups(self, since: int) -> DataFrame | None:
+        """The groups that messages from a put_seq on are in, where a queue has DEFBIND(GROUP)."""
         binds = F.col(c.DEFBIND) == DefBind.GROUP.value
         if self.lake.read_or_empty(QUEUES.name).where(binds).isEmpty():
             return None
-        grouped = self.here.read(MESSAGES.name).where(F.col(c.GROUP_ID).isNotNull())
+        is_wanted = F.col(c.GROUP_ID).isNotNull() & (F.col(c.PUT_SEQ) >= since)
+        grouped = self.here.read(MESSAGES.name).where(is_wanted)
         key = (c.QMGR, c.PUT_SEQ, own_id(self.hop).alias(OWN_ID))
         return grouped.groupBy(*key).agg(
             F.max(c.GROUP_ID).alias(c.GROUP_ID), F.max(c.LOGICAL_ORDER).alias(c.LOGICAL_ORDER)

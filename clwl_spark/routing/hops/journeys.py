@@ -8,6 +8,7 @@ A way that goes in circles is followed for `most_hops` and then cut off, so noth
 """
 
 from dataclasses import replace
+from itertools import islice
 from typing import Any, Final
 
 from pyspark.sql import functions as F
@@ -19,7 +20,8 @@ from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.batch import RouteOptions, of_lake
 from clwl_spark.routing.hops.following import Following
 from clwl_spark.routing.hops.lakes import lake_at, later_hops
-from clwl_spark.routing.ledger.runs import DONE
+from clwl_spark.routing.ledger.runs import DONE, newest_run, next_run
+from clwl_spark.routing.ledger.source_offsets import all_taken
 from clwl_spark.routing.run import route
 from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
 from clwl_spark.tables import (
@@ -50,7 +52,12 @@ def check_hops(most_hops: int) -> None:
 
 
 def follow_messages(
-    lake: Lake, options: RouteOptions, most_hops: int, progress: OnProgress | None = None
+    lake: Lake,
+    options: RouteOptions,
+    most_hops: int,
+    progress: OnProgress | None = None,
+    *,
+    is_repeated: bool = False,
 ) -> None:
     """Follow what is routed on, hop by hop; `hops` has a row per message and hop.
 
@@ -59,6 +66,8 @@ def follow_messages(
         options: how the first hop was routed; the semantics are the lake's.
         most_hops: 1 to 64; more hops than an earlier run go on where that one cut off.
         progress: is told (stage, done, of).
+        is_repeated: the caller has followed the lake as far before; all of `hops` is then only
+            searched for ways that were cut off where messages wait for one of these hops.
 
     Raises:
         LakeStateError: the outcomes, or the checkpoint, of a hop do not belong to the lake, or
@@ -69,7 +78,8 @@ def follow_messages(
     check_hops(most_hops)
     tell = progress or (lambda _stage, _done, _of: None)
     lake.create([HOPS, HOP_BATCHES, XMITQ_LINKS])
-    _take_up_again(lake, most_hops)
+    if not is_repeated or any(map(_has_more_messages, islice(later_hops(lake), most_hops - 1))):
+        _take_up_again(lake, most_hops)
     options = replace(of_lake(options, lake), duplicates=Duplicates.KEEP, is_onward=True)
     for hop in range(1, most_hops + 1):
         tell("hops", hop - 1, most_hops)
@@ -125,9 +135,8 @@ def _take_up_again(lake: Lake, most_hops: int) -> None:
 
 
 def _has_more_messages(lake: Lake) -> bool:
-    """Whether the hop has messages that no run has finished routing."""
-    runs = lake.read_or_empty(RUNS.name)
-    done = runs.where(F.col(c.STATUS) == DONE).agg(F.sum("messages")).first()
-    routed = done[0] if done and done[0] is not None else 0
-    unfinished = not runs.where(F.col(c.STATUS) != DONE).isEmpty()
-    return unfinished or lake.read(MESSAGES.name).count() != routed
+    """Whether the hop may have messages that no run has finished routing."""
+    last = newest_run(lake) if lake.exists(RUNS.name) else None
+    if last is None or last[c.STATUS] != DONE:
+        return True
+    return not all_taken(lake, next_run(lake, last))

@@ -62,8 +62,7 @@ def begin(lake: Lake, wanted: Wanted = ANY, duplicates: Duplicates = Duplicates.
         _refuse_other(lake, semantics_in(last), wanted)
         if last[c.STATUS] == RUNNING:
             return _again(lake, last)
-        run = after(last)
-        run = replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
+        run = next_run(lake, last)
     return replace(
         run,
         pins=snapshot_catalog(lake).pins,
@@ -71,6 +70,12 @@ def begin(lake: Lake, wanted: Wanted = ANY, duplicates: Duplicates = Duplicates.
         outcomes_version=lake.version(OUTCOMES.name) if duplicates == Duplicates.REJECT else None,
         runs_version=runs_version,
     )
+
+
+def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
+    """As `after`, with what is taken of the table `messages` that is there now."""
+    run = after(last)
+    return replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
 
 
 def still_taken(lake: Lake, taken: Taken | None, finished_at: datetime | None) -> Taken | None:
