@@ -8,10 +8,10 @@ Source: "Delta Transaction Log Protocol": add and remove, `dataChange`.
 """
 
 import re
-import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,6 +32,7 @@ from clwl_spark.delta.protocol import (
     unknown_features,
 )
 from clwl_spark.errors import ClwlError, OtherWriterError
+from clwl_spark.spark.temporary import TemporaryFolder
 from clwl_spark.storage.files import answers, copy_into, delete_file, parquet_source
 from clwl_spark.storage.places import is_store, joined, name_of
 
@@ -148,9 +149,9 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
                 failures.append(f"{file['path']}: {error}")
                 return
 
-    with tempfile.TemporaryDirectory(prefix="clwl-compaction-") as scratch:
+    with closing(TemporaryFolder("clwl-compaction-")) as scratch:
         write_deltalake(
-            scratch,
+            scratch.path,
             pa.RecordBatchReader.from_batches(schema, batches()),
             partition_by=metadata.partition_columns,
             configuration=skipping,
@@ -159,8 +160,8 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
         )
         if failures:
             raise DeltaError(failures[0])
-        made = [x["add"] for x in next(commit_actions(scratch, 0, 0)) if "add" in x]
-        return [_brought(Path(scratch), folder, x) for x in made]
+        made = [x["add"] for x in next(commit_actions(str(scratch.path), 0, 0)) if "add" in x]
+        return [_brought(scratch.path, folder, x) for x in made]
 
 
 def _at_hand(file: str) -> str | pa.Buffer:

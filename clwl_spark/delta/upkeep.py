@@ -23,7 +23,15 @@ from clwl_spark.delta.creation import LOG, LOG_RETENTION
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.storage.files import Listed, delete_file, files_in, is_file, read_text, size_of
+from clwl_spark.storage.files import (
+    Listed,
+    delete_file,
+    files_in,
+    is_file,
+    read_text,
+    size_of,
+    unfinished_in,
+)
 from clwl_spark.storage.places import joined, name_of
 
 _FILE_RETENTION: Final = ("delta.deletedFileRetentionDuration", timedelta(0))
@@ -181,6 +189,7 @@ def _unneeded(
     """Data files that no version within `keep` needs, and how many of them no version ever had."""
     kept = max(keep, _retention(table, *_FILE_RETENTION))
     found = [x for x in _vacuumed(table, kept, full=True) if x.endswith(".parquet")]
+    found += [x.name for x in unfinished_in(folder) if x.changed_at <= _now() - kept]
     if not found:
         return [], 0
     named, removed_since = _in_log(log, _now() - kept)

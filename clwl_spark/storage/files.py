@@ -29,6 +29,8 @@ _OF_STORE: Final = re.compile(
 _LATE: Final = re.compile(r"performing PUT \S+ in \S+ - .*(timed out|kind: Timeout)", re.DOTALL)
 _COLOUR: Final = re.compile(r"\x1b\[\d+m")
 _CODE: Final = re.compile(r"Code>(\w+)<")
+_UNFINISHED: Final = re.compile(r"\..+\.parquet\.[0-9a-f]{32}")
+"""The name of a file of `parquet_sink` until it is whole."""
 _AT_ONCE: Final = 16
 """Requests for small files that are under way together."""
 
@@ -286,6 +288,13 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
     except BaseException:
         waiting.unlink(missing_ok=True)
         raise
+
+
+def unfinished_in(folder: str) -> list[Listed]:
+    """The files that `parquet_sink` writes in a folder, or wrote when its process was killed."""
+    return (
+        [] if is_store(folder) else [x for x in files_in(folder) if _UNFINISHED.fullmatch(x.name)]
+    )
 
 
 @contextmanager

@@ -1,7 +1,8 @@
 """Small files become few: the same rows, whatever the table is like and whoever else writes."""
 
 import json
-from datetime import UTC, date, datetime
+import shutil
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 
@@ -9,13 +10,16 @@ import duckdb
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from aged import grow_older
 from deltalake import DeltaTable, write_deltalake
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.compaction import compact, small_neighbours
 from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import OtherWriterError
+from clwl_spark.spark.temporary import sweep
 
 FAR = datetime(9999, 12, 31, 23, 59, 59, 999_999, tzinfo=UTC)
 
@@ -173,6 +177,33 @@ def test_a_file_that_cannot_be_taken_whole_ends_it_without_a_commit(folder, dama
     with pytest.raises(DeltaError, match=file.name):
         compact(*plan)
     assert DeltaTable(folder).version() == 2
+
+
+def test_one_that_is_killed_changes_no_row_and_what_it_leaves_goes(tmp_path, monkeypatch):
+    """A copy of the disk, made while the new file is brought, is what a kill leaves."""
+
+    def as_if_killed(*files):
+        monkeypatch.undo()
+        shutil.copyfile(*files)
+        shutil.copytree(alive, killed)
+
+    def orphans():
+        return maintain_folder(folder, Permission(), timedelta(days=7), dry_run=False).orphans
+
+    alive, killed = tmp_path / "alive", tmp_path / "killed"
+    append(alive / "table", *puts(1, 2, 3))
+    monkeypatch.setattr("tempfile.tempdir", str(alive))
+    monkeypatch.setattr(shutil, "copyfile", as_if_killed)
+    compact(*planned(str(alive / "table")))
+    folder = str(killed / "table")
+    (unfinished,), (scratch,) = Path(folder).glob(".part-*"), killed.glob("clwl-*")
+    assert (orphans(), unfinished.exists()) == (0, True)
+    grow_older(killed, 8)
+    assert (orphans(), unfinished.exists()) == (1, False)
+    assert (len(DeltaTable(folder).file_uris()), rows_of(folder)) == (1, puts(1, 2, 3))
+    monkeypatch.setattr("tempfile.tempdir", str(killed))
+    sweep()
+    assert not scratch.exists()
 
 
 @pytest.mark.spark

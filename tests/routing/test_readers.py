@@ -2,6 +2,7 @@
 
 import itertools
 import shutil
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -238,6 +239,25 @@ def test_the_files_of_runs_do_not_grow_with_the_batches(
     assert files == [[1], [2], [3], [1, 3], [2, 3]]
     runs = sorted((x["batch_id"], x["status"], x["messages"]) for x in lake.rows("runs"))
     assert runs == [(0, "DONE", 8), *((x, "DONE", 1) for x in range(1, 5))]
+
+
+def test_a_run_that_ends_before_the_commit_of_its_compaction_is_not_routed_again(
+    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(compaction, "_AT_A_TIME", 2)
+    lake = Lake(spark, str(tmp_path))
+    _fill(lake)
+    route(lake, RouteOptions())
+    put_rows(lake, "messages", _messages(1, 9))
+    with monkeypatch.context() as killed:
+        killed.setattr(compaction, "commit", lambda *_, **__: sys.exit(9))
+        with pytest.raises(SystemExit):
+            route(lake, RouteOptions())
+    put_rows(lake, "messages", _messages(3, 10))
+    assert route(lake, RouteOptions()).messages == 3
+    assert add_actions(DeltaTable(lake.path("runs")))["num_records"].to_pylist() == [3]
+    assert sorted(x["messages"] for x in lake.rows("runs")) == [1, 3, 8]
+    assert sorted(x["put_seq"] for x in lake.rows("outcomes")) == [*range(1, 13)]
 
 
 def test_plans_of_a_snapshot_that_is_changed_meanwhile_are_made_anew(
