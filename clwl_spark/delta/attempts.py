@@ -14,6 +14,7 @@ import re
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, TypedDict
 
 from deltalake import CommitProperties, DeltaTable, PostCommitHookProperties, Transaction
@@ -33,6 +34,8 @@ _WHOSE: Final = "clwlCommit"
 """In a commit's commitInfo."""
 _CHECKPOINT_INTERVAL: Final = 100
 """delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
+_INTERVAL_IN_STORES: Final = 20
+"""There each commit since the last checkpoint costs every command that opens it two requests."""
 _UNDERSTOOD: Final = re.compile(r"interval \d+ (week|day|hour|minute|second)s?")
 
 
@@ -91,8 +94,18 @@ def commit(
             _raise_unless_worth_another(folder, error, conflicts - lost, late)
             _wait(lost)
             continue
+        _checkpoint_in_a_store(folder, table, tried_after)
         keep_opened(folder, table)
         return True
+
+
+def _checkpoint_in_a_store(folder: str, table: DeltaTable, before: int) -> None:
+    """Write the checkpoints between delta-rs' own, after a commit; no row depends on one."""
+    commits = before + 2
+    if is_store(folder) and commits % _INTERVAL_IN_STORES == 0 and commits % _CHECKPOINT_INTERVAL:
+        with suppress(DeltaError, OSError):
+            table.update_incremental()  # a commit of files leaves the object as it was
+            table.create_checkpoint()
 
 
 def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> CommitOptions:
