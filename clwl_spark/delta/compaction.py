@@ -114,7 +114,10 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
     paths = {x["path"] for group in groups for x in group}
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
-        if unknown_features(newest) or not paths <= set(add_actions(newest)["path"].to_pylist()):
+        there = set(add_actions(newest)["path"].to_pylist())
+        if any(x.path in there for x in added):  # NFS may refuse a commit that it has made
+            return
+        if unknown_features(newest) or not paths <= there:
             raise OtherWriterError(f"somebody else has rewritten files of {folder} meanwhile")
         given = options["commit_properties"]
         said = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}

@@ -12,7 +12,7 @@ import pyarrow.parquet as pq
 import pytest
 from aged import grow_older
 from deltalake import DeltaTable, write_deltalake
-from deltalake.exceptions import DeltaError
+from deltalake.exceptions import CommitFailedError, DeltaError
 
 from clwl_spark.delta.compaction import compact, small_neighbours
 from clwl_spark.delta.history import commits_after
@@ -177,6 +177,20 @@ def test_a_file_that_cannot_be_taken_whole_ends_it_without_a_commit(folder, dama
     with pytest.raises(DeltaError, match=file.name):
         compact(*plan)
     assert DeltaTable(folder).version() == 2
+
+
+def test_a_commit_that_is_there_though_it_was_refused_keeps_its_file(folder, monkeypatch):
+    """NFS may answer so where it has repeated a request."""
+    commit = DeltaTable.create_write_transaction
+
+    def refused(*given, **options):
+        commit(*given, **options)
+        raise CommitFailedError("the version is there already")
+
+    append(folder, *puts(1, 2, 3))
+    monkeypatch.setattr(DeltaTable, "create_write_transaction", refused)
+    compact(*planned(folder))
+    assert (len(DeltaTable(folder).file_uris()), rows_of(folder)) == (1, puts(1, 2, 3))
 
 
 def test_one_that_is_killed_changes_no_row_and_what_it_leaves_goes(tmp_path, monkeypatch):
