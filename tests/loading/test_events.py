@@ -83,6 +83,7 @@ def test_an_event_of_neither_a_failed_put_nor_a_status_gives_no_row(kind, reason
     ("data", "put"),
     [
         ({"queueName": "A", "objectQmgrName": "QM9 "}, ("QUEUE", "A", "QM9")),
+        ({"queueName": "A", "objectQueueMgrName": "QM9"}, ("QUEUE", "A", "QM9")),
         ({"queueName": " ", "objectName": "B"}, ("QUEUE", "B", "")),
         ({"topicString": "news/today"}, ("TOPIC", "news/today", "")),
     ],

@@ -73,7 +73,7 @@ def test_a_channel_event_is_a_change_of_status(reason, qualifier, status):
     assert (row["qmgr"], row["channel"], row["at"], row["status"]) == ("QM1", "TO.QM2", AT, status)
 
 
-@pytest.mark.parametrize("reason", [2051, 2085, 2087])
+@pytest.mark.parametrize("reason", [2001, 2051, 2085, 2087, 2092, 2196])
 def test_a_put_that_failed_is_an_observed_route_with_its_reason(reason):
     ((table, row),) = values(event(44, reason, {"queueName": "ORDERS", "objectQMgrName": "QM9"}))
     assert table == "observed_routes"

@@ -17,7 +17,10 @@ from clwl_spark.mq.traffic.records import (
     text,
 )
 
-FAILED_PUTS: Final = frozenset({2051, 2053, 2082, 2085, 2087, 2184, 2189, 2197, 2198, 2268, 2270})
+FAILED_PUTS: Final = frozenset({
+    2001, 2051, 2053, 2057, 2082, 2085, 2087, 2091, 2092, 2184, 2189, 2196, 2197, 2198, 2199, 2268,
+    2270,
+})  # fmt: skip
 """Reasons of queue manager events that a put ended with."""
 
 _CONFIG_EVENT: Final = 43
@@ -74,7 +77,7 @@ def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
             "qmgr": _qmgr(document, data),
             "object_type": "TOPIC" if text(data, "topicString") else "QUEUE",
             "object_name": text(data, "queueName", "objectName", "topicString"),
-            "object_qmgr": text(data, "objectQMgrName", "objectQmgrName"),
+            "object_qmgr": text(data, "objectQueueMgrName", "objectQMgrName", "objectQmgrName"),
             "put_time": _created(document),
             "reason": reason,
         },
