@@ -106,6 +106,8 @@ def test_a_span_of_a_put_is_a_message_and_where_it_went():
     assert message["put_time"] == AT.replace(microsecond=123)
     assert message["message_id"] == route["message_id"] == b"\n\x0b"
     assert (route["dest_qmgr"], route["xmitq"], route["reason"]) == ("QM2", "XMIT.QM2", 0)
+    wrapped = span("ORDERS", **xmitq, **{"messaging.ibmmq.message.original_message_id": "0C"})
+    assert [x["message_id"] for _, x in values(wrapped)] == [b"\x0c"] * 2
     failed = {"messaging.ibmmq.application.reason_code": "MQRC_UNKNOWN_OBJECT_NAME"}
     ((table, row),) = values(span("NOWHERE", **failed))
     assert (table, row["reason"]) == ("observed_routes", 2085)

@@ -40,13 +40,16 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
     name = _text(told.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:
         raise RecordRefusedError("a put without service.name or messaging.destination.name")
+    xmitq = _text(told.get(f"{_MQ}destination.transmission_queue"))
+    # On a transmission queue the message is wrapped in one that has an identifier of its own.
+    wrapped = told.get(f"{_MQ}message.original_message_id") if xmitq else None
     put = {
         "qmgr": qmgr,
         "object_type": "TOPIC" if told.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
         "object_qmgr": "",
         "put_time": _moment(span),
-        "message_id": _identifier(told.get("messaging.message.id")),
+        "message_id": _identifier(wrapped or told.get("messaging.message.id")),
     }
     reason = _reason(told.get(f"{_MQ}application.reason_code"))
     if reason == 0:
@@ -63,7 +66,7 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
             "reason": reason,
             "resolved_object": _text(told.get(f"{_MQ}destination.resolved_name")),
             "dest_qmgr": _text(told.get(f"{_MQ}destination.resolved_qmgr_name")),
-            "xmitq": _text(told.get(f"{_MQ}destination.transmission_queue")),
+            "xmitq": xmitq,
         },
     )
 
