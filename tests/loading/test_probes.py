@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from clwl_spark.mq.traffic import probes
 from clwl_spark.mq.traffic.probes import probe_items, probe_records
 from clwl_spark.mq.traffic.records import Needless, RecordRefusedError, Unusable
 
@@ -54,6 +55,13 @@ def test_each_put_on_the_way_has_the_channel_and_the_names_of_its_own_hop():
 )
 def test_a_put_takes_no_send_of_another_probe_or_queue_manager(later, channel):
     assert routes([put("QM1", "QM2"), *later], "channel")[0] == (channel,)
+
+
+def test_a_probe_does_not_copy_the_operations_of_all_later_ones(monkeypatch):
+    copied = []
+    monkeypatch.setattr(probes, "_left", lambda _, later: copied.append(isinstance(later, list)))
+    routes([put("QM1", "QM2"), send("QM1", "TO.QM2")] * 2)
+    assert copied == [False, False]
 
 
 def test_a_put_that_names_its_own_queue_manager_stays():

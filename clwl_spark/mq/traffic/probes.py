@@ -90,7 +90,7 @@ def probe_items(text_of: str) -> Items:
     usable = [x for x in operations if x.qmgr or x.kind not in _PUT]
     given = 0
     for at, operation in enumerate(usable):
-        item = _route(operation, usable[at + 1 :])
+        item = _route(operation, _behind(usable, at))
         if item is not None:
             given += 1
             yield operation.line, item
@@ -100,12 +100,17 @@ def probe_items(text_of: str) -> Items:
 
 def _routes(found: list[Operation]) -> Iterator[Record]:
     for at, operation in enumerate(found):
-        record = _route(operation, found[at + 1 :])
+        record = _route(operation, _behind(found, at))
         if record is not None:
             yield record
 
 
-def _route(operation: Operation, later: list[Operation]) -> Record | None:
+def _behind(found: list[Operation], at: int) -> Iterator[Operation]:
+    """The operations behind one, as far as they are asked for."""
+    return (found[x] for x in range(at + 1, len(found)))
+
+
+def _route(operation: Operation, later: Iterator[Operation]) -> Record | None:
     """Where a put went; a probe that is discarded at a queue was put there. None = it is none."""
     is_put = operation.kind in _PUT
     if not operation.qmgr or not (is_put or operation.kind == "DISCARD"):
@@ -133,7 +138,7 @@ def _kept(operation: Operation) -> Document:
     return {"resolved_object": operation.resolved or None, "channel": None, "xmitq": None}
 
 
-def _onward(operation: Operation, later: list[Operation]) -> Document:
+def _onward(operation: Operation, later: Iterator[Operation]) -> Document:
     """The way of a put that went to another queue manager."""
     left = _left(operation, later)
     return {
@@ -143,7 +148,7 @@ def _onward(operation: Operation, later: list[Operation]) -> Document:
     }
 
 
-def _left(operation: Operation, later: list[Operation]) -> Operation | None:
+def _left(operation: Operation, later: Iterator[Operation]) -> Operation | None:
     """The operation that sent the probe on, before it was put again."""
     for one in later:
         if one.kind in _PUT:
