@@ -337,6 +337,20 @@ def test_terse_text_gives_what_it_has(lake, load, tmp_path):
     assert whole_size(cut.encode()) == 0
 
 
+@pytest.mark.parametrize("form", [written.as_json, written.as_amqsact, written.as_terse])
+def test_a_put_that_ends_with_a_warning_is_a_message(form):
+    (event,) = written.events_of(puts_of(2, reason=2241))
+    event["eventData"]["activityTrace"][-1]["compCode"] = {"name": "Warning", "value": 1}
+    found = traced_of(form([event]))
+    assert [x.second for x in found.messages["put_time"].to_pylist()] == [1]
+    assert [x for x in found.routes["reason"].to_pylist() if x] == [2241]
+
+
+def traced_of(text):
+    operations, _ = operations_of(records_of(text).operations, ZoneInfo("UTC"))
+    return traced(operations.append_column(FILE, pa.array([0] * len(operations))), ["file"])
+
+
 def event_with(change, count=2):
     """An event of an MQOPEN and puts, changed."""
     (event,) = written.events_of(puts_of(count))

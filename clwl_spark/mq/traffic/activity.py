@@ -32,7 +32,7 @@ FIELDS: Final = (
     "operationid", "hobj", "reasoncode", "openoptions", "putoptions", "objecttype", "objectname",
     "objectqmgr", "objectstring", "resolvedobjectstring", "resolvedqname", "resolvedqmgr",
     "resolvedlocalqname", "remoteqmgr", "highrestime", "operationdate", "operationtime", "putdate",
-    "puttime", "msgid", "groupid", "persistence", "msglength",
+    "puttime", "msgid", "groupid", "persistence", "msglength", "compcode",
 )  # fmt: skip
 """Fields of an operation, as `plain` makes their names."""
 
@@ -41,6 +41,7 @@ _MOST_SHAPES: Final = 4096
 _OTHER_NAMES: Final[Mapping[str, str]] = {
     "objecthandle": "hobj",
     "reason": "reasoncode",
+    "completioncode": "compcode",
     "xqhremoteqmgr": "remoteqmgr",
     "transmitheaderremoteqmgr": "remoteqmgr",
     "qmanager": "qmgr",

@@ -3,6 +3,7 @@
 Grain: one row per operation. Columns are of this module alone; `traces` makes messages of them.
 """
 
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -56,6 +57,8 @@ _BOUND: Final = 1 << 31
 _MOST_MICROS: Final = 253_402_300_800_000_000
 _SET_BY_PUTTER: Final = 0x200 | 0x800
 """MQPMO_PASS_ALL_CONTEXT and MQPMO_SET_ALL_CONTEXT: put date and time are another message's."""
+_WARNING: Final = re.compile(r"warning|^1$", re.IGNORECASE)
+"""MQCC_WARNING, as any of the tools writes it."""
 Wrong = dict[int, str]
 """Row -> why it cannot be used."""
 
@@ -77,6 +80,7 @@ def operations_of(found: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, l
     }
     columns[TIME], columns[IS_EXACT] = _moments(raw, columns["putoptions"], zone, wrong)
     columns[OPENED_AT] = _opened_at(raw)
+    columns["reasoncode"] = _without_warnings(columns["reasoncode"], raw["compcode"])
     columns |= _of_events(found.events, columns[EVENT])
     table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
     if not wrong:
@@ -92,6 +96,14 @@ def operations_of(found: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, l
     usable = np.ones(table.num_rows, dtype=np.bool_)
     usable[list(wrong)] = False
     return table.filter(pa.array(usable)), refused
+
+
+def _without_warnings(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
+    """Reasons of the operations that failed: one that ends with a warning was done."""
+    is_done = np.zeros(len(reasons), dtype=np.bool_)
+    for at in np.flatnonzero(reasons.fill_null(0).to_numpy()).tolist():
+        is_done[at] = bool(_WARNING.search(str(codes[at])))
+    return pc.if_else(pa.array(is_done), pa.scalar(0, reasons.type), reasons)
 
 
 def _of_events(events: Sequence[Event], of: pa.Array) -> dict[str, pa.Array]:
