@@ -192,5 +192,7 @@ def _puts(rows):
             handles.pop(handle, None)
         elif row["kind"] > 1 and not row["reasoncode"]:
             opened = handles.get(handle) if row["kind"] == 2 else None
+            if opened and len({row["objectname"], opened["objectname"]} - {None}) > 1:
+                opened = None  # of another object: the handle's later MQOPEN is missing
             if row["objectname"] or (opened and opened["objectname"]):
                 yield {"options": opened and opened["openoptions"]}

@@ -346,6 +346,15 @@ def test_a_put_that_ends_with_a_warning_is_a_message(form):
     assert [x for x in found.routes["reason"].to_pylist() if x] == [2241]
 
 
+def test_a_put_to_another_object_is_not_of_the_mqopen_before_a_gap_in_the_trace():
+    (event,) = written.events_of(puts_of(2))
+    *_, first, second = event["eventData"]["activityTrace"]
+    first["objectName"], second["objectName"] = "ORDERS", "STOCK"
+    found = traced_of(written.as_json([event]))
+    assert found.messages["object_name"].to_pylist() == ["ORDERS", "STOCK"]
+    assert (found.messages["bind"].to_pylist(), found.unopened) == (["NOT_FIXED", None], 1)
+
+
 def traced_of(text):
     operations, _ = operations_of(records_of(text).operations, ZoneInfo("UTC"))
     return traced(operations.append_column(FILE, pa.array([0] * len(operations))), ["file"])

@@ -123,6 +123,9 @@ class _Given:
         """
         opened = self._handles.opened[numbers]
         opens = self._opened(opened)
+        if (is_stale := _names_another(puts, opens)).any():
+            opened = np.where(is_stale, _NONE, opened)
+            opens = self._opened(opened)
         rows = _rows(puts, opens, self._open_ids(puts, opened))
         of_put = filled(puts, o.KIND) == Kind.PUT
         unopened = ~_is_valid(opens["openoptions"]) & of_put
@@ -197,6 +200,16 @@ def rows_of(table: pa.Table, wanted: Flags) -> pa.Table:
 
 def _is_valid(column: pa.ChunkedArray) -> Flags:
     found: Flags = column.is_valid().to_numpy()
+    return found
+
+
+def _names_another(puts: pa.Table, opens: pa.Table) -> Flags:
+    """Puts to another object than their MQOPEN's: the trace lacks the handle's later MQOPEN."""
+    own = _text(puts, "objectname")
+    found = _is_valid(own) & _is_valid(opens["objectname"])
+    for name in ("objectname", "resolvedqname", "resolvedlocalqname"):
+        if found.any():
+            found &= pc.fill_null(pc.not_equal(own, _text(opens, name)), True).to_numpy()
     return found
 
 
