@@ -314,6 +314,18 @@ def test_opens_of_another_file_and_of_handles_used_again(lake, load, tmp_path):
     assert len({x.open_id for x in found}) == 3
 
 
+def test_the_mqopen_may_stand_in_a_file_of_the_folder_that_was_loaded_before(lake, load, tmp_path):
+    folder = tmp_path / "traces"
+    folder.mkdir()
+    for name, event in zip("ab", written.events_of(puts_of(4), per_event=4), strict=True):
+        (folder / name).write_text(written.as_compact([event]))
+        document = load(folder)
+        assert (document["rows"]["messages"], document["unopened"]) == (2, 0)
+    assert (document["known"], document["repeated"]) == (1, 0)
+    found = messages_of(lake)
+    assert {(x.bind, x.open_id) for x in found} == {("NOT_FIXED", found[0].open_id)}
+
+
 def test_a_clock_that_is_set_back_is_told(lake, load, tmp_path):
     events = written.events_of(puts_of(6))
     *_, last = events[0]["eventData"]["activityTrace"]

@@ -18,7 +18,7 @@ from clwl_spark.mq.traffic import beginnings, text_of
 from clwl_spark.mq.traffic.cuts import Bytes
 from clwl_spark.routing.engines.workers import workers
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.files import plain_text
+from clwl_spark.studies.load.files import is_text, plain_text
 from clwl_spark.studies.load.recorded import RecordedRows, recorded
 
 HEAD_BYTES: Final = 64 << 10
@@ -103,6 +103,18 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
             )
             line += lines_of(data, at, stop)
             at = stop
+
+
+def known_parts(path: Path, how: Reading) -> Iterator[FilePart]:
+    """The parts that may hold MQOPENs of later puts, of a file that was loaded before."""
+    data = contents(path)
+    if not is_text(data[:HEAD_BYTES]):
+        return
+    data = as_text(data)
+    if beginnings(data) and _HANDLES.search(data[:_LOOKED_AT]):
+        own = None if isinstance(data, mmap.mmap) else data
+        size = len(data)
+        yield from parts_of(data, FilePart(0, path.absolute(), "", size, size, 1, True, how, own))
 
 
 def lines_of(data: Bytes, start: int, stop: int) -> int:

@@ -30,6 +30,7 @@ from clwl_spark.studies.load.traced_files import (
     link_routes,
     read_records,
     take_traces,
+    with_known_opens,
 )
 from clwl_spark.studies.load.writing import WRITTEN, write_contents
 from clwl_spark.tables import (
@@ -77,7 +78,7 @@ def load(
     sources = sources_of(paths) if paths or needs_files else _NO_SOURCES
     known = known_contents(lake)
     files, waiting, skipped = _files(known, sources.files, options, tell)
-    notes = _read(lake, files, options, tell)
+    notes = _read(lake, files, skipped, options, tell)
     if line is not None:
         line.judge(files)
     rejects = [_kept(x, options) for one in files for x in one.rejects]
@@ -177,10 +178,16 @@ def _save(
 
 
 def _read(
-    lake: Lake, files: Sequence[LoadFile], options: LoadOptions, tell: OnProgress
+    lake: Lake,
+    files: Sequence[LoadFile],
+    known: Sequence[str],
+    options: LoadOptions,
+    tell: OnProgress,
 ) -> TraceNotes:
     """Read what the files record, less what is out of bounds or written already."""
-    notes = take_traces(lake, files, read_records(files, tell))
+    earlier = [x for x in map(Path, known) if x.is_file()]
+    operations = with_known_opens(read_records(files, tell), earlier, options.reading)
+    notes = take_traces(lake, files, operations)
     for one in files:
         if OBSERVED_COUNTS.name in one.rows:
             one.rows[OBSERVED_COUNTS.name] = added_up(one.rows[OBSERVED_COUNTS.name])

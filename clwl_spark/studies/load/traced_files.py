@@ -7,6 +7,7 @@ when all files are read.
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 import numpy as np
@@ -19,9 +20,11 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.traffic.activity import Kind
 from clwl_spark.studies.load import operations as o
+from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.files import Refused, writable
+from clwl_spark.studies.load.handles import handles_of
 from clwl_spark.studies.load.load_file import LoadFile
-from clwl_spark.studies.load.parts import FilePart, read_parts
+from clwl_spark.studies.load.parts import FilePart, known_parts, read_parts
 from clwl_spark.studies.load.recorded import RecordedRows
 from clwl_spark.studies.load.repeats import Flags
 from clwl_spark.studies.load.spool import Longs, Spool, ranges, scratch, slices, spooled
@@ -64,22 +67,52 @@ def read_records(files: Sequence[LoadFile], tell: OnProgress) -> pa.Table:
     parts = [part for one in files for part in one.parts]
     for done, (part, taken) in enumerate(read_parts(parts)):
         tell("reading records", done, len(parts))
-        operations = _take(files[part.file], part, taken)
-        if operations.num_rows:
-            number = np.full(operations.num_rows, part.file, dtype=np.int32)
-            spool.write(operations.append_column(FILE, pa.array(number)))
+        _write(spool, part, _take(files[part.file], part, taken))
     if parts:
         tell("reading records", len(parts), len(parts))
     return spool.table()
+
+
+def with_known_opens(operations: pa.Table, known: Sequence[Path], how: Reading) -> pa.Table:
+    """Operations, and where a put lacks its MQOPEN, those of files that the lake has already.
+
+    Args:
+        operations: as `read_records` gives them.
+        known: files of which nothing is new.
+        how: what they leave open.
+    """
+    if not known or not operations.num_rows:
+        return operations
+    handles = handles_of(operations)
+    is_put = pc.equal(operations[o.KIND], Kind.PUT.value).to_numpy()
+    if not np.any(is_put & ~handles.again & (handles.opened < 0)):
+        return operations
+    spool = Spool(SCHEMA)
+    for path in known:
+        for part, taken in read_parts([*known_parts(path, how)]):
+            _write(spool, part, _marks(taken.operations))
+    # Behind the others: of an event that is in both, the copy that has the puts is to count.
+    return pa.concat_tables([operations, spool.table()])
+
+
+def _write(spool: Spool, part: FilePart, operations: pa.Table) -> None:
+    if operations.num_rows:
+        number = np.full(operations.num_rows, part.file, dtype=np.int32)
+        spool.write(operations.append_column(FILE, pa.array(number)))
+
+
+def _marks(operations: pa.Table) -> pa.Table:
+    """The MQOPENs and MQCLOSEs that succeeded."""
+    is_mark = pc.less(operations[o.KIND], Kind.PUT.value)
+    is_good = pc.equal(pc.fill_null(operations["reasoncode"], 0), 0)
+    return operations.filter(pc.and_(is_mark, is_good))
 
 
 def _take(file: LoadFile, part: FilePart, taken: RecordedRows) -> pa.Table:
     """Take what a part gives but for its operations, which are returned."""
     operations = taken.operations
     if part.is_known:
-        is_mark = pc.less(operations[o.KIND], Kind.PUT.value)
-        is_good = pc.equal(pc.fill_null(operations["reasoncode"], 0), 0)
-        return operations.filter(pc.and_(is_mark, is_good))
+        return _marks(operations)
     file.needless += Counter({writable(x): count for x, count in taken.needless.items()})
     file.refuse(taken.refused)
     for name, rows in taken.rows.items():
