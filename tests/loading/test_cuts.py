@@ -4,7 +4,7 @@ import json
 from itertools import accumulate
 
 import pytest
-from loading.tool_texts import SMF_WQ
+from loading.tool_texts import AMQSMON, SMF_WQ
 
 from clwl_spark.mq.read.records import Broken
 from clwl_spark.mq.traffic import records_of, text_of
@@ -56,6 +56,14 @@ def test_a_record_of_amqsact_waits_for_the_blank_line_behind_its_rule():
     assert {whole_size(first + second[:x]) for x in range(known, len(second))} == {len(first)}
     assert whole_size(first + second) == len(first + second)
     assert [x.start() for x in beginnings(first).finditer(first + second)] == [0, len(first)]
+
+
+def test_counts_of_amqsmon_wait_for_the_blank_line_behind_them():
+    first, second, *_ = (f"{x}\n\n".encode() for x in AMQSMON.split("\n\n"))
+    known = second.index(b"\n")
+    assert {whole_size(first + second[:x]) for x in range(known, len(second))} == {len(first)}
+    for whole in (first + second, first[:-1] + b"1 Records Processed.\n"):
+        assert whole_size(whole) == len(whole)
 
 
 @pytest.mark.parametrize("blank", [b"", b"\n \r\n"])

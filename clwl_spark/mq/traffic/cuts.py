@@ -56,12 +56,14 @@ def _whole_lines(data: Bytes) -> int:
     """The same of texts of lines, of which the last one may be cut.
 
     A line of SMF has as many fields as the first; amqsmon's text and metrics end with a line end,
-    and a cut line takes with it what stands above it. Of other texts nothing tells.
+    and a cut line takes with it what stands above it. A blank line ends amqsmon's counts. Of other
+    texts nothing tells.
     """
     last = data.rfind(b"\n") + 1
     head = decode(data[:_LOOKED_AT])
     if last == len(data):
-        return last
+        at = _last(_REPORTS[0], data) if monitoring.SIGN.search(head) else None
+        return at if at is not None and monitoring.is_cut(decode(data[at:last])) else last
     if names := smf.SIGN.search(head):
         fields = _fields(decode(data[last : len(data)]))
         return last if fields < _fields(names[1]) else len(data)

@@ -18,6 +18,7 @@ from clwl_spark.mq.traffic.records import (
 
 SIGN: Final = re.compile(r"^MonitoringType: ", re.MULTILINE)
 _LINE: Final = re.compile(r"\s*(\w+):\s*(.*?)\s*")
+_END: Final = re.compile(r"^(?:[ \t\r]*\n|\d+ Records Processed)", re.MULTILINE)
 _TYPES: Final = {
     "MQIStatistics": 164,
     "QueueStatistics": 165,
@@ -67,6 +68,11 @@ def monitoring_items(text: str) -> Items:
             yield line, Unusable(kind, str(error))
         if not given:
             yield line, Needless(kind)
+
+
+def is_cut(record: str) -> bool:
+    """Whether a record has counts of queues or channels, and more of them may come yet."""
+    return record.partition("\n")[0].split(":")[-1].strip() in _GROUPS and not _END.search(record)
 
 
 def _messages(text: str) -> Iterator[tuple[int, str, Document]]:
