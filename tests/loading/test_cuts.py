@@ -4,12 +4,14 @@ import json
 from itertools import accumulate
 
 import pytest
-from loading.tool_texts import AMQSMON, SMF_WQ
+from loading.loading_laws import read
+from loading.tool_texts import AMQSMON, SMF_WQ, chstatus
 
 from clwl_spark.mq.read.records import Broken
 from clwl_spark.mq.traffic import records_of, text_of
 from clwl_spark.mq.traffic.cuts import beginnings, whole_size
 from clwl_spark.mq.traffic.documents import documents_of, is_cut
+from clwl_spark.studies.load.known import Known
 
 SAMPLE = 'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"}'
 TYPE = "# TYPE ibmmq_queue_mqput_mqput1_count counter\n"
@@ -175,6 +177,21 @@ def test_a_reject_in_a_file_that_grew_has_its_line_in_the_file(load, tmp_path, t
     load(file, "--time-zone", "UTC")
     file.write_text(text + more)
     assert [x["line"] for x in load(file, "--time-zone", "UTC")["rejects"]] == [line]
+
+
+@pytest.mark.parametrize(
+    ("text", "more"),
+    [
+        (activity(0).replace("Seq", "QueueManager: 'QM1'\nSeq"), "0 Records Processed.\n"),
+        (AMQSMON, "\n4 Records Processed.\n"),
+        (chstatus(), "* 2026-09-14T09:00:00Z\nAMQ8420I: Channel Status not found.\n"),
+    ],
+    ids=["amqsact", "amqsmon", "CHSTATUS"],
+)
+def test_a_file_may_grow_by_a_run_of_its_tool_that_found_nothing(text, more):
+    before, _ = read(text.encode())
+    found, rows = read((text + more).encode(), Known({len(text): {before.part.content}}))
+    assert (found.part.start, found.rejects, rows, found.is_of_use) == (len(text), [], [], True)
 
 
 def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, load, tmp_path):

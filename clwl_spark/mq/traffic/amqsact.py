@@ -25,6 +25,8 @@ _TERSE: Final = re.compile(
 _TERSE_NAMES: Final = ("threadId", "operationDate", "operationTime", "operationId", "compCode",
                        "reasonCode", "hobj", "objectName")  # fmt: skip
 _SUBSCRIBING: Final = "Subscribing to the activity trace topic"
+_COUNTED: Final = re.compile(r"^\d+ Records Processed\.", re.MULTILINE)
+"""The last line of a run, and the only one of a run that found nothing."""
 _IN_LIST: Final = 4
 """Blanks before the fields of a distribution list, which stand within an operation's."""
 
@@ -32,7 +34,7 @@ _IN_LIST: Final = 4
 def records_of_amqsact(text: str) -> Iterator[Piece]:
     """The records of a text, in order, as documents; one that is cut off is a `Broken`."""
     starts = [match.start() for match in STARTS.finditer(text)]
-    before = text[: starts[0] if starts else None].strip()
+    before = _COUNTED.sub("", text[: starts[0] if starts else None]).strip()
     if before and not before.startswith(_SUBSCRIBING):
         near = before.split("\n", 1)[0][:SHOWN_TEXT]
         yield Piece(0, "", Broken(0, near, "it is no record of amqsact"))

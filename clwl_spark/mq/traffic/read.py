@@ -78,15 +78,17 @@ def text_of(data: bytes, start: int = 0) -> str:
     return rest
 
 
-def records_of(text: str, first_line: int = 1) -> Recorded:
+def records_of(text: str, first_line: int = 1, of_file: str = "") -> Recorded:
     """Read the output of one of MQ's tools, or JSON documents, one a line or over many.
 
     Args:
         text: of one file, or a part of it.
         first_line: the line that it begins with.
+        of_file: the beginning of the file; it tells the tool where the part does not.
     """
-    head = text[:_LOOKED_AT]
-    if not _JSON.search(head):
+    for head in (text[:_LOOKED_AT], of_file):
+        if _JSON.search(head):
+            break
         if amqsact.STARTS.search(head):
             return _documents(amqsact.records_of_amqsact(text), text, first_line)
         if (reader := _reader(head)) is not None:

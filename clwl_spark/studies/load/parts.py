@@ -46,6 +46,7 @@ class FilePart:
         is_known: it was loaded before; its MQOPENs alone are of use.
         how: what the file leaves open.
         data: its bytes, where they are not those of the file.
+        head: the beginning of the file, where this is what it grew by.
     """
 
     file: int
@@ -57,6 +58,7 @@ class FilePart:
     is_known: bool
     how: Reading
     data: bytes | None = None
+    head: str = ""
 
 
 def contents(path: Path) -> Bytes:
@@ -83,11 +85,12 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
         file: all of it; `start` is where what is new begins.
     """
     pattern = beginnings(data)
+    head = decode(data[:HEAD_BYTES]) if file.start else ""
     if pattern is None:
         text = text_of(data[: file.stop], file.start)
         # Counted from the end: earlier lines may have been put before the new ones.
         first = max(1, 1 + lines_of(data, 0, file.stop) - text.count("\n"))
-        yield replace(file, line=first, data=text.encode(errors="replace"))
+        yield replace(file, line=first, data=text.encode(errors="replace"), head=head)
         return
     has_handles = bool(_HANDLES.search(data[:_LOOKED_AT]))
     begin = 0 if has_handles else file.start
@@ -98,8 +101,9 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
             found = pattern.search(data, at + PART_BYTES, end) if at + PART_BYTES < end else None
             stop = found.start() if found else end
             own = data[at:stop] if file.data is not None else None
-            yield FilePart(
-                file.file, file.path, file.name, at, stop, line, end <= file.start, file.how, own
+            is_known = end <= file.start
+            yield replace(
+                file, start=at, stop=stop, line=line, is_known=is_known, data=own, head=head
             )
             line += lines_of(data, at, stop)
             at = stop
@@ -141,7 +145,7 @@ def read_part(part: FilePart) -> RecordedRows:
             file.seek(part.start)
             data = file.read(part.stop - part.start)
     with _uncollected():
-        return recorded(data.decode(errors="replace"), part.name, part.how, part.line)
+        return recorded(data.decode(errors="replace"), part.name, part.how, part.line, part.head)
 
 
 @contextmanager

@@ -39,7 +39,9 @@ class RecordedRows:
     operations: pa.Table = field(default_factory=SCHEMA.empty_table)
 
 
-def recorded(text: str, file: str, how: Reading, first_line: int = 1) -> RecordedRows:
+def recorded(
+    text: str, file: str, how: Reading, first_line: int = 1, head: str = ""
+) -> RecordedRows:
     """The rows that the records of a text give.
 
     Args:
@@ -48,10 +50,11 @@ def recorded(text: str, file: str, how: Reading, first_line: int = 1) -> Recorde
         how: the queue manager of records that name none, and the zone of moments that MQ writes
             down without one; where there is none, these records are refused.
         first_line: the line that the text begins with.
+        head: the beginning of the file, where the text is a later part of it.
 
     Grain: by table, one row per record.
     """
-    found = records_of_text(text, first_line)
+    found = records_of_text(text, first_line, head)
     refused = [Refused(*x) for x in found.refused]
     rows: dict[str, list[tuple[int, dict[str, Any]]]] = {}
     for line, record in found.records:
