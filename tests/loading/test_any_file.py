@@ -8,7 +8,9 @@ import inspect
 import json
 import pkgutil
 import sys
+from datetime import UTC, datetime, timedelta
 from importlib import import_module
+from itertools import pairwise
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
@@ -308,6 +310,22 @@ def test_a_count_over_the_hour_that_comes_twice_ends_after_it_began():
     times = {tuple(f"{row[x]:%H:%M}" for x in ("from_time", "to_time")) for row in rows.to_pylist()}
     assert ("00:55", "01:05") in times
     assert all(begin < end for begin, end in times)
+
+
+@pytest.mark.parametrize("minutes", [10, 30, 60])
+def test_statistics_of_the_hour_that_comes_twice_are_each_of_their_own_time(minutes):
+    zone, start = ZoneInfo("Europe/Paris"), datetime(2026, 10, 24, 23, tzinfo=UTC)
+    times = [*pairwise(start + timedelta(minutes=x) for x in range(0, 300, minutes))]
+    text = ""
+    for both in times:
+        data = {"queueMgrName": "QM1", "queueStatisticsData": [{"queueName": "A"}]}
+        for name, at in zip(("start", "end"), (x.astimezone(zone) for x in both), strict=True):
+            data |= {f"{name}Date": f"{at:%Y-%m-%d}", f"{name}Time": f"{at:%H.%M.%S}"}
+        created = {"epoch": int(both[1].timestamp()) + 1}
+        event = {"eventType": {"value": 165}, "eventCreation": created, "eventData": data}
+        text += json.dumps(event)
+    rows = recorded(text, "file", Reading(zone=zone)).rows["observed_counts"].to_pylist()
+    assert [(x["from_time"], x["to_time"]) for x in rows] == times
 
 
 def test_of_what_cannot_be_used_only_the_beginning_is_shown():

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final
 
@@ -225,10 +226,13 @@ def _created(document: Document) -> datetime:
 
 def _interval(document: Document, data: Document) -> Document:
     """The time that statistics count, in the queue manager's zone."""
+    near = None
+    with suppress(RecordRefusedError):
+        near = _created(document)
     return {
         "qmgr": _qmgr(document, data),
         "from_time": _local(data, "startDate", "startTime"),
-        "to_time": _local(data, "endDate", "endTime"),
+        "to_time": LocalMoment(_local(data, "endDate", "endTime").when, near),
     }
 
 

@@ -54,9 +54,15 @@ Items = Iterator[tuple[int, Item]]
 
 @dataclass(frozen=True, slots=True)
 class LocalMoment:
-    """A moment as MQ writes it down without a zone: in that of the queue manager's machine."""
+    """A moment as MQ writes it down without a zone: in that of the queue manager's machine.
+
+    Attributes:
+        when: without a zone.
+        near: a moment with one that is close to it, for the hour that comes twice.
+    """
 
     when: datetime
+    near: datetime | None = None
 
 
 def text(of: Document, *names: str) -> str:

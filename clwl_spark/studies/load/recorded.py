@@ -11,6 +11,7 @@ import pyarrow as pa
 
 from clwl_spark.mq.traffic import LocalMoment, Record
 from clwl_spark.mq.traffic import records_of as records_of_text
+from clwl_spark.mq.traffic.records import ACCOUNTING
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.files import Refused
 from clwl_spark.studies.load.operations import SCHEMA, operations_of
@@ -96,13 +97,20 @@ def _in_zone(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
 
 
 def _turn_forward(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
-    """Take an end that is before its beginning for the second time that its hour came."""
+    """Move a count's moments to the second time that their hour came, where they are of that.
+
+    An end is, where it is nearer then to when the record was written, or else would be before its
+    beginning; a beginning, where it is before the end still. Only accounting may take no time.
+    """
     begin, end = (record.values.get(x) for x in (_FROM, _TO))
     if zone is None or not isinstance(begin, LocalMoment) or not isinstance(end, LocalMoment):
         return
-    if values[_TO] < values[_FROM]:
-        again = _utc(end.when.replace(fold=1), zone)
-        values[_TO] = again if again > values[_FROM] else values[_TO]
+    later_begin, later_end = (_utc(x.when.replace(fold=1), zone) for x in (begin, end))
+    is_nearer = end.near is not None and abs(later_end - end.near) < abs(values[_TO] - end.near)
+    if is_nearer or values[_TO] < values[_FROM] < later_end:
+        values[_TO] = later_end
+    if later_begin < values[_TO] or (later_begin == values[_TO] and record.kind == ACCOUNTING):
+        values[_FROM] = max(values[_FROM], later_begin)
 
 
 def _utc(when: datetime, zone: ZoneInfo) -> datetime:
