@@ -188,6 +188,22 @@ def test_records_are_loaded_once_each_into_its_table(lake, tmp_path, capsys):
     assert row.from_time.astimezone(UTC) == datetime(2026, 9, 14, 8, tzinfo=UTC)
 
 
+def test_spans_of_exports_that_overlap_count_once(lake, tmp_path, capsys):
+    def loaded(*exports, fraction=123456):
+        for seconds in exports:
+            spans = (span("ORDERS", nanos=f"17893728{x:02}{fraction:09}") for x in seconds)
+            (folder / f"{seconds}.json").write_text("\n".join(map(json.dumps, spans)))
+        assert main(["load", str(folder), "--lake", lake.root, "--json"]) == 0
+        told = json.loads(capsys.readouterr().out)
+        return told["repeated"], *(told["rows"].get(x, 0) for x in ("messages", "observed_routes"))
+
+    (folder := tmp_path / "spans").mkdir()
+    assert loaded((1, 2, 2), (2, 3)) == (2, 3, 3)
+    assert loaded((3, 1), (3, 4)) == (3, 1, 1)
+    assert [x["put_time"].second for x in lake.rows("messages")].count(2) == 1
+    assert loaded((5, 5), fraction=1_000_000) == (0, 2, 2)
+
+
 SAMPLES = Path(__file__).parents[3] / "shared" / "traffic"
 
 

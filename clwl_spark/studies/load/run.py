@@ -23,6 +23,7 @@ from clwl_spark.studies.load.known import Known, known_contents
 from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
 from clwl_spark.studies.load.numbering import Numbered, last_of_lake, numbered
 from clwl_spark.studies.load.one_file import WHEN_WHOLE, file_of
+from clwl_spark.studies.load.puts_again import leave_spans_again
 from clwl_spark.studies.load.summary import LoadSummary
 from clwl_spark.studies.load.timeline import Timeline, TimelineSummary
 from clwl_spark.studies.load.traced_files import (
@@ -187,13 +188,14 @@ def _read(
     """Read what the files record, less what is out of bounds or written already."""
     earlier = [x for x in map(Path, known) if x.is_file()]
     operations = with_known_opens(read_records(files, tell), earlier, options.reading)
+    spans = leave_spans_again(lake, files, options.bounds)
     notes = take_traces(lake, files, operations)
     for one in files:
         if OBSERVED_COUNTS.name in one.rows:
             one.rows[OBSERVED_COUNTS.name] = added_up(one.rows[OBSERVED_COUNTS.name])
         one.bound(options.bounds)
         one.leave_written()
-    return replace(notes, repeated=notes.repeated + sum(x.before for x in files))
+    return replace(notes, repeated=notes.repeated + spans + sum(x.before for x in files))
 
 
 def _passed(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]:

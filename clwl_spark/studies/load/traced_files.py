@@ -13,8 +13,6 @@ from typing import Final
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.logs import OnProgress
@@ -25,6 +23,7 @@ from clwl_spark.studies.load.files import Refused, writable
 from clwl_spark.studies.load.handles import handles_of
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.parts import FilePart, known_parts, read_parts
+from clwl_spark.studies.load.puts_again import IDENTITY, is_in_lake
 from clwl_spark.studies.load.recorded import RecordedRows
 from clwl_spark.studies.load.repeats import Flags
 from clwl_spark.studies.load.spool import Longs, Spool, ranges, scratch, slices, spooled
@@ -33,11 +32,6 @@ from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 
 _NONE: Final = -1
-_ASKED: Final = 1 << 19
-"""Messages of which the lake is asked at a time whether it has them."""
-_IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
-"""What a put, or its route, is the same by that the lake has: a moment to the microsecond, and an
-identifier."""
 _FAILURE: Final = (c.QMGR, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON)
 """What a put, or an MQOPEN, that failed is the same by: it has no identifier."""
 
@@ -137,7 +131,7 @@ def take_traces(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> 
     ends = [np.cumsum([0, *x]) for x in (found.messages_of, found.routes_of)]
     for number, one in enumerate(files):
         messages, routes = (slice(x[number], x[number + 1]) for x in ends)
-        one.again = int(found.repeated[number])
+        one.again += int(found.repeated[number])
         _give(one, found, in_lake, messages, routes)
     for number, line, text, reason in found.refused:
         files[number].refuse([Refused(line, text, reason)])
@@ -217,9 +211,9 @@ def _add(file: LoadFile, name: str, rows: pa.Table) -> None:
 
 def _puts_in_lake(lake: Lake, found: Traced) -> Flags:
     """(messages,) those that the lake has."""
-    asked = found.messages.select(_IDENTITY)
+    asked = found.messages.select(IDENTITY)
     is_sure = found.is_exact & asked[c.MESSAGE_ID].is_valid().to_numpy()
-    return _known(lake, MESSAGES.name, asked, np.flatnonzero(is_sure))
+    return is_in_lake(lake, MESSAGES.name, asked, np.flatnonzero(is_sure))
 
 
 def _routes_in_lake(lake: Lake, found: Traced, puts: Flags) -> Flags:
@@ -229,9 +223,9 @@ def _routes_in_lake(lake: Lake, found: Traced, puts: Flags) -> Flags:
     """
     if not puts.any():
         return np.ones(found.routes.num_rows, dtype=np.bool_)
-    asked = found.routes.select(_IDENTITY)
+    asked = found.routes.select(IDENTITY)
     is_sure = found.is_exact_route & asked[c.MESSAGE_ID].is_valid().to_numpy()
-    known = _known(lake, OBSERVED_ROUTES.name, asked, np.flatnonzero(is_sure))
+    known = is_in_lake(lake, OBSERVED_ROUTES.name, asked, np.flatnonzero(is_sure))
     known[~is_sure] = True
     return known
 
@@ -240,41 +234,9 @@ def _failures_in_lake(lake: Lake, found: Traced) -> Flags:
     """(routes,) those of puts that failed, and that the lake has."""
     asked = found.routes.select(_FAILURE)
     has_failed = pc.not_equal(asked[c.REASON], 0).to_numpy()
-    return _known(
+    return is_in_lake(
         lake, OBSERVED_ROUTES.name, asked, np.flatnonzero(found.is_exact_route & has_failed)
     )
-
-
-def _known(lake: Lake, name: str, asked: pa.Table, sure: Longs) -> Flags:
-    """(asked,) those that a table of the lake has.
-
-    Args:
-        lake: with or without it.
-        name: of the table.
-        asked: what tells its rows apart.
-        sure: rows of `asked` that can be told for certain.
-    """
-    known = np.zeros(asked.num_rows, dtype=np.bool_)
-    if not len(sure) or not lake.exists(name):
-        return known
-    if _within(lake, name, asked).limit(1).isEmpty():
-        return known
-    for start in range(0, len(sure), _ASKED):
-        rows = sure[start : start + _ASKED]
-        part = asked.take(pa.array(rows))
-        there = _within(lake, name, part).toArrow().cast(asked.schema)
-        same = part.append_column("row", pa.array(rows)).join(
-            there, asked.column_names, join_type="left semi", use_threads=False
-        )
-        known[same["row"].to_numpy()] = True
-    return known
-
-
-def _within(lake: Lake, name: str, asked: pa.Table) -> DataFrame:
-    """What tells a table's rows between the first and the last moment of some; nothing is null."""
-    times = pc.min_max(asked[c.PUT_TIME]).as_py()
-    between = F.col(c.PUT_TIME).between(times["min"], times["max"])
-    return lake.read_or_empty(name).where(between).select(*asked.column_names).dropna()
 
 
 def link_routes(file: LoadFile, put_seq: Longs, first: int) -> None:
