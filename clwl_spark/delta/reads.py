@@ -123,11 +123,14 @@ def _typed(frame: DataFrame, types: StructType) -> DataFrame:
 
 
 def _alike(folder: str, here: str, names: Iterable[str]) -> list[list[str]]:
-    """Files by the types of their columns: Sail reads no two together that differ in them."""
+    """Files by the types of their columns: Sail reads no two together that differ in them.
+
+    Nor in what they call the parts of a map, as those of compaction and of an append do.
+    """
     groups: dict[str, list[str]] = defaultdict(list)
     for name in names:
-        types = [
-            (x.name, str(x.type)) for x in pq.read_schema(parquet_source(joined(folder, name)))
-        ]
-        groups[json.dumps(types)].append(f"{here}/{name}")
+        schema = pq.read_metadata(parquet_source(joined(folder, name))).schema
+        types = [(x.name, str(x.type)) for x in schema.to_arrow_schema()]
+        paths = [schema.column(x).path for x in range(len(schema))]
+        groups[json.dumps([types, paths])].append(f"{here}/{name}")
     return list(groups.values())

@@ -1,0 +1,49 @@
+"""After months `runs` has many rows, each of which names all snapshots: few read them all."""
+
+from pathlib import Path
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable
+from pyspark.sql import SparkSession
+
+from clwl_spark.delta import compaction, reads
+from clwl_spark.delta.lake import Lake
+from clwl_spark.tables import RUNS
+
+HOURS = [f"h{x}" for x in range(20)]
+
+
+def _append(lake: Lake, lists: dict[int, list[str]]) -> None:
+    """A file with a run for each batch; their ids are as far apart as random ones."""
+    same = {"status": "DONE", "algorithm": "v9", "router_id": "R", "by_reason": [("0", 1)]}
+    rows = [
+        same | {"run_id": f"{'0z'[x % 2]}{x}", "batch_id": x, "snapshots": names}
+        for x, names in lists.items()
+    ]
+    lake.append(RUNS.name, pa.Table.from_pylist(rows, lake.arrow_schema(RUNS.name)))
+
+
+def _compact(lake: Lake) -> Path:
+    folder = lake.path(RUNS.name)
+    table = DeltaTable(folder)
+    compaction.compact(folder, table, compaction.small_neighbours(table))
+    return Path(*DeltaTable(folder).file_uris())
+
+
+@pytest.fixture
+def lake(spark: SparkSession, tmp_path: Path) -> Lake:
+    made = Lake(spark, str(tmp_path))
+    made.create([RUNS])
+    for first in (0, 10):
+        _append(made, {x: HOURS[: x + 1] for x in range(first, first + 10)})
+    return made
+
+
+def test_files_of_compaction_and_of_an_append_are_read_together(
+    lake: Lake, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reads, "INLINE_ROWS", 0)
+    _compact(lake)
+    _append(lake, {20: HOURS})
+    assert lake.read(RUNS.name).select("by_reason").toArrow()[0].to_pylist() == [[("0", 1)]] * 21
