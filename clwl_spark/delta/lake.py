@@ -231,15 +231,19 @@ class Lake(LakeReader):
         commit_files(self.path(table), files, transaction.application, transaction.version)
 
     def merge(
-        self, table: str, rows: DataFrame | pa.Table, transaction: Transaction | None = None
+        self,
+        table: str,
+        rows: DataFrame | pa.Table,
+        transaction: Transaction | None = None,
+        within: str = "",
     ) -> None:
         """Update the rows whose key is there, insert the others; doing it twice changes nothing.
 
         Rows in memory are written as by `append`, with the transaction, if one is given; Spark's
-        SQL knows none.
+        SQL knows none. `within` is that of `merge_rows`.
         """
         once = (transaction.application, transaction.version) if transaction else None
-        if not self._by_arrow(table, rows, lambda x, y, z: merge_rows(x, y, z, once)):
+        if not self._by_arrow(table, rows, partial(merge_rows, once=once, within=within)):
             merge_frame(self, TABLES[table], self._as_frame(table, rows))
 
     def change(

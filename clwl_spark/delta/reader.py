@@ -134,7 +134,7 @@ class LakeReader(LakePlace):
         return _with_one_of(frame, column, values)
 
     def rows(
-        self, table: str, column: str = "", values: Sequence[str] = ()
+        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> list[dict[str, Any]]:
         """The rows of `read` as values by column; moments are in UTC, a map is its pairs."""
         found = self.in_memory(table, column, values, or_empty=False)

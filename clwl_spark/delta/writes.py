@@ -63,7 +63,7 @@ def _count(rows: pa.Table | Dataset) -> int:
 
 
 def merge_rows(
-    folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None
+    folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None, within: str = ""
 ) -> bool:
     """Update the rows whose key is there, insert the others.
 
@@ -72,6 +72,8 @@ def merge_rows(
         table: what it is in the contract; its keys are not null.
         rows: with the contract's columns and types; a key's once.
         once: application and version of the merge's transaction.
+        within: a column, not null, in which a key keeps its value; files without one of the rows'
+            values are not read. '' = there is none.
 
     Returns:
         Whether that is done; False = nothing was written, and Spark has to, which refuses a key
@@ -85,7 +87,8 @@ def merge_rows(
         return False
 
     def merge(found: DeltaTable, options: CommitOptions) -> None:
-        merging = found.merge(rows, same, source_alias="s", target_alias="t", **options)
+        on = f"{same} AND {one_of(f't.{within}', rows[within].to_pylist())}" if within else same
+        merging = found.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
     return rows.num_rows == 0 or _changed(folder, table, merge, once)

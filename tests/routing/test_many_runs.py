@@ -7,8 +7,10 @@ import pytest
 from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
-from clwl_spark.delta import compaction, reads
+from clwl_spark.delta import compaction, protocol, reads
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.ledger import runs
+from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.tables import RUNS
 
 HOURS = [f"h{x}" for x in range(20)]
@@ -38,6 +40,19 @@ def lake(spark: SparkSession, tmp_path: Path) -> Lake:
     for first in (0, 10):
         _append(made, {x: HOURS[: x + 1] for x in range(first, first + 10)})
     return made
+
+
+def test_a_run_is_written_down_and_found_without_the_files_of_earlier_ones(lake: Lake) -> None:
+    run = runs.after(lake.greatest(RUNS.name, "batch_id")[0])
+    for file in Path(lake.path(RUNS.name)).glob("*.parquet"):
+        file.write_bytes(bytes(file.stat().st_size))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(protocol, "SMALL_ROWS", 0)
+        runs.claim(lake, run)
+        assert runs.written_end(lake, run) is None
+        runs.finish(lake, run, RunSummary(run.run_id, messages=3))
+        assert runs.summary_of(lake, run).messages == 3
+        assert lake.in_memory(RUNS.name, "batch_id", [20])["status"].to_pylist() == ["DONE"]
 
 
 def test_files_of_compaction_and_of_an_append_are_read_together(

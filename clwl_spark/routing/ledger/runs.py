@@ -159,7 +159,12 @@ def claim(lake: Lake, run: Run) -> None:
 
 def written_end(lake: Lake, run: Run) -> Taken | None:
     """With what a run's batch ends, as its row says by now; None = it has written nothing."""
-    return next(map(_upto, lake.rows(RUNS.name, c.RUN_ID, [run.run_id])), None)
+    return next(map(_upto, _rows_of(lake, run)), None)
+
+
+def _rows_of(lake: Lake, run: Run) -> list[dict[str, Any]]:
+    """A run's row, if it has one; looked for by its batch, as any file may have a random id."""
+    return [x for x in lake.rows(RUNS.name, _BATCH, [run.batch_id]) if x[c.RUN_ID] == run.run_id]
 
 
 def write_end(lake: Lake, run: Run) -> None:
@@ -177,7 +182,7 @@ def write_end(lake: Lake, run: Run) -> None:
 
 def write_again(lake: Lake, run: Run) -> None:
     """Write down what a run that has begun uses instead."""
-    lake.merge(RUNS.name, _row(lake, run, RunSummary(run.run_id), RUNNING))
+    _merge(lake, _row(lake, run, RunSummary(run.run_id), RUNNING))
 
 
 def routed_elsewhere(lake: Lake) -> LakeStateError:
@@ -212,7 +217,7 @@ def run_of_batch(lake: Lake, batch_id: int) -> Run:
     Raises:
         LakeStateError: there is none.
     """
-    rows = [row for row in lake.rows(RUNS.name) if row[_BATCH] == batch_id]
+    rows = lake.rows(RUNS.name, _BATCH, [batch_id])
     if not rows:
         raise LakeStateError(f"table runs has no batch {batch_id}: restore the table")
     return _again(lake, rows[0])
@@ -250,7 +255,7 @@ def _again(lake: Lake, row: dict[str, Any]) -> Run:
 
 def finish(lake: Lake, run: Run, summary: RunSummary) -> None:
     """Write the run's counts, once all tables of its batch are written."""
-    lake.merge(RUNS.name, _row(lake, run, summary, DONE))
+    _merge(lake, _row(lake, run, summary, DONE))
 
 
 def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
@@ -259,17 +264,22 @@ def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
     A process that is killed in between leaves null, and nothing else.
     """
     if figures:
-        (row,) = lake.rows(RUNS.name, c.RUN_ID, [run.run_id])
+        (row,) = _rows_of(lake, run)
         _write(lake, {**row, _STREAM: list(figures.items())})
 
 
 def _write(lake: Lake, row: Mapping[str, Any]) -> None:
-    lake.merge(RUNS.name, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
+    _merge(lake, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
+
+
+def _merge(lake: Lake, row: pa.Table) -> None:
+    """Write a run's row anew, without reading those of earlier batches: each has all snapshots."""
+    lake.merge(RUNS.name, row, None, _BATCH)
 
 
 def summary_of(lake: Lake, run: Run) -> RunSummary:
     """What a run did, as `finish` has written it; nothing, if it did not."""
-    row = lake.rows(RUNS.name, c.RUN_ID, [run.run_id])[0]
+    row = _rows_of(lake, run)[0]
     if row[c.STATUS] != DONE:
         return RunSummary(run.run_id)
     own = {name: row[name] for name in RunSummary.__slots__ if row.get(name) is not None}
