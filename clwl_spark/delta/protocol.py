@@ -15,6 +15,7 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 import pyarrow.compute as pc
+import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import FileSystemDataset, Fragment, get_partition_keys
@@ -94,6 +95,8 @@ SMALL_FILES: Final = 16
 SMALL_ROWS: Final = 5_000
 SMALL_BYTES: Final = 2**19
 """Beyond one of these a reader gains by leaving out the files and columns that it does not need."""
+FEW_VALUES: Final = 2**18
+"""Of a column of lists, so many are read in some milliseconds, however few rows they are in."""
 _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
@@ -259,7 +262,29 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
     rows, size = files["num_records"].to_pylist(), sum(files["size_bytes"].to_pylist())
     if None in rows or sum(rows) > SMALL_ROWS or size > SMALL_BYTES:
         return None
-    return rows_of(table).to_table().combine_chunks()
+    return None if has_long_lists(table) else rows_of(table).to_table().combine_chunks()
+
+
+@once_a_version
+def has_long_lists(table: DeltaTable) -> bool:
+    """Whether a table has far more in it than its rows and bytes say.
+
+    So it is with `runs` after months: each row names all snapshots, which takes next to no bytes.
+
+    Raises:
+        DeltaError, OSError, ArrowException: its files cannot be read.
+    """
+    if not any(x.type.type == "array" for x in table.schema().fields):
+        return False
+    return sum(most_values(x.metadata) for x in rows_of(table).get_fragments()) > FEW_VALUES
+
+
+def most_values(file: pq.FileMetaData) -> int:
+    """The values in a Parquet file's fullest column: its rows, unless it has lists."""
+    groups = [file.row_group(x) for x in range(file.num_row_groups)]
+    lists = [x for x in range(file.num_columns) if file.schema.column(x).max_repetition_level]
+    values = (sum(y.column(x).num_values for y in groups) for x in lists)
+    return int(max([file.num_rows, *values]))
 
 
 def log_state(folder: str, version: int) -> tuple[object, ...]:

@@ -20,7 +20,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.delta.protocol import add_actions, cached_rows, rows_of
+from clwl_spark.delta.protocol import add_actions, cached_rows, has_long_lists, rows_of
 from clwl_spark.delta.used import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
@@ -47,22 +47,27 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
     fields = json.loads(table.schema().to_json())
     types = StructType([StructField(x.name, x.dataType) for x in StructType.fromJson(fields)])
     actions = add_actions(table)
-    counted = actions["num_records"].to_pylist()
-    is_plain = not table.metadata().partition_columns and None not in counted
-    is_small = None not in counted and sum(counted) <= INLINE_ROWS
-    if is_small or (is_embedded(spark) and not is_plain):
-        try:
-            rows = _all_rows(table)
-        except (DeltaError, OSError, pa.ArrowException):
-            if is_embedded(spark):
-                raise
-            return None
+    try:
+        rows = _all_rows(table) if _is_held(spark, table) else None
+    except (DeltaError, OSError, pa.ArrowException):
+        if is_embedded(spark):
+            raise
+        return None
+    if rows is not None:
         return frame_from_arrow(
             spark, with_readable_texts(rows) if is_embedded(spark) else rows, types
         )
     if not is_embedded(spark):
         return None
     return _by_sail(spark, folder, actions["path"].to_pylist(), types)
+
+
+def _is_held(spark: SparkSession, table: DeltaTable) -> bool:
+    """Whether the rows are read at once: they are few, or in files that Sail cannot be given."""
+    counted = add_actions(table)["num_records"].to_pylist()
+    if None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table):
+        return True
+    return is_embedded(spark) and (None in counted or bool(table.metadata().partition_columns))
 
 
 def _all_rows(table: DeltaTable) -> pa.Table:

@@ -11,6 +11,7 @@ from clwl_spark.delta import compaction, protocol, reads
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.ledger import runs
 from clwl_spark.routing.ledger.run_record import RunSummary
+from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import RUNS
 
 HOURS = [f"h{x}" for x in range(20)]
@@ -62,3 +63,14 @@ def test_files_of_compaction_and_of_an_append_are_read_together(
     _compact(lake)
     _append(lake, {20: HOURS})
     assert lake.read(RUNS.name).select("by_reason").toArrow()[0].to_pylist() == [[("0", 1)]] * 21
+
+
+@pytest.mark.parametrize(("few", "is_held"), [(210, True), (209, False)])
+def test_few_rows_with_long_lists_are_not_read_before_they_are_asked_for(
+    lake: Lake, monkeypatch: pytest.MonkeyPatch, few: int, is_held: bool
+) -> None:
+    monkeypatch.setattr(protocol, "FEW_VALUES", few)
+    table = DeltaTable(lake.path(RUNS.name))
+    assert (protocol.cached_rows(table) is not None) is is_held
+    frame = reads.frame_of(lake.spark, table, lake.path(RUNS.name))
+    assert (frame is not None and rows_at_hand(frame) is not None) is is_held
