@@ -11,7 +11,7 @@ import re
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,8 +26,10 @@ from clwl_spark.delta.attempts import CommitOptions, commit
 from clwl_spark.delta.files import commit_actions
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import (
+    FEW_VALUES,
     add_actions,
     is_odd_place,
+    most_values,
     opened,
     unknown_features,
 )
@@ -45,6 +47,7 @@ _PLAIN: Final = re.compile(r"[\w=+@.-][\w=+@./-]*", re.ASCII)
 _CONFLICTS: Final = 8
 _NO_LIMIT: Final = 2**50
 _AT_A_TIME: Final = 10
+_BATCH_ROWS: Final = 2**16
 _ENOUGH_ROWS: Final = 1_000
 """A file of so many is left alone by `compact_in_passing`, which so never has much to write."""
 
@@ -142,11 +145,12 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
     failures: list[str] = []
     # What reads Azure's and Google's stores cannot run while delta-rs waits for rows.
     sources = [_at_hand(joined(folder, x["path"])) for x in group]
+    at_a_time = _rows_at_a_time(sources)
 
     def batches() -> Iterator[pa.RecordBatch]:
         for file, source in zip(group, sources, strict=True):
             try:
-                yield from _batches(source, file, schema)
+                yield from _batches(source, file, schema, at_a_time or _BATCH_ROWS)
             except (OSError, pa.ArrowException) as error:
                 # Raised, it would come back from delta-rs with a traceback in its text.
                 failures.append(f"{file['path']}: {error}")
@@ -159,12 +163,24 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
             partition_by=metadata.partition_columns,
             configuration=skipping,
             target_file_size=_NO_LIMIT,
-            writer_properties=WriterProperties(compression="ZSTD", compression_level=4),
+            writer_properties=WriterProperties(
+                compression="ZSTD", compression_level=4, max_row_group_size=at_a_time
+            ),
         )
         if failures:
             raise DeltaError(failures[0])
         made = [x["add"] for x in next(commit_actions(str(scratch.path), 0, 0)) if "add" in x]
         return [_brought(scratch.path, folder, x) for x in made]
+
+
+def _rows_at_a_time(sources: Sequence[str | pa.Buffer]) -> int | None:
+    """Rows of a row group, which is read whole for one of them; None = lists are not long."""
+    width = 1
+    for source in sources:
+        with suppress(OSError, pa.ArrowException):  # it is told when its rows are read
+            file = pq.read_metadata(source)
+            width = max(width, most_values(file) // max(file.num_rows, 1))
+    return max(FEW_VALUES // width, 1) if width * _BATCH_ROWS > FEW_VALUES else None
 
 
 def _at_hand(file: str) -> str | pa.Buffer:
@@ -175,7 +191,9 @@ def _at_hand(file: str) -> str | pa.Buffer:
         return pa.py_buffer(source.read())
 
 
-def _batches(source: str | pa.Buffer, file: File, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
+def _batches(
+    source: str | pa.Buffer, file: File, schema: pa.Schema, rows: int
+) -> Iterator[pa.RecordBatch]:
     """A file's rows in the table's columns; those that it lacks are its partition's, or null."""
     # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
     with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as found:
@@ -183,7 +201,7 @@ def _batches(source: str | pa.Buffer, file: File, schema: pa.Schema) -> Iterator
         if unknown := there - set(schema.names):
             raise pa.ArrowInvalid(f"it has a column {min(unknown)} that the table has not")
         same = {x.name: pa.scalar(file.get(f"partition.{x.name}"), x.type) for x in schema}
-        for batch in found.iter_batches():
+        for batch in found.iter_batches(rows):
             columns = [
                 batch[x.name].cast(x.type)
                 if x.name in there

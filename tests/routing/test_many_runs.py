@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable
 from pyspark.sql import SparkSession
@@ -74,3 +75,13 @@ def test_few_rows_with_long_lists_are_not_read_before_they_are_asked_for(
     assert (protocol.cached_rows(table) is not None) is is_held
     frame = reads.frame_of(lake.spark, table, lake.path(RUNS.name))
     assert (frame is not None and rows_at_hand(frame) is not None) is is_held
+
+
+def test_compaction_leaves_the_newest_run_among_few_others(
+    lake: Lake, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(compaction, "FEW_VALUES", 60)
+    before = sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"])
+    file = pq.read_metadata(_compact(lake))
+    assert [file.row_group(x).num_rows for x in range(file.num_row_groups)] == [4] * 5
+    assert sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"]) == before
