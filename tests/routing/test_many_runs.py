@@ -1,6 +1,7 @@
 """After months `runs` has many rows, each of which names all snapshots: few read them all."""
 
 from pathlib import Path
+from typing import Any
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -10,8 +11,9 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.delta import compaction, protocol, reads
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.ledger import runs
+from clwl_spark.routing.ledger import runs, verify
 from clwl_spark.routing.ledger.run_record import RunSummary
+from clwl_spark.routing.ledger.run_snapshots import KnownSnapshots, known_snapshots
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import RUNS
 
@@ -85,3 +87,19 @@ def test_compaction_leaves_the_newest_run_among_few_others(
     file = pq.read_metadata(_compact(lake))
     assert [file.row_group(x).num_rows for x in range(file.num_row_groups)] == [4] * 5
     assert sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"]) == before
+
+
+def test_lists_that_begin_one_another_are_looked_at_once(
+    lake: Lake, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    others = ["h0", "between", "h1"]
+    _append(lake, {20: others})
+    assert known_snapshots(lake) == [
+        KnownSnapshots(tuple(others), {20: 3}),
+        KnownSnapshots(tuple(HOURS), {x: x + 1 for x in range(20)}),
+    ]
+    asked: list[Any] = []
+    monkeypatch.setattr(verify, "resets_among", lambda _, pairs: asked.append(pairs))
+    batches, used = verify._batches(lake, [{"batch_id": x} for x in (1, 2, 20)])
+    assert [x.snapshots for x in batches.values()] == [("h0", "h1"), ("h0", "h1", "h2"), (*others,)]
+    assert (used, len(asked)) == ({*others, "h2"}, 2)

@@ -56,7 +56,7 @@ class Resets:
 
     Attributes:
         snapshots: that its run used, in order of validity.
-        of: by queue manager, those that reset its history.
+        of: by queue manager, those that reset its history; later ones may be among them.
     """
 
     snapshots: tuple[str, ...]

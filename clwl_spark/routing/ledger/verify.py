@@ -26,6 +26,7 @@ from clwl_spark.routing.ledger.replayed import (
     outcomes_of,
     replayed,
 )
+from clwl_spark.routing.ledger.run_snapshots import known_snapshots
 from clwl_spark.routing.ledger.runs import DONE, after, newest_run, run_of_batch
 from clwl_spark.routing.plans.gather import InUse, gathered_here
 from clwl_spark.routing.state.bound_routes import bindings_astray
@@ -122,8 +123,9 @@ def _of_hop(lake: Lake, command: str) -> Verdict:
         _compare_history(lake, verdict, known)
         return verdict
     outcomes = outcomes_of(_parts(lake, last, {x[BATCH] for x in runs}))
-    made = _made(lake, outcomes, runs)
-    found = replayed(outcomes, made, before, _batches(lake, runs))
+    batches, used = _batches(lake, runs)
+    made = _made(lake, outcomes, used)
+    found = replayed(outcomes, made, before, batches)
     if any(x["memory_version"] is None for x in runs):
         found.untold |= dict.fromkeys(found.memories.keys() - known.keys(), _FAR)
     _compare(verdict, known, found, before)
@@ -143,8 +145,9 @@ def _lost(lake: Lake) -> Iterator[Difference]:
 
 
 def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
-    """The rows of `runs` from a batch on, in order."""
-    rows = [x for x in lake.rows(RUNS.name) if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
+    """The rows of `runs` from a batch on, in order; of few columns."""
+    there = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
+    rows = [x for x in there if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
     return sorted(rows, key=lambda x: int(x[BATCH]))
 
 
@@ -168,9 +171,8 @@ def _parts(lake: Lake, last: Mapping[str, Any], batches: set[int]) -> list[tuple
     return parts
 
 
-def _made(lake: Lake, outcomes: Outcomes, runs: Sequence[Mapping[str, Any]]) -> Made:
-    """What the outcomes' answers say, by the plans that the lake has."""
-    used = {x for row in runs for x in row["snapshots"]}
+def _made(lake: Lake, outcomes: Outcomes, used: set[str]) -> Made:
+    """What the outcomes' answers say, by the plans that the lake has of the snapshots used."""
     order = [x for x in _by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
@@ -214,11 +216,17 @@ def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] 
     return {x: from_bytes(y, x) for x, y in found.items()}
 
 
-def _batches(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[int, Resets]:
-    """What each batch knew of the snapshots."""
-    lists = {tuple(x["snapshots"]) for x in runs}
-    known = {x: Resets(x, resets_among(lake, neighbours(x))) for x in lists}
-    return {x[BATCH]: known[tuple(x["snapshots"])] for x in runs}
+def _batches(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> tuple[dict[int, Resets], set[str]]:
+    """What each batch knew of the snapshots, in order; and those that any one knew."""
+    wanted = {x[BATCH] for x in runs}
+    found: dict[int, Resets] = {}
+    used: set[str] = set()
+    for known in known_snapshots(lake):
+        if counts := {x: y for x, y in known.counts.items() if x in wanted}:
+            resets = resets_among(lake, neighbours(known.names))
+            found |= {x: Resets(known.names[:y], resets) for x, y in counts.items()}
+            used.update(known.names[: max(counts.values())])
+    return dict(sorted(found.items())), used
 
 
 def _compare(
