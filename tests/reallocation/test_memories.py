@@ -2,7 +2,13 @@
 
 import pytest
 
-from clwl_spark.studies.reallocate.memories import Past, _brings_reset, _brought_by, _Step
+from clwl_spark.studies.reallocate.memories import (
+    Past,
+    _brings_reset,
+    _brought_by,
+    _last_ones,
+    _Step,
+)
 
 ORDER = ["S1", "S2", "S3"]
 
@@ -32,6 +38,22 @@ def test_an_earlier_events_sums_stand_for_its_choices():
 )
 def test_a_routed_message_brought_what_its_run_knew(snapshot, pinned, brought):
     assert _brought_by(snapshot, ORDER, pinned) == brought
+
+
+@pytest.mark.parametrize(
+    ("pinned", "last"),
+    [
+        ([{"S1", "S2", "S3"}], {"S3"}),
+        ([{"S1", "S3"}, {"S1", "S2"}], {"S2", "S3"}),
+        ([{"S3"}], {"S2", "S3"}),
+    ],
+)
+def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, last):
+    assert _last_ones({*ORDER, "GONE"}, ORDER, pinned) == last
+    all_brought, by_last = (
+        {x for y in used for x in _brought_by(y, ORDER, pinned)} for used in (ORDER, last)
+    )
+    assert by_last == all_brought
 
 
 def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():

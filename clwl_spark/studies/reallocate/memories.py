@@ -15,6 +15,7 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.ledger.run_snapshots import known_snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.changes import neighbours, resets
 from clwl_spark.snapshots.differences import Differences, pair_rows
@@ -26,7 +27,6 @@ from clwl_spark.tables import (
     BALANCE_HISTORY,
     OUTCOMES,
     REALLOCATION_CHOICES,
-    RUNS,
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
@@ -119,10 +119,20 @@ def _routed(lake: Lake, qmgrs: Sequence[str], order: Sequence[str]) -> dict[str,
         past.balance[row[c.DEST_QMGR], row[c.CHANNEL]] = [number, factor]
         past.counter = max(past.counter, number)
     used = _of(lake.read(OUTCOMES.name), qmgrs).select(c.QMGR, c.SNAPSHOT_ID).distinct().collect()
-    pinned = [set(row[0]) for row in lake.read_or_empty(RUNS.name).select("snapshots").collect()]
+    pinned = [set(x.names) for x in known_snapshots(lake)]
+    own: dict[str, set[str]] = defaultdict(set)
     for qmgr, snapshot_id in used:
-        found[qmgr].brought |= _brought_by(snapshot_id, order, pinned)
+        own[qmgr].add(snapshot_id)
+    for qmgr, snapshot_ids in own.items():
+        for snapshot_id in _last_ones(snapshot_ids, order, pinned):
+            found[qmgr].brought |= _brought_by(snapshot_id, order, pinned)
     return found
+
+
+def _last_ones(used: set[str], order: Sequence[str], pinned: Sequence[set[str]]) -> set[str]:
+    """Of some snapshots the last of each run, and of those of none: others bring nothing more."""
+    groups = [*(used & run for run in pinned), used.difference(*pinned)]
+    return {x for group in groups for x in [y for y in order if y in group][-1:]}
 
 
 def _brought_by(snapshot_id: str, order: Sequence[str], pinned: Sequence[set[str]]) -> set[str]:
