@@ -2,7 +2,8 @@
 
 Choices, where the text can be read in more than one way:
     1. Of rows of one put_seq and message_id (copies of a publication over one channel name) the
-       one of the greater dest_qmgr is the later one, where a backlog takes only some of them.
+       one of the greater dest_qmgr is the later one, where a backlog takes only some of them. Of
+       two messages of one put_seq and message_id the one that was first put later is the later one.
     2. A message of which a backlog counts the place, but whose put_time is after T, is none of the
        last: T goes first.
     3. An event that `since`, `backlog` or a known backlog leaves without messages counts all the
@@ -53,7 +54,12 @@ def on_the_channel(waiting: list[Waiting], stop: Stop) -> list[Waiting]:
     """The messages whose channel it is, put up to the event, in transmission queue order."""
     there = [w for w in waiting if w.outcome["qmgr"] == stop.qmgr and w.channel == stop.channel]
     there = [w for w in there if w.put_time <= stop.at]
-    return sorted(there, key=lambda w: (w.outcome["put_seq"], w.outcome["message_id"] or b""))
+    return sorted(there, key=lambda w: _place(w.outcome))
+
+
+def _place(outcome: Row) -> tuple[int, bytes, datetime, str]:
+    key = outcome["put_seq"], outcome["message_id"] or b""
+    return *key, outcome["put_time"], outcome["dest_qmgr"] or ""
 
 
 def still_waiting(there: list[Waiting], stop: Stop, snapshots: Snapshots) -> list[Waiting] | None:

@@ -34,7 +34,7 @@ from clwl_spark.studies.reallocate.situations import (
     situation_facts,
     situations,
 )
-from clwl_spark.studies.reallocate.waiting import SYSTEM_PREFIX, sorted_by, waiting_messages
+from clwl_spark.studies.reallocate.waiting import ORDER, SYSTEM_PREFIX, sorted_by, waiting_messages
 from clwl_spark.studies.reallocate.who_waits import senders_frame
 from clwl_spark.tables import OUTCOMES, REALLOCATIONS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -45,7 +45,6 @@ PAST: Final = "past"
 DATA: Final = "data"
 FIGURES: Final = "figures"
 _DOCUMENTS: Final = (FACTS, SITUATIONS, EVENTS, PAST)
-_ORDER: Final = (c.PUT_SEQ, c.MESSAGE_ID, w.MESSAGE_KEY, w.DUPLICATE)
 _BLOCK_SCHEMA: Final = "qmgr string, data binary, figures string"
 _BLOCK_ARROW: Final = pa.schema(
     [(c.QMGR, pa.string()), (DATA, pa.binary()), (FIGURES, pa.string())]
@@ -154,7 +153,7 @@ def _redrive(rows: pa.Table) -> pa.Table:
     is_message = pc.is_null(rows[EVENTS])
     (documents,) = rows.filter(pc.invert(is_message)).select(_DOCUMENTS).to_pylist()
     messages = rows.filter(is_message).drop_columns(list(_DOCUMENTS))
-    in_order = sorted_by(messages, *(messages[x] for x in _ORDER))
+    in_order = sorted_by(messages, *(messages[x] for x in ORDER))
     qmgr = rows[c.QMGR][0].as_py()
     blocks = Redrive(qmgr, in_order, documents).run()
     cells = ([[qmgr], [block.data], [block.figures]] for block in blocks)

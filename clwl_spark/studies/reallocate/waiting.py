@@ -28,7 +28,11 @@ MOVED_AT: Final = "moved_at"
 PUT_AT: Final = "put_at"
 PUT_TO: Final = "put_to"
 PUT_BY: Final = "put_by"
+FIRST_PUT_AT: Final = "first_put_at"
 RANK: Final = "rank"
+ORDER: Final = (c.PUT_SEQ, c.MESSAGE_ID, FIRST_PUT_AT, PUT_TO, w.MESSAGE_KEY, w.DUPLICATE)
+"""Of what goes by a channel. P27 names the first two and is silent on the rest: messages of one
+key stand as they were routed, and the copies of a publication by their queue managers."""
 _CHOSE_ANEW: Final = (w.Reallocation.MOVED.value, w.Reallocation.STILL_FAVOURED.value)
 _TOLD: Final = (w.TO_CHANNEL, w.TO_XMITQ, w.TO_QMGR, w.TO_OBJECT, w.TO_CLUSTER)
 SYSTEM_PREFIX: Final = "SYSTEM."
@@ -61,7 +65,8 @@ def waiting_outcomes(lake: Lake, channels: DataFrame, at: int | None = None) -> 
 
     Grain: one row per outcome: the columns of `outcomes`, channel and xmitq those that it goes by
     now, and `via`, `message_key`, `duplicate`, `moved_at` (the last event that moved it,
-    microseconds; null = none), `put_at` (its put time by P27, microseconds).
+    microseconds; null = none), `put_at` (its put time by P27, microseconds); `first_put_at`,
+    `put_to` and `put_by` are the time, queue manager and channel of the put.
     """
     pairs = F.broadcast(channels)
     found = lake.read(OUTCOMES.name).where(F.col(c.CHANNEL).isNotNull())
@@ -82,20 +87,20 @@ def outcomes_now(lake: Lake, outcomes: DataFrame, at: int | None = None) -> Data
         outcomes: rows of `outcomes`, all of a message.
         at: a moment, in microseconds: events after it have not been; None = after all events.
 
-    Grain: one row per outcome, as `waiting_outcomes` has it, with `put_to` and `put_by`, the queue
-    manager and channel chosen at the put; what went to a local queue has no channel, and is local.
+    Grain: one row per outcome, as `waiting_outcomes` has it; what went to a local queue has no
+    channel, and is local.
     """
     places = _places(lake, outcomes.select(c.QMGR).distinct(), at)
-    first = {PUT_TO: F.col(c.DEST_QMGR), PUT_BY: F.col(c.CHANNEL)}
-    return _placed(identified(lake, outcomes).withColumns(first), places)
+    return _placed(identified(lake, outcomes), places)
 
 
 def _placed(named: DataFrame, places: DataFrame | None) -> DataFrame:
     """Identified outcomes with the place that they have now."""
+    put_at = F.unix_micros(c.PUT_TIME)
+    first = {FIRST_PUT_AT: put_at, PUT_TO: F.col(c.DEST_QMGR), PUT_BY: F.col(c.CHANNEL)}
     if places is None:
-        times = {MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: F.unix_micros(c.PUT_TIME)}
-        return named.withColumns(times)
-    placed = named.join(places, [c.QMGR, w.MESSAGE_KEY, w.DUPLICATE], "left")
+        return named.withColumns({**first, MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: put_at})
+    placed = named.withColumns(first).join(places, [c.QMGR, w.MESSAGE_KEY, w.DUPLICATE], "left")
     has_moved = F.col(MOVED_AT).isNotNull()
     now = {
         c.CHANNEL: F.col(w.TO_CHANNEL),
@@ -108,7 +113,7 @@ def _placed(named: DataFrame, places: DataFrame | None) -> DataFrame:
     }
     return (
         placed.withColumns({x: F.when(has_moved, y).otherwise(F.col(x)) for x, y in now.items()})
-        .withColumn(PUT_AT, F.coalesce(PUT_AT, F.unix_micros(c.PUT_TIME)))
+        .withColumn(PUT_AT, F.coalesce(PUT_AT, put_at))
         .drop(*_TOLD)
     )
 
@@ -142,9 +147,8 @@ def from_the_end(outcomes: DataFrame, at: int) -> DataFrame:
 
     Grain: one row per row, with `rank`, from 1.
     """
-    order = (c.PUT_SEQ, c.MESSAGE_ID, w.MESSAGE_KEY, w.DUPLICATE)
     together = Window.partitionBy(c.QMGR, c.CHANNEL, F.col(PUT_AT) > at)
-    newest = together.orderBy(*(F.desc(x) for x in order))
+    newest = together.orderBy(*(F.desc(x) for x in ORDER))
     return outcomes.withColumn(RANK, F.row_number().over(newest))
 
 
@@ -171,11 +175,8 @@ def waiting_messages(lake: Lake, channels: DataFrame, named: DataFrame) -> DataF
     )
     return rows.select(
         c.QMGR,
-        c.PUT_SEQ,
-        c.MESSAGE_ID,
+        *ORDER,
         F.col(PUT_AT).alias(c.PUT_TIME),
-        w.MESSAGE_KEY,
-        w.DUPLICATE,
         c.PLAN_ID,
         request_key().alias(REQUEST_KEY),
         _ineligible().cast("tinyint").alias(INELIGIBLE),
