@@ -130,6 +130,42 @@ def test_all_rows_with_the_greatest_number_are_found_in_the_contracts_columns(sp
     assert sorted(tuple(x.values()) for x in found) == [SECOND[0], FIRST[1]]
 
 
+@pytest.mark.parametrize("count", [3, MANY])
+def test_rows_from_a_number_on_are_read_without_the_files_of_smaller_ones(spark, tmp_path, count):
+    reader = of_others(spark, tmp_path, history(FIRST))
+    for file in (tmp_path / HISTORY).glob("*.parquet"):
+        file.write_bytes(b"no Parquet")
+    later = history([("QM", "A", "TO.A", 7 + x, 0) for x in range(count)])
+    write_deltalake(tmp_path / HISTORY, later, mode="append")
+    counts = [
+        reader.read_from(HISTORY, {"dest_seq_number": x}).count() for x in (8, count + 6, 2**40)
+    ]
+    assert counts == [count, count, 0]
+
+
+def test_a_file_is_read_for_a_moment_that_its_bounds_may_have_lost_the_end_of(spark, tmp_path):
+    moments = [1_700_000_000_000_999 + x * 60_000_000 for x in range(3)]
+    for moment in moments:
+        put_time = pa.array([moment], pa.timestamp("us", "UTC"))
+        rows = pa.table({"qmgr": ["A"], "put_seq": [1], "put_time": put_time, "object_name": ["Q"]})
+        write_deltalake(tmp_path / "messages", rows, mode="append")
+    reader = LakeReader(spark, str(tmp_path))
+    counts = [reader.read_from("messages", {"put_seq": 1, "put_time": x}).count() for x in moments]
+    assert counts == [3, 2, 1]
+
+
+@pytest.mark.parametrize("partitions", [None, ["qmgr"]])
+def test_a_file_without_bounds_may_have_rows_from_a_number_on(spark, tmp_path, partitions):
+    without = WriterProperties(
+        default_column_properties=ColumnProperties(statistics_enabled="NONE")
+    )
+    folder = tmp_path / HISTORY
+    write_deltalake(folder, history(FIRST), partition_by=partitions, writer_properties=without)
+    write_deltalake(folder, history(SECOND[:1]), mode="append")
+    found = LakeReader(spark, str(tmp_path)).read_from(HISTORY, {"dest_seq_number": 2}).collect()
+    assert set(map(tuple, found)) == {SECOND[0], *FIRST}
+
+
 def test_a_table_is_expected_without_opening_its_files(spark, tmp_path):
     reader = of_others(spark, tmp_path, history(FIRST))
     for file in (tmp_path / HISTORY).glob("*.parquet"):

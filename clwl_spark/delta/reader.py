@@ -24,7 +24,7 @@ from clwl_spark.delta.protocol import (
     types_of,
     unread_features,
 )
-from clwl_spark.delta.reads import frame_of, frame_of_files
+from clwl_spark.delta.reads import AtLeast, frame_of, frame_of_files, with_one_of
 from clwl_spark.delta.spark_reads import load_if_there, load_table, small_table
 from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
@@ -34,8 +34,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import refuse_wrong, require
 
 _CONTENT: Final = frozenset(x.name for x in SNAPSHOT_CONTENT)
-_NAMED: Final = 1_000
-"""Values that a query names; more are joined with."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +69,11 @@ class LakeReader(LakePlace):
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         return self._whole(table, require(frame, like or TABLES[table]), column, values)
+
+    def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
+        """Rows of `read`, among them all that reach these values; other files are not opened."""
+        frame = None if table in _CONTENT else self._load(table, at_least)
+        return self.read(table) if frame is None else require(frame, TABLES[table])
 
     def expect(self, table: str) -> None:
         """Raise what `read` would; where its log is read here, none of the table's files is opened.
@@ -131,7 +134,7 @@ class LakeReader(LakePlace):
             names = [x.snapshot_id for x in line]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, names)
             frame = with_steps(frame, TABLES[table], wanted, changes, line)
-        return _with_one_of(frame, column, values)
+        return with_one_of(frame, column, values)
 
     def rows(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
@@ -342,8 +345,8 @@ class LakeReader(LakePlace):
         wanted = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
         return None if rows is None else rows.cast(wanted)
 
-    def _load(self, table: str) -> DataFrame | None:
-        """All rows; None where there is no such table.
+    def _load(self, table: str, at_least: AtLeast | None = None) -> DataFrame | None:
+        """All rows, or all that `frame_of` leaves; None where there is no such table.
 
         In a folder of this machine, few rows are read by delta-rs, whichever the engine: a table
         takes Spark 0.1 s, and 1 s where it is cold.
@@ -355,7 +358,7 @@ class LakeReader(LakePlace):
                 return None
             lacks = [] if found is None else unread_features(found)
             if found is not None and not lacks:
-                frame = frame_of(self.spark, found, folder)
+                frame = frame_of(self.spark, found, folder, at_least)
                 if frame is not None:
                     return frame
             if self.is_embedded:
@@ -374,16 +377,3 @@ def _greatest(frame: DataFrame, column: str) -> pa.Table:
 
 def _plain_rows(table: DeltaTable) -> Dataset | None:
     return None if unread_features(table) else rows_of(table)
-
-
-def _with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
-    """The rows that have one of the values in a column; all rows where none is named."""
-    if not column:
-        return frame
-    if (held := rows_at_hand(frame)) is not None:
-        is_wanted = pc.is_in(held[column], pa.array(values, held[column].type), skip_nulls=True)
-        return frame_from_arrow(frame.sparkSession, held.filter(is_wanted), frame.schema)
-    if len(values) <= _NAMED:
-        return frame.where(F.col(column).isin(list(values)))
-    kept = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
-    return frame.join(F.broadcast(kept), column, "left_semi")

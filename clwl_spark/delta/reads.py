@@ -7,11 +7,12 @@ that delta-rs wrote with string views, and finds nothing in folders with unusual
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 from typing import Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
@@ -24,7 +25,7 @@ from clwl_spark.delta.protocol import add_actions, cached_rows, has_long_lists, 
 from clwl_spark.delta.used import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
 from clwl_spark.storage import access
 from clwl_spark.storage.files import parquet_source
 from clwl_spark.storage.places import is_store, joined
@@ -33,22 +34,39 @@ from clwl_spark.tables.cells import with_readable_texts
 
 INLINE_ROWS: Final = 20_000
 """Up to so many rows are held by the frame's plan; there is no file to open then."""
+_NAMED: Final = 1_000
+"""Values that a query names; more are joined with."""
+_SECOND: Final = 1_000_000
+"""In microseconds; statistics cut the ends of moments off."""
+
+AtLeast = Mapping[str, int]
+"""By column, the least whole number, or moment in microseconds, that wanted rows have."""
 
 
-def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame | None:
+def frame_of(
+    spark: SparkSession, table: DeltaTable, folder: str, at_least: AtLeast | None = None
+) -> DataFrame | None:
     """All rows of a table's version, each column nullable; None where Spark reads them itself.
 
     Args:
         spark: the session.
         table: one of whose reader features this package has all.
         folder: the table's.
+        at_least: the files that have no such row may be left out.
     """
     note_read(folder)
     fields = json.loads(table.schema().to_json())
     types = StructType([StructField(x.name, x.dataType) for x in StructType.fromJson(fields)])
-    actions = add_actions(table)
+    some = _files_with(table, at_least)
+    actions = add_actions(table) if some is None else some
+    names = actions["path"].to_pylist()
     try:
-        rows = _all_rows(table) if _is_held(spark, table) else None
+        if not _is_held(spark, table, actions):
+            rows = None
+        elif some is None:
+            rows = _all_rows(table)
+        else:
+            rows = _in_memory([joined(folder, x) for x in names], types)
     except (DeltaError, OSError, pa.ArrowException):
         if is_embedded(spark):
             raise
@@ -59,12 +77,35 @@ def frame_of(spark: SparkSession, table: DeltaTable, folder: str) -> DataFrame |
         )
     if not is_embedded(spark):
         return None
-    return _by_sail(spark, folder, actions["path"].to_pylist(), types)
+    return _by_sail(spark, folder, names, types)
 
 
-def _is_held(spark: SparkSession, table: DeltaTable) -> bool:
+def _files_with(table: DeltaTable, at_least: AtLeast | None) -> pa.Table | None:
+    """Of `add_actions` the files that may have such rows; None = all are read.
+
+    So it is where files lack the columns of partitions, or the log writes their names otherwise.
+    """
+    if not at_least or table.metadata().partition_columns:
+        return None
+    files = add_actions(table)
+    for column, least in at_least.items():
+        if (name := f"max.{column}") in files.column_names:
+            files = files.filter(_may_reach(files[name], least))
+    return None if any("%" in x for x in files["path"].to_pylist()) else files
+
+
+def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedArray:
+    """(files,) whether one may have the value; the bounds of texts say nothing of numbers."""
+    if pa.types.is_timestamp(greatest.type) and greatest.type.tz:
+        greatest, least = greatest.cast(pa.timestamp("us", "UTC")), least - _SECOND
+    elif not pa.types.is_integer(greatest.type):
+        return pa.repeat(True, len(greatest))
+    return pc.greater_equal(greatest.cast(pa.int64()), least).fill_null(True)
+
+
+def _is_held(spark: SparkSession, table: DeltaTable, files: pa.Table) -> bool:
     """Whether the rows are read at once: they are few, or in files that Sail cannot be given."""
-    counted = add_actions(table)["num_records"].to_pylist()
+    counted = files["num_records"].to_pylist()
     if None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table):
         return True
     return is_embedded(spark) and (None in counted or bool(table.metadata().partition_columns))
@@ -93,6 +134,19 @@ def frame_of_files(
         names = [x.removeprefix(f"{folder.rstrip('/')}/") for x, _ in files]
         return _by_sail(spark, folder, names, nullable)
     return spark.read.schema(nullable).parquet(*(without_patterns(x) for x, _ in files))
+
+
+def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
+    """The rows that have one of the values in a column; all rows where none is named."""
+    if not column:
+        return frame
+    if (held := rows_at_hand(frame)) is not None:
+        is_wanted = pc.is_in(held[column], pa.array(values, held[column].type), skip_nulls=True)
+        return frame_from_arrow(frame.sparkSession, held.filter(is_wanted), frame.schema)
+    if len(values) <= _NAMED:
+        return frame.where(F.col(column).isin(list(values)))
+    kept = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
+    return frame.join(F.broadcast(kept), column, "left_semi")
 
 
 def _in_memory(files: Sequence[str], types: StructType) -> pa.Table:

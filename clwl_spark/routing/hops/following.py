@@ -7,6 +7,7 @@ transaction.
 """
 
 from dataclasses import dataclass
+from typing import Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -14,6 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.compaction import compact_in_passing
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
+from clwl_spark.delta.reads import AtLeast
 from clwl_spark.mq.vocabulary import DefBind
 from clwl_spark.routing.hops.arrivals import (
     NEXT_QMGR,
@@ -54,6 +56,9 @@ from clwl_spark.tables import (
     XMITQ_LINKS,
 )
 from clwl_spark.tables import columns as c
+
+_BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
+"""What tells new messages from old ones; each queue manager counts put_seq by itself."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,27 +163,30 @@ class Following:
 
     def _knowledge(self, outcomes: DataFrame) -> Knowledge:
         """What the outcomes are joined with, and nothing older; small, so worked out once."""
-        first = F.min(c.PUT_SEQ).alias(c.PUT_SEQ)
-        used = checkpoint(outcomes.groupBy(c.PLAN_ID, c.SNAPSHOT_ID).agg(first))
+        first = [F.min(x).alias(x) for x in _BOUNDS]
+        timed = outcomes.withColumn(c.PUT_TIME, F.unix_micros(c.PUT_TIME))
+        used = checkpoint(timed.groupBy(c.PLAN_ID, c.SNAPSHOT_ID).agg(*first))
         plans = self.here.read(ROUTE_PLANS.name).join(used, c.PLAN_ID, "left_semi")
         # A step of a timeline may use a plan that was made for another snapshot.
-        of_plans = plans.select(c.SNAPSHOT_ID, F.lit(None).cast("bigint").alias(c.PUT_SEQ))
+        of_plans = plans.select(
+            c.SNAPSHOT_ID, *(F.lit(None).cast("bigint").alias(x) for x in _BOUNDS)
+        )
         both = used.drop(c.PLAN_ID).unionByName(of_plans)
-        firsts = both.groupBy(c.SNAPSHOT_ID).agg(first).collect()
-        ids = [name for name, _ in firsts if name is not None]
+        firsts = both.groupBy(c.SNAPSHOT_ID).agg(*first).collect()
+        ids = [x[0] for x in firsts if x[0] is not None]
         defined = checkpoint(defined_qmgrs(read_topology(self.lake, ids)))
         links = self.lake.read(XMITQ_LINKS.name)
         found = broadcast_if_small(with_other_ends(plans, defined, links), checkpoint)
-        since = min((x for _, x in firsts if x is not None), default=0)
+        since = {x: min((y[x] for y in firsts if y[x] is not None), default=0) for x in _BOUNDS}
         return Knowledge(found, defined, self._groups(since))
 
-    def _groups(self, since: int) -> DataFrame | None:
-        """The groups that messages from a put_seq on are in, where a queue has DEFBIND(GROUP)."""
+    def _groups(self, since: AtLeast) -> DataFrame | None:
+        """The groups that the messages of a batch are in, where a queue has DEFBIND(GROUP)."""
         binds = F.col(c.DEFBIND) == DefBind.GROUP.value
         if self.lake.read_or_empty(QUEUES.name).where(binds).isEmpty():
             return None
-        is_wanted = F.col(c.GROUP_ID).isNotNull() & (F.col(c.PUT_SEQ) >= since)
-        grouped = self.here.read(MESSAGES.name).where(is_wanted)
+        is_wanted = F.col(c.GROUP_ID).isNotNull() & (F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
+        grouped = self.here.read_from(MESSAGES.name, since).where(is_wanted)
         key = (c.QMGR, c.PUT_SEQ, own_id(self.hop).alias(OWN_ID))
         return grouped.groupBy(*key).agg(
             F.max(c.GROUP_ID).alias(c.GROUP_ID), F.max(c.LOGICAL_ORDER).alias(c.LOGICAL_ORDER)
