@@ -209,9 +209,14 @@ def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):
     ids = [bytes([at]) for at in range(1, 8)]
     for message_id in reversed(ids):
         put(lake, "QMA", "ACQ1", 1, message_id=message_id)
+    # Without a message_id, the moment decides, as it does for their first choice.
+    times = [START.replace(minute=at) for at in range(1, 6)]
+    alike = {"qmgr": "QMA", "put_seq": 2, "object_name": "ACQ1"}
+    put_rows(lake, "messages", [{**alike, "put_time": x} for x in reversed(times)])
     rows = followed(lake, 3)
     by_first = sorted((x for x in rows if x["hop"] == 2), key=lambda x: x["at_seq"])
-    assert [bytes(x["message_id"]) for x in by_first] == ids
+    assert [bytes(x["message_id"]) for x in by_first[: len(ids)]] == ids
+    assert [x["put_time"].astimezone(UTC) for x in by_first[len(ids) :]] == times
 
 
 def test_killed_runs_are_gone_on_with(spark, tmp_path, monkeypatch):

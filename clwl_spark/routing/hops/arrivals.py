@@ -159,8 +159,8 @@ def arrivals(rows: DataFrame, batch: HopBatch, groups: DataFrame | None) -> Data
 
     Grain: one row per row that goes on, columns of `messages`.
     """
-    # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25).
-    in_order = (F.col(AT_SEQ), F.coalesce(F.col(c.MESSAGE_ID), no_trail()))
+    # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
+    in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
     arrived = F.max(c.PUT_TIME).over(of_sender.rowsBetween(Window.unboundedPreceding, 0))
     going = rows.where(F.col(NEXT_QMGR).isNotNull()).withColumn("arrived", arrived)
