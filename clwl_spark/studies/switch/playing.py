@@ -12,7 +12,7 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.routing.intake.blocks import from_ipc, to_ipc
 from clwl_spark.spark.parallel import cores
-from clwl_spark.studies.reallocate.waiting import sorted_by
+from clwl_spark.studies.reallocate.waiting import ORDER, sorted_by
 from clwl_spark.studies.switch.associations import Association
 from clwl_spark.studies.switch.steps import (
     LEFT,
@@ -99,10 +99,10 @@ def playing(request: SwitchRequest) -> Callable[[pa.Table], pa.Table]:
 
 
 def _in_order(messages: pa.Table) -> pa.Table:
-    """First what was there at the start, by put_seq; then what came later, as it came."""
+    """First what was there at the start, in its order (P27); then what came later, as it came."""
     is_later = messages[IS_LATER]
     came = pc.if_else(is_later, messages[w.ARRIVED_AT], 0)
-    return sorted_by(messages, is_later, came, messages[c.PUT_SEQ], messages[c.MESSAGE_ID])
+    return sorted_by(messages, is_later, came, *(messages[x] for x in ORDER))
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import persisted
 from clwl_spark.studies.reallocate.blocks import reallocation_rows, redriven
 from clwl_spark.studies.reallocate.events import ChannelEvent, place_events, who_waits_at
-from clwl_spark.studies.reallocate.waiting import MOVED_AT, unsent, waiting_outcomes
+from clwl_spark.studies.reallocate.waiting import MOVED_AT, ORDER, unsent, waiting_outcomes
 from clwl_spark.studies.reallocate.who_waits import ALL_WAIT, WhoWaits, senders_frame
 from clwl_spark.studies.reallocate.wording import none_waits, some_are_missing
 from clwl_spark.studies.switch.playing import (
@@ -162,20 +162,17 @@ def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: Ladde
     found = (
         unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)
-        .select(c.PUT_SEQ, c.MESSAGE_ID, w.ARRIVED_AT, w.MESSAGE_KEY, w.DUPLICATE)
+        .select(*ORDER, w.ARRIVED_AT)
         .withColumn(IS_LATER, F.col(w.ARRIVED_AT) > request.pace.start)
     )
     if request.stopped_at is None or not waits.is_known:
-        return found.withColumns({GOES: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")}).drop(
-            w.MESSAGE_KEY, w.DUPLICATE
-        )
+        return found.withColumns({GOES: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")})
     events = place_events(lake, [_stop(request)], ladder.semantics.edition)
     chosen = reallocation_rows(redriven(lake, events, ladder))
     moved = chosen.where(F.col(w.OUTCOME) == w.Reallocation.MOVED.value).select(
         w.MESSAGE_KEY, w.DUPLICATE, w.TO_XMITQ, F.lit(True).alias(GOES)
     )
-    keys = [w.MESSAGE_KEY, w.DUPLICATE]
-    return found.join(moved, keys, "left").fillna({GOES: False}).drop(*keys)
+    return found.join(moved, [w.MESSAGE_KEY, w.DUPLICATE], "left").fillna({GOES: False})
 
 
 def _row(summary: SwitchSummary) -> tuple[Any, ...]:
