@@ -19,8 +19,10 @@ from clwl_spark.cli.where import _message
 from clwl_spark.delta.writes import append_rows
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition
+from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.studies.reallocate.explain import explain_message
 from clwl_spark.studies.where.find import (
     UnknownMessageError,
     Wanted,
@@ -72,6 +74,20 @@ def test_one_that_was_set_aside_is_told_beside_one_that_was_routed(spark, tmp_pa
     aside, routed = where_is(lake, Wanted(micros(half(5)), b"same"), Edition.SECOND)
     assert (aside["put_seq"], aside["state"], aside["hops"]) == (7, "REJECTED", [])
     assert (routed["put_seq"], len(routed["hops"])) == (8, 1)
+
+
+def test_those_of_one_key_are_told_in_the_order_of_their_puts(spark, tmp_path):
+    names = [f"Q{x}" for x in range(5)]
+    puts = [
+        message("GATE", name, put_time=half(first + x / 10), message_id=b"same")
+        for first in (-9, 3)
+        for x, name in enumerate(names)
+    ]
+    lake = routed_lake(spark, tmp_path, world(), puts[::-1], SECOND)
+    routed, *aside = where_is(lake, Wanted(micros(half(5)), b"same"), Edition.SECOND)
+    stories = explain_message(lake, b"same", None, Ladder(SECOND))
+    for told in (routed["hops"], aside, stories):
+        assert [x["object_name"] for x in told] == names
 
 
 def test_since_and_backlog_say_who_waits_and_the_first_edition_has_all_wait(lake):

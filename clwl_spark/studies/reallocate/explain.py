@@ -91,7 +91,8 @@ def explain_message(
     outcomes = lake.read(OUTCOMES.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
     if qmgr is not None:
         outcomes = outcomes.where(F.col(c.QMGR) == qmgr)
-    found = identified(lake, outcomes).orderBy(c.QMGR, c.PUT_SEQ).collect()
+    order = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.DEST_QMGR, w.MESSAGE_KEY, w.DUPLICATE)
+    found = identified(lake, outcomes).orderBy(*order).collect()
     if not found:
         where = f" on {qmgr}" if qmgr else ""
         raise UnknownMessageError(

@@ -53,6 +53,7 @@ _Row = dict[str, Any]
 _Key = tuple[str, int, bytes | None]
 _LAST_PUT_SEQ: Final = 2**63 - 1
 _CHOSE: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
+_PUT: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
 @dataclass(frozen=True, slots=True)
@@ -323,7 +324,7 @@ def _rejected(lake: Lake, wanted: Wanted) -> list[Document]:
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(wanted.condition)
     return [
         _without_outcome(row.asDict(), State.REJECTED, f"It was set aside: {row[c.ERROR]}.")
-        for row in rejected.collect()
+        for row in rejected.orderBy(*_PUT, c.ERROR).collect()
     ]
 
 
@@ -333,7 +334,8 @@ def _not_routed_yet(lake: Lake, wanted: Wanted) -> list[Document]:
     option = "--catalog" if lake.in_catalog else "--lake"
     route = shlex.join(["clwl", "route", option, lake.root])
     told = f"It is in table messages, and was not routed yet: run `{route}`."
-    return [_without_outcome(row.asDict(), State.NOT_ROUTED, told) for row in there.collect()]
+    rows = there.orderBy(*_PUT).collect()
+    return [_without_outcome(row.asDict(), State.NOT_ROUTED, told) for row in rows]
 
 
 def _without_outcome(row: _Row, state: State, told: str) -> Document:

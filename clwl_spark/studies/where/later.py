@@ -11,7 +11,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.hops.tickets import unpacked
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.reallocate.waiting import outcomes_now
+from clwl_spark.studies.reallocate.waiting import ORDER, outcomes_now
 from clwl_spark.studies.where.wording import Place, State
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
@@ -22,8 +22,8 @@ _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 
 
 def rows_in_order(frame: DataFrame) -> list[_Row]:
-    """Outcomes, by their key."""
-    return [row.asDict() for row in frame.orderBy(c.QMGR, c.PUT_SEQ, c.DEST_QMGR).collect()]
+    """Rows of `outcomes_now`, by queue manager and in their order there."""
+    return [row.asDict() for row in frame.orderBy(c.QMGR, *ORDER).collect()]
 
 
 def later_outcomes(lake: Lake, put: _Row, at: int) -> dict[int, list[_Row]]:
