@@ -290,9 +290,11 @@ def test_channels_of_one_name_have_their_backlogs_together(spark, tmp_path):
     lake = lake_with(spark, tmp_path, ["channel_status"])
     rows = [sender("APP1", x, "RUNNING", "TO.K", backlog=y) for x, y in (("A", None), ("B", 5))]
     rows += [sender("APP1", x, y, "TO.L") for x, y in (("A", "RETRYING"), ("B", "RUNNING"))]
+    rows += [sender("APP1", x, y, "TO.M") for x, y in (("A", "STOPPED"), ("B", "PAUSED"))]
     put_rows(lake, "channel_status", [{**x, "snapshot_id": "S1"} for _, x in rows])
     found = down_channels(lake, "S1", [("APP1", "TO.K"), ("APP1", "TO.L")])
     assert found == {("APP1", "TO.K"): ("RUNNING", 5)}
+    assert down_channels(lake, "S1", [("APP1", "TO.M")]) == {("APP1", "TO.M"): ("PAUSED", 0)}
 
 
 def test_a_time_without_a_change_has_nothing_to_tell(lake):

@@ -151,8 +151,8 @@ def down_channels(
 
 
 def _together(channels: Sequence[tuple[str, int | None]]) -> tuple[str, int]:
-    """Status and backlog of channels of one name."""
-    best = min((x for x, _ in channels), key=lambda x: STATUS_TIERS[x])
+    """Status and backlog of channels of one name; of equally good ones the first by name."""
+    best = min((x for x, _ in channels), key=lambda x: (STATUS_TIERS[x], x))
     return best, sum(x or 0 for _, x in channels)
 
 
@@ -183,4 +183,4 @@ def waiting(
         Waiting(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
         for qmgr, channel, xmitq, messages, own in rows.collect()
     ]
-    return sorted(found, key=lambda x: (-x.messages, x.qmgr, x.channel))
+    return sorted(found, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))
