@@ -32,7 +32,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.routing.state.memory_file import export_memory, import_memory
-from clwl_spark.studies.conform import match
+from clwl_spark.studies.conform import find, match
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import NotCompared, Wanted
 from clwl_spark.studies.conform.wording import summary
@@ -171,7 +171,9 @@ def test_copies_of_a_publication_agree_with_any_of_theirs(lake_of):
     assert (found.compared, found.agree) == (3, 2)
 
 
-def test_a_copy_that_went_another_way_is_held_against_the_one_to_its_queue_manager(lake_of):
+def test_a_copy_that_went_another_way_is_held_against_the_one_to_its_queue_manager(
+    lake_of, monkeypatch
+):
     model = world()
     more = tables(
         topic("APP1", "T", "prices"), *(proxy("APP1", "prices", host) for host in HOSTS[:2])
@@ -180,7 +182,9 @@ def test_a_copy_that_went_another_way_is_held_against_the_one_to_its_queue_manag
         model[name] = more[name]
     put = message("APP1", "prices", 1, object_type="TOPIC")
     other = [{**x, "channel": f"OTHER.{x['dest_qmgr']}"} for x in ways(model, [put])]
+    monkeypatch.setattr(find, "tallied", lambda x: match.tallied(x).orderBy(F.desc("dest_qmgr")))
     found = conform(lake_of(model, [put], other), Wanted())
+    assert only(found).seen["channel"] == "OTHER.SRV1"
     assert (found.compared, found.agree) == (2, 0)
     channels = {x["channel"]: (x["predicted"], x["seen"]) for x in found.by_channel}
     assert channels == {
@@ -273,11 +277,12 @@ def test_a_status_for_some_time_is_told_with_the_event_near_it(lake_of):
     event = {
         "qmgr": "APP1", "at": puts[29]["put_time"], "channel": "TO.SRV1", "status": "STOPPED",
     }  # fmt: skip
-    one = only(conform(lake_of(world(), puts, records, status_events=[event]), Wanted()))
+    events = [{**event, "channel": "TO.SRV2", "status": "RUNNING"}, event]
+    one = only(conform(lake_of(world(), puts, records, status_events=events), Wanted()))
     assert one.cause == "STATUS_KNOWN_LATE"
     assert "TO.SRV1 to SRV1 was not up" in one.why
     assert one.hypotheses[0]["from_put_seq"] in (29, 30, 31)
-    assert [x["status"] for x in one.status_events] == ["STOPPED"]
+    assert [x["status"] for x in one.status_events] == ["STOPPED", "RUNNING"]
 
 
 @pytest.mark.parametrize("known", [False, True])

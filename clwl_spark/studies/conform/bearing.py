@@ -145,7 +145,7 @@ def _events(lake: Lake, told: Sequence[Disagreement]) -> dict[str, list[Document
     found: dict[str, list[Document]] = {}
     micros_of = F.unix_micros(AT).alias("micros")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
-    for row in rows.select(micros_of, *names).orderBy("micros").collect():
+    for row in rows.select(micros_of, *names).orderBy("micros", *names).collect():
         at = moment_text(moment_at(row["micros"]))
         if _is_near(at, put[row[c.QMGR]]):
             event = {AT: at, **{x: row[x] for x in names[1:]}}

@@ -18,6 +18,7 @@ from clwl_spark.studies.conform.match import (
     ALL,
     FIRST_SEQ,
     FIRST_TIME,
+    GROUP,
     MESSAGES_OF,
     TOLD,
     WHY_NOT,
@@ -159,10 +160,13 @@ def _first(compared: pd.DataFrame) -> list[dict[str, Any]]:
     if rows.empty:
         return []
     sums = rows.groupby(c.QMGR)[MESSAGES_OF].sum()
-    order = rows.assign(seq=rows[FIRST_SEQ].astype("int64")).sort_values("seq", kind="stable")
-    first = order.drop_duplicates(c.QMGR).set_index(c.QMGR, drop=False)
-    qmgrs = sorted(first.index, key=lambda x: (-sums[x], x))
-    return [first.loc[x].to_dict() for x in qmgrs]
+    first: dict[str, dict[str, Any]] = {}
+    # The copies of a publication have one put_seq.
+    for row in sorted(
+        rows.to_dict("records"), key=lambda x: (x[FIRST_SEQ], *(str(x[y]) for y in GROUP))
+    ):
+        first.setdefault(row[c.QMGR], row)
+    return [first[x] for x in sorted(first, key=lambda x: (-sums[x], x))]
 
 
 def _explained(
