@@ -232,6 +232,12 @@ def asked_of(name, **rows):
     return rows_of(with_views(duck(given)), all_questions()[name].sql)
 
 
+def test_late_messages_of_one_key_are_in_the_order_of_their_puts():
+    times = [NOON + timedelta(seconds=x) for x in range(3)]
+    late = [{"qmgr": "A", "put_seq": 1, "put_time": x, "out_of_order": True} for x in times]
+    assert [x["put_time"] for x in asked_of("out-of-order", outcomes=late[::-1])] == times
+
+
 def test_puts_that_fail_make_no_choice_and_hide_no_binding():
     put = {"qmgr": "A", "object_type": "QUEUE", "object_name": "Q", "object_qmgr": "", "plan_id": 1}
     went = [("B", False), *[("B", True)] * 8, ("C", False)]
