@@ -35,7 +35,7 @@ LOADS: Final = Table(
         Column(BYTES, "bigint", "How many bytes were loaded by then"),
         text(FILE, "The file, as it was named"),
         Column(ROWS, "bigint", "Rows that it gave"),
-        Column(c.LOADED_AT, "timestamp", "When it was loaded"),
+        Column(c.LOADED_AT, "timestamp", "When it was loaded; null = the run has not ended"),
         text(LOAD_ID, "The run that loaded it: the transaction of its append to the table"),
         Column(
             WHOLE,

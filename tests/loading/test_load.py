@@ -13,8 +13,11 @@ import pytest
 from loading.loading_laws import read
 
 from clwl_spark.cli.samples import sample_messages, samples_folder
+from clwl_spark.logs import tell_nobody
 from clwl_spark.studies.load.cells import Reading, messages_of
 from clwl_spark.studies.load.known import Known
+from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.run import load as load_files
 from clwl_spark.tables import LOADS, MESSAGES
 
 PUTS = """qmgr,put_time,object_name,bind,open_id,message_id,persistent,msg_length
@@ -331,6 +334,45 @@ def test_fields_are_found_or_named_and_what_would_be_loaded_is_shown(lake, load,
     )
     assert "has no column target" in load(file, "--map", "target=Ziel", code=2)
     assert "no such zone" in load(file, "--time-zone", "Mars", code=2)
+
+
+class _Far:
+    """A lake that is taken for a catalog's; a run ends before, or behind, its append."""
+
+    is_here = False
+
+    def __init__(self, lake, appends=None):
+        self.lake, self.appends = lake, appends
+
+    def __getattr__(self, name):
+        return getattr(self.lake, name)
+
+    def append(self, *given):
+        if self.appends is not False:
+            self.lake.append(*given)
+        if self.appends is not None:
+            raise SystemExit(9)
+
+
+@pytest.mark.parametrize("appends", [False, True])
+def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
+    lake, tmp_path, monkeypatch, appends
+):
+    asked = []
+
+    def is_appended(_lake, table, transaction):
+        asked.append(table.name)
+        return lake.has_transaction(table.name, transaction)
+
+    monkeypatch.setattr("clwl_spark.studies.load.known.is_appended", is_appended, raising=False)
+    file = tmp_path / "puts.csv"
+    file.write_text(PUTS)
+    given = ([file], LoadOptions(), tell_nobody)
+    with pytest.raises(SystemExit):
+        load_files(_Far(lake, appends), *given)
+    assert [load_files(_Far(lake), *given).known for _ in range(2)] == [appends, 1]
+    assert len(lake.rows("messages")) == len(EXPECTED)
+    assert asked == ["messages"] * (1 + appends)
 
 
 def test_a_run_that_was_killed_is_gone_on_with(lake, load, tmp_path):

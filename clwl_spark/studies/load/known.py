@@ -8,8 +8,9 @@ from typing import Any, Final
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
+from clwl_spark.delta.spark_writes import is_appended
 from clwl_spark.studies.load.bounds import Bounds
-from clwl_spark.tables import LOADS
+from clwl_spark.tables import LOADS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 
@@ -99,7 +100,8 @@ def known_contents(lake: Lake) -> Known:
     """What the lake has loaded.
 
     A content is whole when each of its tables has the run's transaction: a run that was killed is
-    gone on with. Only a table in a folder of this machine tells its transactions.
+    gone on with. Where Spark alone reads the lake, each question for a transaction takes a
+    write: it is put only for rows that a run has left without `loaded_at`.
     """
     if not lake.exists(LOADS.name):
         return Known()
@@ -127,9 +129,15 @@ def known_contents(lake: Lake) -> Known:
 
 def _not_written(lake: Lake, rows: Iterable[Mapping[str, Any]]) -> set[tuple[str, str]]:
     """(table, load_id) of what a run that was killed had not written yet."""
-    asked = {(x[c.TABLE], x[t.LOAD_ID]) for x in rows if x[c.TABLE]}
-    return {
-        (table, load_id)
-        for table, load_id in asked
-        if lake.is_here and not (lake.exists(table) and lake.has_transaction(table, once(load_id)))
-    }
+    doubted = (x for x in rows if lake.is_here or x[c.LOADED_AT] is None)
+    asked = {(x[c.TABLE], x[t.LOAD_ID]) for x in doubted if x[c.TABLE]}
+    return {x for x in asked if not _is_written(lake, *x)}
+
+
+def _is_written(lake: Lake, table: str, load_id: str) -> bool:
+    """Whether a table has a run's transaction; a MERGE of Spark's has none, and is done again."""
+    if not lake.exists(table):
+        return False
+    if lake.is_here:
+        return lake.has_transaction(table, once(load_id))
+    return is_appended(lake, TABLES[table], once(load_id))

@@ -50,14 +50,16 @@ def write_contents(
     """Write which contents are loaded, then the rows: a content is whole when all tables are.
 
     The counts that are `split` go first: while the readings are not written, they are found again.
+    Where Spark alone reads the lake, which shows no transactions, a row of `loads` has no
+    `loaded_at` until its table is written.
     """
     there = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
     lake.create([*(TABLES[x] for x in there), LOADS, LOAD_REJECTS])
     load_id = uuid.uuid4().hex
-    loads = _loads(files, made, load_id)
+    rows = lake.arrow_rows(LOADS.name, _loads(files, made, load_id)).to_pylist()
     transaction = once(load_id)
-    if loads:
-        lake.merge(LOADS.name, lake.arrow_rows(LOADS.name, loads))
+    pending = () if lake.is_here else there
+    _write_loads(lake, [x | {c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows])
     told = [(x.file, x.line, x.text, x.reason) for x in rejects]
     if told:
         lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, told), transaction)
@@ -68,6 +70,13 @@ def write_contents(
             lake.merge(name, last_of_keys(tables[name], name), transaction)
         else:
             lake.append(name, tables[name], transaction)
+        if name in pending:
+            _write_loads(lake, [x for x in rows if x[c.TABLE] == name])
+
+
+def _write_loads(lake: Lake, rows: Sequence[Row]) -> None:
+    if rows:
+        lake.merge(LOADS.name, pa.Table.from_pylist([*rows], lake.arrow_schema(LOADS.name)))
 
 
 def _loads(files: Sequence[LoadFile], made: Made, load_id: str) -> Sequence[tuple[object, ...]]:
