@@ -154,7 +154,7 @@ def _next(work: Work, words: DemoWords) -> Text:
     lines = ["", f"Try next, in {'SQL' if in_catalog else 'DuckDB (INSTALL delta; LOAD delta;)'}:"]
     for query in _QUERIES:
         lines += ["", f"  {query.format(**names)};"]
-    option = "--catalog" if in_catalog else "--lake"
+    option = work.lake.option
     lines += ["", "and", ""]
     lines += [f"  clwl explain {option} {place} --from {PUTTER} --object RECEIPT.PRINT"]
     if words.two_days:

@@ -68,8 +68,7 @@ class Work:
     def command(self, name: str, *words: str) -> str:
         """A command about the same lake, as a shell takes it."""
         place = self.settings.lake or self.settings.catalog or self.lake.root
-        option = "--catalog" if self.lake.in_catalog else "--lake"
-        return shlex.join(["clwl", name, option, place, *words])
+        return shlex.join(["clwl", name, self.lake.option, place, *words])
 
     def semantics(self) -> Semantics:
         """By which a question about a snapshot is answered: the settings', else the lake's."""

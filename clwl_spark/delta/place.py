@@ -58,6 +58,11 @@ class LakePlace:
             )
         return f"{self.root.rstrip('/')}/{CHECKPOINTS}"
 
+    @property
+    def option(self) -> str:
+        """The option by which a command is told `root`."""
+        return "--catalog" if self.in_catalog else "--lake"
+
     def name_of(self, table: str) -> str:
         """What a table is called in this lake."""
         return table

@@ -4,6 +4,8 @@ import shlex
 
 import pytest
 
+from clwl_spark.delta.lake import Lake
+from clwl_spark.present.report.aggregate import NothingRoutedError
 from clwl_spark.studies.incident.model import Bound, Put, Waiting, Way
 from clwl_spark.studies.incident.wording import advice, not_a_candidate, remedy
 
@@ -88,6 +90,13 @@ def test_the_command_for_what_waits_can_be_typed_whatever_the_lake_is_called():
         "clwl", "reallocate", "--lake", "Ann's lake; rm", "--qmgr", "QM1", "--channel", "TO.QM2",
         "--status", "RETRYING", "--at", "1970-01-02T00:00:00.500000Z",
     ]  # fmt: skip
+
+
+def test_commands_name_a_lake_in_a_catalog_by_that_option():
+    lake = Lake(None, "main.mq", in_catalog=True)
+    (told,) = advice(lake.root, [], [], [waiting()], UNTIL, lake.option)
+    assert "clwl reallocate --catalog main.mq --qmgr QM1" in told
+    assert "`clwl route --catalog main.mq`" in str(NothingRoutedError(lake))
 
 
 def test_routes_come_first_each_once_then_what_waits_then_what_is_bound():

@@ -62,11 +62,10 @@ MOST_BUCKETS: Final = 60
 class NothingRoutedError(InputError):
     """The lake has no outcomes that a report could be about."""
 
-    def __init__(self, where: str) -> None:
+    def __init__(self, lake: Lake) -> None:
         """Name the lake."""
-        super().__init__(
-            f"nothing was routed yet in lake {where}: run `clwl route --lake {where}` first"
-        )
+        command = f"clwl route {lake.option} {lake.root}"
+        super().__init__(f"nothing was routed yet in lake {lake.root}: run `{command}` first")
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +104,7 @@ def aggregated(lake: Lake) -> Aggregate:
         F.unix_micros(F.min(FIRST)), F.unix_micros(F.max(_LAST)), F.count(F.lit(1))
     ).collect()
     if not count:
-        raise NothingRoutedError(lake.root)
+        raise NothingRoutedError(lake)
     width, keep = bucket_width(first or 0, last or 0), inline if count <= _FEW else checkpoint
     return Aggregate(
         keep(summed.withColumn(FIRST, F.unix_micros(FIRST)).drop(_LAST)),
@@ -136,7 +135,7 @@ def _outcomes(lake: Lake) -> DataFrame:
     if lake.exists(OUTCOMES.name):
         return lake.read(OUTCOMES.name)
     if lake.exists(MESSAGES.name):
-        raise NothingRoutedError(lake.root)
+        raise NothingRoutedError(lake)
     raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
 
 

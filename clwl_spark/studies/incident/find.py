@@ -108,7 +108,7 @@ def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:
         other_changes=len(changes) - len(near),
         bound=bound,
         waiting=stuck,
-        advice=advice(lake.root, puts, bound, stuck, span.until),
+        advice=advice(lake.root, puts, bound, stuck, span.until, lake.option),
     )
 
 

@@ -75,8 +75,9 @@ def advice(
     bound: Sequence[Bound],
     waiting: Sequence[Waiting],
     until: int,
+    option: str = "--lake",
 ) -> list[str]:
-    """What to do, in order, each once."""
+    """What to do, in order, each once; a command names the lake by `option` and `root`."""
     lost = [way for put in puts for way in put.ways if way.is_lost]
     told = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
     if more := told[_MOST_REMEDIES:]:
@@ -85,7 +86,7 @@ def advice(
         told.append("see what changed: a definition took a route away, not a status")
     at = moment_text(moment_at(until))
     for x in [y for y in waiting if y.is_down][:_MOST]:
-        words = ("--lake", root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
+        words = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
         command = shlex.join(["clwl", "reallocate", *words, "--at", at])
         told.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")
     told += [

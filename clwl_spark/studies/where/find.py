@@ -331,8 +331,7 @@ def _rejected(lake: Lake, wanted: Wanted) -> list[Document]:
 def _not_routed_yet(lake: Lake, wanted: Wanted) -> list[Document]:
     """Messages of which a run knows nothing."""
     there = lake.read_or_empty(MESSAGES.name).where(wanted.condition)
-    option = "--catalog" if lake.in_catalog else "--lake"
-    route = shlex.join(["clwl", "route", option, lake.root])
+    route = shlex.join(["clwl", "route", lake.option, lake.root])
     told = f"It is in table messages, and was not routed yet: run `{route}`."
     rows = there.orderBy(*_PUT).collect()
     return [_without_outcome(row.asDict(), State.NOT_ROUTED, told) for row in rows]
