@@ -20,8 +20,10 @@ from clwl_spark.cli import main
 from clwl_spark.delta import upkeep as delta_maintenance
 from clwl_spark.delta.compaction import compact
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.routing.hops.hop_batches import last_batch
 from clwl_spark.routing.maintenance import permissions
 from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, TABLES
@@ -360,6 +362,25 @@ def test_outcomes_that_a_stream_still_has_to_follow_stay(lake):
     unfinished = checkpoint_at(lake, "outcomes", 9, "hops-1", batch=2)
     (unfinished / "commits" / "2").unlink()
     assert kept_up(lake)[0]["outcomes"].note == ""
+
+
+def test_where_spark_alone_reads_the_checkpoint_tells_how_far_hops_have_come(lake, monkeypatch):
+    """In a catalog, too, outcomes that are followed may be compacted."""
+    lake.create([TABLES["hop_batches"]])
+    append(lake, "hop_batches", {"hop": 1, "batch_id": 0, "query_id": "a"})
+    metadata = checkpoint_at(lake, "outcomes", 2, "hops-1") / "metadata"
+    batch = last_batch(lake, 1)
+    monkeypatch.setattr(permissions, "Offsets", lambda folder, _spark: Offsets(folder))
+    monkeypatch.setattr(permissions, "last_batch", lambda *_: batch)
+    monkeypatch.setattr(permissions, "_has_hops", lambda _lake: True)
+    monkeypatch.setattr(permissions, "changes_after", lambda _lake, _table, version: version != 2)
+
+    def may(query_id, checkpoints=lake.checkpoint_root):
+        metadata.write_text(json.dumps({"id": query_id}))
+        far = Lake(lake.spark, "main.mq", in_catalog=True, checkpoints=checkpoints)
+        return permissions.permission(far, "outcomes", [], running=False).compact
+
+    assert [may("a"), may("another"), may("a", "")] == [True, False, False]
 
 
 def test_outcomes_that_hops_have_not_followed_yet_stay(lake):

@@ -5,10 +5,11 @@ from typing import Any, Final
 
 from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.upkeep import Permission
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.routing.hops.hop_batches import followed_until
+from clwl_spark.routing.hops.hop_batches import followed_until, last_batch
 from clwl_spark.routing.hops.lakes import hop_of
 from clwl_spark.routing.ledger.runs import RUNNING, after, still_taken
 from clwl_spark.routing.ledger.source_offsets import taken_before
@@ -122,8 +123,19 @@ def _taken(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | No
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
     if table == OUTCOMES.name and not lake.is_here and _has_hops(lake):
-        taken.append(None)
+        taken.append(_streamed_until(lake))
     return taken
+
+
+def _streamed_until(lake: Lake) -> int | None:
+    """The version of outcomes up to which Spark's stream has followed all; None = not known."""
+    last = last_batch(lake, hop_of(lake))
+    if last is None or (lake.in_catalog and not lake.checkpoints):
+        return None
+    offsets = Offsets(f"{lake.checkpoint_root}/{OF_HOPS}{last.hop}", lake.spark)
+    done = offsets.done() if offsets.query_id() == last.query_id else []
+    end = offsets.whole_end(done[-1]) if done else None
+    return None if end is None else end[1]
 
 
 def _followed_until(lake: Lake, table: str) -> int | None:
