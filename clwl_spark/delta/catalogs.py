@@ -80,8 +80,13 @@ def create_schema(schema: str) -> str:
 
 
 @contextmanager
-def ddl_named(schema: str, table: str) -> Iterator[None]:
+def ddl_named(schema: str, table: str, name: str) -> Iterator[None]:
     """Where a catalog refuses to make or change a table, say who can, and by which SQL.
+
+    Args:
+        schema: `catalog.schema`.
+        table: the contract's name of it.
+        name: what it is called there; `clwl ddl` knows no tables of later hops.
 
     Raises:
         LakeStateError: it refused.
@@ -89,9 +94,10 @@ def ddl_named(schema: str, table: str) -> Iterator[None]:
     try:
         yield
     except (PySparkException, Py4JJavaError) as error:
+        renamed = "" if name == table else f" for table {table}, with the name {name}"
         raise LakeStateError(
-            f"table {schema}.{table} cannot be made or changed ({_first_line(error)}): let "
-            f"somebody who may run what `clwl ddl --catalog {schema}` prints"
+            f"table {schema}.{name} cannot be made or changed ({_first_line(error)}): let "
+            f"somebody who may run what `clwl ddl --catalog {schema}` prints{renamed}"
         ) from error
 
 

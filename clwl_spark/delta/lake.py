@@ -124,7 +124,7 @@ class Lake(LakeReader):
     def _create(self, table: Table) -> Creation:
         if not self.in_catalog:
             return self._created(table)
-        with ddl_named(self.root, table.name):
+        with ddl_named(self.root, table.name, self.name_of(table.name)):
             return self._created(table)
 
     def _created(self, table: Table) -> Creation:

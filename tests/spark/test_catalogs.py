@@ -2,11 +2,16 @@
 
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
+from pyspark.errors import PySparkException
 
 from clwl_spark.delta.catalogs import refuse_forgotten
-from clwl_spark.errors import MissingSchemaError, UsageError
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
+from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.tables import MESSAGES
 
 KEPT = {
     "spark.sql.catalogImplementation": "hive",
@@ -40,6 +45,15 @@ def test_another_catalog_has_to_be_known(monkeypatch):
     refuse_forgotten("", {})
     monkeypatch.setenv("SPARK_CONF_DIR", "/etc/spark")
     refuse_forgotten("main.mq", {})
+
+
+def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spark, monkeypatch):
+    monkeypatch.setattr(Lake, "_created", Mock(side_effect=PySparkException("no right")))
+    lake = Lake(spark, "main.mq", in_catalog=True)
+    with pytest.raises(LakeStateError, match=r"main\.mq\.messages cannot .* prints$"):
+        lake.create([MESSAGES])
+    with pytest.raises(LakeStateError, match=r"mq\.messages_hop2 cannot .* for table messages, "):
+        lake_at(lake, 2).create([MESSAGES])
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():
