@@ -9,6 +9,7 @@ transaction.
 from dataclasses import dataclass
 from typing import Final
 
+from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -16,6 +17,7 @@ from clwl_spark.delta.compaction import compact_in_passing
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.reads import AtLeast
+from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import DefBind
 from clwl_spark.routing.hops.arrivals import (
     NEXT_QMGR,
@@ -122,8 +124,21 @@ class Following:
             self._write(outcomes, batch)
 
     def follow_stream(self) -> None:
-        """Follow what Spark's stream over the outcomes hands out."""
-        run_batches(self.here.stream(OUTCOMES.name), self._take, self._checkpoint)
+        """Follow what Spark's stream over the outcomes hands out.
+
+        Raises:
+            LakeStateError: the checkpoint is that of other outcomes.
+        """
+        try:
+            run_batches(self.here.stream(OUTCOMES.name), self._take, self._checkpoint)
+        except PySparkException as error:
+            if "DIFFERENT_DELTA_TABLE" not in str(error):
+                raise
+            raise LakeStateError(
+                f"checkpoint {self._checkpoint} has followed another table than "
+                f"{self.here.name_of(OUTCOMES.name)} of lake {self.lake.root}: give each lake a "
+                "folder of its own with --set checkpoints=URI, also one that was made anew"
+            ) from error
 
     @property
     def _checkpoint(self) -> str:
