@@ -9,6 +9,7 @@ import pyarrow as pa
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.protocol import Transaction
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.studies.load.counting import Row
 from clwl_spark.studies.load.derived import Made, last_of_keys
@@ -59,24 +60,32 @@ def write_contents(
     rows = lake.arrow_rows(LOADS.name, _loads(files, made, load_id)).to_pylist()
     transaction = once(load_id)
     pending = () if lake.is_here else there
-    _write_loads(lake, [x | {c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows])
-    told = [(x.file, x.line, x.text, x.reason) for x in rejects]
-    if told:
-        lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, told), transaction)
+    _write_loads(lake, rows, pending)
+    _write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
     for name in there:
-        if name in _KEYED:
-            lake.merge(name, last_of_keys(tables[name], name), transaction)
-        else:
-            lake.append(name, tables[name], transaction)
+        _write_rows(lake, name, tables[name], transaction)
         if name in pending:
             _write_loads(lake, [x for x in rows if x[c.TABLE] == name])
 
 
-def _write_loads(lake: Lake, rows: Sequence[Row]) -> None:
-    if rows:
-        lake.merge(LOADS.name, pa.Table.from_pylist([*rows], lake.arrow_schema(LOADS.name)))
+def _write_rows(lake: Lake, table: str, rows: pa.Table, transaction: Transaction) -> None:
+    if table in _KEYED:
+        lake.merge(table, last_of_keys(rows, table), transaction)
+    else:
+        lake.append(table, rows, transaction)
+
+
+def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
+    """Write rows of `loads`; those of tables that are still to be written without `loaded_at`."""
+    if said := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
+        lake.merge(LOADS.name, pa.Table.from_pylist(said, lake.arrow_schema(LOADS.name)))
+
+
+def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
+    if told := [(x.file, x.line, x.text, x.reason) for x in rejects]:
+        lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, told), transaction)
 
 
 def _loads(files: Sequence[LoadFile], made: Made, load_id: str) -> Sequence[tuple[object, ...]]:
