@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import pandas as pd
 
@@ -162,9 +162,8 @@ def _first(compared: pd.DataFrame) -> list[dict[str, Any]]:
     sums = rows.groupby(c.QMGR)[MESSAGES_OF].sum()
     first: dict[str, dict[str, Any]] = {}
     # The copies of a publication have one put_seq.
-    for row in sorted(
-        rows.to_dict("records"), key=lambda x: (x[FIRST_SEQ], *(str(x[y]) for y in GROUP))
-    ):
+    records = cast("list[dict[str, Any]]", rows.to_dict("records"))
+    for row in sorted(records, key=lambda x: (x[FIRST_SEQ], *(str(x[y]) for y in GROUP))):
         first.setdefault(row[c.QMGR], row)
     return [first[x] for x in sorted(first, key=lambda x: (-sums[x], x))]
 
