@@ -33,7 +33,7 @@ from clwl_spark.algorithm.ladder import EXIT
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
-from clwl_spark.rules.named import named_function
+from clwl_spark.rules.named import FAULTS, named_function
 from clwl_spark.snapshots.views import EVERYBODY, VIEWER, Topology
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
@@ -157,7 +157,7 @@ def _naming_itself(reference: str, exit_function: Rule) -> Rule:
             if isinstance(kept, DataFrame):
                 # Connect looks for a column no sooner than this.
                 kept.columns  # noqa: B018
-        except Exception as error:
+        except FAULTS as error:
             raise ExitFunctionError(
                 f"exit '{reference}' raised {type(error).__name__}: {error}"
             ) from error

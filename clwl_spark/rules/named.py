@@ -3,9 +3,12 @@
 import inspect
 from collections.abc import Callable
 from importlib import import_module
-from typing import Any
+from typing import Any, Final
 
 from clwl_spark.errors import ExitFunctionError
+
+FAULTS: Final = (Exception, SystemExit)
+"""Of a user's function; by `sys.exit()` a command would end as if its work were done."""
 
 
 def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any] | None:
@@ -32,7 +35,7 @@ def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any
             f"{what} '{reference}' cannot be imported ({error}): write module:function, {shape} on "
             "the Python path"
         ) from error
-    except Exception as error:
+    except FAULTS as error:
         raise ExitFunctionError(
             f"{what} '{reference}' cannot be imported ({type(error).__name__}: {error}): correct "
             "its module"

@@ -159,6 +159,7 @@ def test_a_put_disabled_or_absent_destination_is_not_preferred_and_one_row_wins(
     [
         (lambda destinations: destinations.where("nope = 1"), "nope"),
         (lambda destinations: destinations[1 // 0], "ZeroDivisionError"),
+        (lambda _: sys.exit(0), "SystemExit"),
     ],
 )
 def test_an_error_of_the_exit_is_told_as_its_own(capsys, lake, own_exit, exit_, said):
@@ -171,7 +172,12 @@ def test_an_error_of_the_exit_is_told_as_its_own(capsys, lake, own_exit, exit_, 
 
 
 @pytest.mark.parametrize(
-    ("text", "said"), [("def f(x) return x", "SyntaxError"), ("{}['HOST']", "KeyError: 'HOST'")]
+    ("text", "said"),
+    [
+        ("def f(x) return x", "SyntaxError"),
+        ("{}['HOST']", "KeyError: 'HOST'"),
+        ("import sys; sys.exit()", "SystemExit"),
+    ],
 )
 def test_a_module_that_fails_is_told_as_the_exit(tmp_path, monkeypatch, text, said):
     (tmp_path / "failing_exit.py").write_text(text)

@@ -22,7 +22,7 @@ from clwl_spark.routing.state.asking import Standing
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.routing.state.spool import Slice
 from clwl_spark.routing.state.window import Payloads, Window
-from clwl_spark.rules.named import named_function
+from clwl_spark.rules.named import FAULTS, named_function
 from clwl_spark.tables import columns as c
 
 CHOICE: Final = "choice"
@@ -123,7 +123,7 @@ class MessageExit:
         """
         try:
             said = self._function(destinations)
-        except Exception as error:
+        except FAULTS as error:
             what = f"raised {type(error).__name__}: {error}"
             if isinstance(error, KeyError) and (named := _NO_COLUMN.search(str(error))):
                 what = f"asks for column '{named[1]}': there are {destinations.column_names}"
