@@ -57,6 +57,14 @@ def test_a_change_is_answered_as_one_document(called):
     assert {"by_object", "by_queue_manager", "by_channel", "by_reason"} <= found.keys()
 
 
+def test_a_password_in_a_change_is_not_told(called, refused):
+    change = "ALTER CHANNEL(FREIGHT.DEPOT1) CHLTYPE(CLUSRCVR) CLWLWGHT(10) PASSWORD({}) ON {}"
+    found = called("what-if", "--change", change.format("'s3cret'", "DEPOT1"))
+    assert found["changes"] == [change.format("***", "DEPOT1")]
+    for password, qmgr in (("'s3cret'", "DEPOT9"), ("'s3cret", "DEPOT1"), ("s3cret) X(", "DEPOT1")):
+        assert "s3cret" not in refused("what-if", "--change", change.format(password, qmgr))
+
+
 def test_a_new_host_comes_with_what_it_needs_beside(called):
     words = "DEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT) DEFBIND(NOTFIXED) ON HUB1"
     (host,) = called("what-if", "--change", words)["new_hosts"]

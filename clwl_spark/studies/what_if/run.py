@@ -12,6 +12,7 @@ from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress
+from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions
@@ -37,7 +38,7 @@ class WhatIf:
 
     Attributes:
         snapshot_id: the snapshot before.
-        said: the change, as it was said.
+        said: the change, as it was said, less its passwords.
         moves: what moves.
         new_hosts: what each instance that the change adds to a queue of others needs beside it.
         seconds: for all of it.
@@ -114,7 +115,8 @@ def what_if(
         lake.remove_folder(place)
     ladder = Ladder(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
     hosts = hosts_added(lake, snapshot_id, sides, found.by_object, ladder)
-    return WhatIf(snapshot_id, said, found, hosts, round(time.monotonic() - started, 3))
+    quoted = tuple(map(without_passwords, said))
+    return WhatIf(snapshot_id, quoted, found, hosts, round(time.monotonic() - started, 3))
 
 
 def _make(place: str) -> None:

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, cook, parse
 from clwl_spark.mq.read.records import PieceRefusedError
@@ -98,6 +99,7 @@ def understood(words: str) -> Change:
         UnknownChangeError: it is not understood; the message has the nearest words that are.
     """
     text, on = _without_place(" ".join(words.splitlines()).strip())
+    words = without_passwords(words)  # from here on they are only quoted
     if found := _DOWN.fullmatch(text):
         qmgr = cook(found[1])
         if on not in ("", qmgr):
