@@ -45,8 +45,9 @@ def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]
     with noted() as used:
         try:
             yield
-        except BaseException:
-            told.end("FAIL", used)
+        except BaseException as error:
+            # A signal ends a command with what is no Exception.
+            told.end("FAIL" if isinstance(error, Exception) else "ABORT", used)
             raise
     told.end("COMPLETE", used)
 

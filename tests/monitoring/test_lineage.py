@@ -68,6 +68,12 @@ def test_outputs_are_what_the_command_wrote_of_hops_too_and_not_what_others_did(
     assert outputs == {"messages_hop2"} | (set() if lake.is_embedded else {"snapshots"})
 
 
+def test_a_command_that_is_interrupted_has_not_failed(events, spark, tmp_path):
+    with pytest.raises(KeyboardInterrupt), lineage_of("route", Lake(spark, str(tmp_path)), ()):
+        raise KeyboardInterrupt
+    assert [x["eventType"] for x in events()] == ["START", "ABORT"]
+
+
 @pytest.mark.usefixtures("spark")
 def test_a_command_that_fails_tells_so_and_one_that_is_not_asked_tells_nothing(events, tmp_path):
     lake = ("--lake", str(tmp_path / "lake"))
