@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from seed import SEED
 from worlds import put_rows
 
 from clwl_spark.cli import main
@@ -21,7 +22,6 @@ from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAP
 from clwl_spark.tables import columns as c
 
 START = datetime(2026, 3, 2, 8, tzinfo=UTC)
-SEED = random.SystemRandom().randrange(10**6)
 REASONS = {
     "RUNNING": (2282, None),
     "STARTING": (2295, None),

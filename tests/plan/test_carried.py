@@ -3,7 +3,6 @@
 CLWL_SEED repeats a run; the seed is in every failure's message.
 """
 
-import os
 import random
 from copy import deepcopy
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 from lakes import lake_with
 from pyspark.sql import SparkSession
 from random_clusters import TABLES, Row, merged_tables
+from seed import SEED
 from worlds import put_rows, random_cases
 
 from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
@@ -23,7 +23,6 @@ from clwl_spark.snapshots.differences import Differences, pair_rows
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.materialize import checkpoint
 
-SEED = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
 CASES = 120
 ALTERED = 2
 """Rows that differ from one snapshot to the next, in each case."""

@@ -17,6 +17,7 @@ from random_clusters import SNAPSHOTS, START, Case
 from random_events import random_stops, with_who_waits
 from reference_reallocation import Reallocating
 from reference_waiting import Stop
+from seed import SEED
 from small_worlds import at, message, qmgr, queue, rcvr, tables
 from worlds import World, random_cases
 
@@ -28,7 +29,6 @@ from clwl_spark.studies.reallocate.run import reallocate
 from clwl_spark.studies.reallocate.waiting import waiting_outcomes
 from clwl_spark.tables.moments import micros
 
-SEED = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
 CASES = int(os.environ.get("CLWL_CASES", "80"))
 CLOSING = "SHUT."
 COMPARED = (

@@ -4,19 +4,18 @@ CLWL_SEED repeats a run; the seed is in every failure's message.
 """
 
 import os
-import random
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 from pyspark.sql import SparkSession
+from seed import SEED
 from worlds import CANDIDATE, World, comparable
 
 from clwl_spark.algorithm.request import REQUEST
 from clwl_spark.routing.plans import plan_maker
 
-SEED = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
 ENGINES = ("arrow", "embedded", "spark", "spark", "arrow", "arrow")
 """They take turns on one lake, so that one goes on with what another one remembers."""
 CASES = int(os.environ.get("CLWL_CASES", "130"))

@@ -1,6 +1,5 @@
 """A run that is killed at any point and started again gives the tables of one that was not."""
 
-import os
 import random
 import shutil
 import subprocess
@@ -9,13 +8,13 @@ from pathlib import Path
 
 import pytest
 from killed_lakes import STEPS, Killed
+from seed import SEED
 
 from clwl_spark.algorithm.semantics import Wanted
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Algorithm
 
-SEED = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
 LATE_SNAPSHOT = {
     "snapshot_id": "S9",
     "valid_from": None,

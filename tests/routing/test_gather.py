@@ -10,6 +10,7 @@ import pytest
 from damaged_lakes import copied
 from deltalake import DeltaTable, write_deltalake
 from pyspark.sql import DataFrame, SparkSession
+from seed import SEED
 from worlds import World
 
 from clwl_spark.algorithm.request import Request
@@ -33,7 +34,6 @@ from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark import materialize
 
-SEED = random.SystemRandom().randrange(10**6)
 LISTS = (PLANS, ROUTES, SENDERS, RESETS)
 
 

@@ -3,7 +3,6 @@
 CLWL_SEED repeats a run; the seed is in every failure's message.
 """
 
-import os
 import random
 from dataclasses import dataclass
 
@@ -11,6 +10,7 @@ import numpy as np
 from builders import dest
 from pyspark.sql import SparkSession
 from pyspark.sql.types import LongType, StringType, StructField, StructType
+from seed import SEED
 
 from clwl_spark.algorithm.choose import Choices, recent_routes
 from clwl_spark.rules.recently_used import keep_most_recently_used
@@ -18,7 +18,6 @@ from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES
 
-SEED = int(os.environ.get("CLWL_SEED", random.SystemRandom().randrange(10**6)))
 CASES = 400
 ALL = 999_999_999
 CANDIDATES = StructType(
