@@ -15,7 +15,7 @@ from clwl_spark.spark.runtime import cache_folder
 
 ROOT = Path(__file__).parents[2]
 PROGRAM = """
-import json, os, sys, tempfile
+import json, os, sys, tempfile, time
 from pyspark.sql import SparkSession
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
@@ -24,9 +24,16 @@ def numbered(rows):
     import clwl_spark.errors
     return rows.assign(rows=len(rows))
 
+def slowly(batches):
+    for batch in batches:
+        yield batch
+        time.sleep(0.3)
+
 before = dict(os.environ)
 with spark_session({**SMALL_WORK, "spark.sql.shuffle.partitions": "2"}) as spark:
     changed = {k for k in {*before, *os.environ} if before.get(k) != os.environ.get(k)}
+    # Spark hangs up on this worker.
+    assert not spark.range(400_000, numPartitions=1).mapInArrow(slowly, "id long").isEmpty()
     with tempfile.TemporaryDirectory() as folder:
         frame = spark.range(10).selectExpr("id", "id % 3 AS key")
         frame.write.format("delta").save(folder + "/table")
