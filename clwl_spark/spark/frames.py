@@ -19,7 +19,6 @@ MOST_ROWS: Final = 2**31 - 1
 _KNOWN_TYPES: Final = "_cached_schema"
 """Where Connect's frames keep their types, so that nobody asks the server for them."""
 
-_SERIALIZED: Final = "_serialize_table"
 INLINE_BYTES: Final = 2**20
 """Rows of so many bytes are held in a plan of the embedded engine's. A plan that reads them five
 times holds them five times, and no plan above 128 MiB reaches the engine."""
@@ -44,7 +43,8 @@ def frame_from_rows(
     """
     types = _parsed(schema) if isinstance(schema, str) else schema
     wanted = to_arrow_schema(types)
-    cells = [_in_order(row, wanted.names) for row in rows]
+    names = wanted.names
+    cells = [_in_order(row, names) for row in rows]
     by_column = zip(*cells, strict=True) if cells else ([] for _ in wanted)
     columns = [pa.array(x, y.type) for x, y in zip(by_column, wanted, strict=True)]
     return frame_from_arrow(spark, pa.table(columns, schema=wanted), types)
@@ -129,16 +129,44 @@ def _held(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame 
     """A frame of the embedded engine's whose plan holds the rows; None where PySpark makes it.
 
     PySpark would ask the server for a dozen settings before, and write the rows down anew in each
-    plan that has them (measured: a twentieth of the time of `clwl explain`).
+    plan that has them. It would send their types along as JSON, which Sail tries to read as SQL
+    twice, wherever a plan has the rows; so they go in Sail's own types, and nothing is said.
     """
-    if not (is_embedded(spark) and table.num_rows) or "[ns" in str(table.schema.types):
+    if not is_embedded(spark) or "[ns" in str(table.schema.types):
         return None
     connect = importlib.import_module("pyspark.sql.connect")
-    rows = table.cast(to_arrow_schema(types))
-    relation = connect.plan.LocalRelation(rows, schema=types.json())
-    if hasattr(relation, _SERIALIZED):  # PySpark 4.0 has no such method
-        setattr(relation, _SERIALIZED, cache(getattr(relation, _SERIALIZED)))
+    relation = connect.plan.LocalRelation(table)
+    message = relation._create_proto_relation()  # noqa: SLF001
+
+    @cache
+    def plan(_client: object) -> object:
+        schema = pa.schema(map(_as_of_sail, to_arrow_schema(types)))
+        message.local_relation.data = _as_stream(table, schema)
+        return message
+
+    relation.plan = plan
     return cast(DataFrame, connect.dataframe.DataFrame(relation, spark))
+
+
+def _as_of_sail(field: pa.Field) -> pa.Field:
+    """A column whose lists call their elements as Sail's do; to Sail, others are other types."""
+    of = field.type
+    if pa.types.is_list(of):
+        return field.with_type(pa.list_(_as_of_sail(of.value_field).with_name("item")))
+    if pa.types.is_map(of):
+        return field.with_type(pa.map_(_as_of_sail(of.key_field), _as_of_sail(of.item_field)))
+    if pa.types.is_struct(of):
+        return field.with_type(pa.struct(map(_as_of_sail, of)))
+    return field
+
+
+def _as_stream(table: pa.Table, schema: pa.Schema) -> bytes:
+    """Rows as an Arrow stream of one batch, also where there are none: Sail takes its types."""
+    columns = [x.combine_chunks() for x in table.cast(schema).columns]
+    sink = pa.BufferOutputStream()
+    with pa.ipc.new_stream(sink, schema) as stream:
+        stream.write_batch(pa.record_batch(columns, schema=schema))
+    return bytes(sink.getvalue())
 
 
 def to_arrow(frame: DataFrame) -> pa.Table:
