@@ -5,6 +5,7 @@ What they are called is in `algorithm.ladder`.
 Source: SEMANTICS 4 (IBM's algorithm page for `v9`, Hughson's deck for `v7`).
 """
 
+from collections.abc import Sequence
 from functools import reduce
 from typing import Final
 
@@ -71,6 +72,11 @@ COMPARED: Final[dict[Rule, tuple[str, ...]]] = {
     keep_one_row_per_route: (c.CHANNEL_CLUSTER,),
 }
 """What rows of one choice are compared in by rules that need a window; alike in it, none loses."""
+WITHIN: Final[dict[Rule, tuple[str, ...]]] = {
+    keep_highest_netprty: (c.DEST_QMGR,),
+    keep_one_row_per_route: (c.DEST_QMGR, c.CHANNEL),
+}
+"""What rows have in common that a rule compares. Such small groups make the dearest windows."""
 
 
 def eliminate(
@@ -90,14 +96,24 @@ def eliminate(
         exit_function: the cluster workload exit: takes the rows in play, returns those it keeps.
     """
     exit_rule = () if exit_function is None else (keep_what_exit_keeps(exit_function),)
-    same = alike(candidates, sorted({x for names in COMPARED.values() for x in names}))
-    acting = [
-        x for x in AFTER_EXIT[algorithm] if x not in COMPARED or not same.issuperset(COMPARED[x])
-    ]
+    acting = _acting(AFTER_EXIT[algorithm], candidates)
     rules = (*BEFORE_EXIT[algorithm], *exit_rule, *acting)
     placed = _placed(candidates) if not COMPARED.keys().isdisjoint(acting) else candidates
     unmarked = placed.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
     return reduce(lambda frame, rule: frame.transform(rule), rules, unmarked)
+
+
+def _acting(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
+    """Those of the rules by which a candidate may lose."""
+    same = alike(candidates, sorted({x for names in COMPARED.values() for x in names}))
+
+    def is_idle(rule: Rule) -> bool:
+        names = COMPARED[rule]
+        if same.issuperset(names):
+            return True
+        return rule in WITHIN and alike(candidates, names, WITHIN[rule]).issuperset(names)
+
+    return [x for x in rules if x not in COMPARED or not is_idle(x)]
 
 
 def _placed(candidates: DataFrame) -> DataFrame:

@@ -1,10 +1,16 @@
 """Rules 5 and 7 to 11: put-disabled, suspended, and the status of channels."""
 
+from typing import Final
+
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.rules.marking import any_in_play, best_in_play, eliminate, lowest_in_play
+from clwl_spark.rules.marking import EXTREME, eliminate, with_extreme, with_extremes
 from clwl_spark.tables import columns as c
+
+_RESUMED: Final = 1
+_FORBIDS: Final = 2
+"""What a row says to rule 7; the greatest counts."""
 
 
 def keep_put_enabled(candidates: DataFrame) -> DataFrame:
@@ -23,7 +29,7 @@ def keep_resumed(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS 4, rule 7 and P8 (IBM's algorithm page, rule 7).
     """
-    return eliminate(candidates, _suspended_loses(), 7)
+    return _without_suspended(candidates, unless=F.lit(False))
 
 
 def keep_resumed_when_remote(candidates: DataFrame) -> DataFrame:
@@ -31,7 +37,7 @@ def keep_resumed_when_remote(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS R3 (Hughson's deck, rule 5 of the older algorithm).
     """
-    return eliminate(candidates, _suspended_loses() & ~any_in_play(F.col(c.IS_LOCAL)), 7)
+    return _without_suspended(candidates, unless=F.col(c.IS_LOCAL))
 
 
 def keep_best_status(candidates: DataFrame) -> DataFrame:
@@ -39,10 +45,15 @@ def keep_best_status(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS 4, rules 8-11 (IBM's algorithm page, rules 8-11).
     """
-    kept = lowest_in_play(F.col(c.STATUS_TIER))
-    return eliminate(candidates, F.col(c.STATUS_TIER) > kept, kept + 7)
+    compared, kept = with_extreme(candidates, F.min, F.col(c.STATUS_TIER)), F.col(EXTREME)
+    return eliminate(compared, F.col(c.STATUS_TIER) > kept, kept + 7).drop(EXTREME)
 
 
-def _suspended_loses() -> Column:
-    several = best_in_play(F.col(c.DEST_QMGR)) != lowest_in_play(F.col(c.DEST_QMGR))
-    return F.col(c.SUSPENDED) & several & any_in_play(~F.col(c.SUSPENDED))
+def _without_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
+    """Rule 7, in the choices that have no row in play for which `unless` holds."""
+    says = F.when(unless, _FORBIDS).when(~F.col(c.SUSPENDED), _RESUMED)
+    qmgr = F.col(c.DEST_QMGR)
+    wanted = {EXTREME: (F.max, says), "first_qmgr": (F.min, qmgr), "last_qmgr": (F.max, qmgr)}
+    several = F.col("first_qmgr") != F.col("last_qmgr")
+    losing = F.col(c.SUSPENDED) & several & (F.col(EXTREME) == _RESUMED)
+    return eliminate(with_extremes(candidates, wanted), losing, 7).drop(*wanted)

@@ -3,7 +3,7 @@
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.rules.marking import any_in_play, eliminate, remote
+from clwl_spark.rules.marking import EXTREME, eliminate, remote, with_extreme
 from clwl_spark.tables import columns as c
 
 
@@ -15,4 +15,5 @@ def keep_local_queue(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS 4, rule 6 and P7 (IBM's algorithm page, rule 6).
     """
-    return eliminate(candidates, remote() & any_in_play(F.col(c.USES_LOCAL)), 6)
+    compared = with_extreme(candidates, F.max, F.col(c.USES_LOCAL))
+    return eliminate(compared, remote() & F.col(EXTREME), 6).drop(EXTREME)

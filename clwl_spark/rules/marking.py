@@ -3,7 +3,7 @@
 All rules share the partition (plan_id, choice), so the whole ladder costs one exchange.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from pyspark.sql import Column, DataFrame, Window
@@ -12,6 +12,8 @@ from pyspark.sql import functions as F
 from clwl_spark.tables import columns as c
 
 Rule = Callable[[DataFrame], DataFrame]
+Extreme = Callable[[str], Column]
+"""`F.max` or `F.min`."""
 
 CHOICE_KEY: Final = (c.PLAN_ID, c.CHOICE)
 EXTREME: Final = "extreme_in_play"
@@ -28,38 +30,28 @@ def remote() -> Column:
     return ~F.col(c.IS_LOCAL)
 
 
-def best_in_play(value: Column) -> Column:
-    """The greatest `value` over the rows of the same choice that are in play."""
-    return F.max(F.when(in_play(), value)).over(Window.partitionBy(*CHOICE_KEY))
-
-
-def lowest_in_play(value: Column) -> Column:
-    """The least `value` over the rows of the same choice that are in play."""
-    return F.min(F.when(in_play(), value)).over(Window.partitionBy(*CHOICE_KEY))
-
-
-def any_in_play(flag: Column) -> Column:
-    """True where `flag` holds for some row of the same choice that is in play."""
-    return F.coalesce(best_in_play(flag), F.lit(False))
-
-
-def with_extreme(
-    candidates: DataFrame, extreme: Callable[[str], Column], value: Column, *within: str
+def with_extremes(
+    candidates: DataFrame, wanted: Mapping[str, tuple[Extreme, Column]], *within: str
 ) -> DataFrame:
-    """Add the column `EXTREME`: of the rows in play, the greatest value or the least.
+    """Add columns by one window: of the rows in play, the greatest value or the least.
 
-    The value is a column before the window is: Sail would work it out for each group by itself.
+    A value is a column before the window is: Sail would work it out for each group by itself.
 
     Args:
         candidates: rows with `eliminated_by`.
-        extreme: `F.max` or `F.min`.
-        value: what is compared.
+        wanted: by the name of the column, which extreme and of what; null where no row is in play.
         within: columns in which the rows of a choice agree that are compared with one another.
 
     Grain: one row per candidate, before and after.
     """
-    held = candidates.withColumn(EXTREME, F.when(in_play(), value))
-    return held.withColumn(EXTREME, extreme(EXTREME).over(Window.partitionBy(*CHOICE_KEY, *within)))
+    window = Window.partitionBy(*CHOICE_KEY, *within)
+    held = candidates.withColumns({x: F.when(in_play(), value) for x, (_, value) in wanted.items()})
+    return held.withColumns({x: extreme(x).over(window) for x, (extreme, _) in wanted.items()})
+
+
+def with_extreme(candidates: DataFrame, extreme: Extreme, value: Column, *within: str) -> DataFrame:
+    """`with_extremes` of one value, as the column `EXTREME`."""
+    return with_extremes(candidates, {EXTREME: (extreme, value)}, *within)
 
 
 def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> DataFrame:
@@ -79,7 +71,7 @@ def eliminate_below_best(
 
     In each rule the rows of the greatest value in play stay, so of rules that follow one another
     the greatest of both values, compared in order, is what stays: as digits of one number, a window
-    serves them both (seven windows for the ladder instead of nine).
+    serves them both.
 
     Args:
         candidates: rows with `eliminated_by`.

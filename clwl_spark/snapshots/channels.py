@@ -20,6 +20,7 @@ from clwl_spark.snapshots.views import (
     others_rows,
     own_rows,
 )
+from clwl_spark.spark.materialize import alike
 from clwl_spark.tables import columns as c
 
 _CHANNEL_COLUMNS: Final = (
@@ -48,7 +49,7 @@ def channels_in_view(
     """
     looking, also = _looking(known, (CHANNELS_SEEN_BY,), ends)
     others = others_rows(looking, topology.cluster_channels, CHANNELS_SEEN_BY, also)
-    return _in_view(others, _own_channels(known, topology, ends), _CHANNEL_COLUMNS)
+    return _in_view(others, _own_channels(known, topology, ends), _CHANNEL_COLUMNS, topology)
 
 
 def channels_asked(
@@ -67,7 +68,7 @@ def channels_asked(
     looking, also = _looking(known, sight, ends)
     others = others_asked(looking, topology.cluster_channels, sight, (c.QMGR, also))
     mine = _own_channels(known, topology, ends).withColumn(c.FIRST_OPEN, F.lit(False))
-    return _in_view(others, mine, (*_CHANNEL_COLUMNS, c.FIRST_OPEN))
+    return _in_view(others, mine, (*_CHANNEL_COLUMNS, c.FIRST_OPEN), topology)
 
 
 def _looking(
@@ -88,15 +89,16 @@ def _own_channels(known: DataFrame, topology: Topology, ends: DataFrame | None) 
     return mine if ends is None else mine.join(ends, [*VIEW_KEY, c.QMGR], "left_semi")
 
 
-def _in_view(others: DataFrame, mine: DataFrame, columns: Sequence[str]) -> DataFrame:
+def _in_view(
+    others: DataFrame, mine: DataFrame, columns: Sequence[str], topology: Topology
+) -> DataFrame:
     """Channels of others and own ones together; one that is suspended suspends all (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
+    together = others.select(*names).union(mine.select(*names))
+    if alike(topology.cluster_channels, [c.SUSPENDED], [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]):
+        return together
     of_cluster = Window.partitionBy(*VIEW_KEY, c.QMGR, c.CLUSTER)
-    return (
-        others.select(*names)
-        .unionByName(mine.select(*names))
-        .withColumn(c.SUSPENDED, F.max(c.SUSPENDED).over(of_cluster))
-    )
+    return together.withColumn(c.SUSPENDED, F.max(c.SUSPENDED).over(of_cluster))
 
 
 def with_channel_status(

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyarrow.dataset import Dataset, dataset
 from pyspark import SparkContext, StorageLevel
 from pyspark.sql import DataFrame, SparkSession
@@ -254,19 +255,28 @@ def is_seen_to_differ(frame: DataFrame, names: Sequence[str]) -> bool:
     return bool(rows.group_by([*names]).aggregate([]).num_rows == rows.num_rows)
 
 
-def alike(frame: DataFrame, names: Sequence[str]) -> frozenset[str]:
+def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) -> frozenset[str]:
     """Columns in which all rows are alike, of a frame whose rows are kept; of another, none.
 
     It may leave out a column that has nothing but nulls.
+
+    Args:
+        frame: the rows.
+        names: of the columns that are asked about.
+        within: other columns; only rows that agree in these are held against one another.
     """
     rows = rows_at_hand(frame)
     if rows is not None:
-        return frozenset(x for x in names if len(rows[x].unique()) <= 1)
+        asked = [(x, "count_distinct", pc.CountOptions("all")) for x in names]
+        counts = rows.group_by([*within], use_threads=False).aggregate(asked)
+        most = {x: pc.max(counts[f"{x}_count_distinct"]).as_py() or 0 for x in names}
+        return frozenset(x for x in names if most[x] <= 1)
     if _IS_KEPT not in vars(frame):
         return frozenset()
     all_rows = F.count(F.lit(1))
-    same = [(F.min(x) == F.max(x)) & (F.count(x) == all_rows) for x in names]
-    (found,) = frame.agg(*(x.alias(name) for x, name in zip(same, names, strict=True))).collect()
+    same = (((F.min(x) == F.max(x)) & (F.count(x) == all_rows)).alias(x) for x in names)
+    groups = frame.groupBy(*within).agg(*same)
+    (found,) = groups.agg(*(F.min(x).alias(x) for x in names)).collect()
     return frozenset(x for x in names if found[x])
 
 

@@ -152,16 +152,25 @@ def test_rules_that_have_nothing_to_compare_are_left_out(
         assert [found[str(x)] for x in range(len(rows))] == numbers, name
 
 
+IN_ANOTHER_CLUSTER = {"instance_cluster": "K2", "channel_cluster": "K2"}
+
+
 @pytest.mark.parametrize("algorithm", list(Algorithm))
-def test_where_all_are_alike_no_rule_needs_a_window(
-    spark: SparkSession, algorithm: Algorithm, capsys: pytest.CaptureFixture[str]
-) -> None:
-    rows = [dest("A"), dest("B")], [dest("A", netprty=1), dest("B")]
-    for of in rows:
-        eliminate(checkpoint(candidates(spark, *of)), algorithm).explain()
-    alike, other = capsys.readouterr().out.split("Physical Plan")[1:]
-    assert "Window" not in alike
-    assert other.count("WindowAggExec") == 1
+@pytest.mark.parametrize(
+    ("other", "windows"),
+    [
+        (dest("B"), 0),
+        (dest("B", netprty=1), 0),
+        (dest("A", channel="TO.A.2", netprty=1), 1),
+        (dest("A", channel="TO.A.2", **IN_ANOTHER_CLUSTER), 0),
+        (dest("A", **IN_ANOTHER_CLUSTER), 1),
+    ],
+)
+def test_a_rule_needs_a_window_only_where_rows_that_it_compares_differ(
+    spark, algorithm, other, windows, capsys
+):
+    eliminate(checkpoint(candidates(spark, dest("A"), other)), algorithm).explain()
+    assert capsys.readouterr().out.count("WindowAggExec") == windows
 
 
 @pytest.mark.spark

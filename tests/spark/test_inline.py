@@ -3,6 +3,7 @@
 from functools import reduce
 
 import pyarrow as pa
+import pytest
 
 from clwl_spark.spark.frames import INLINE_BYTES, frame_from_arrow
 from clwl_spark.spark.materialize import alike, checkpoint, inline
@@ -31,3 +32,32 @@ def test_columns_are_alike_in_rows_that_are_kept(spark):
     assert alike(inline(frame), [*rows]) == {"a", "d", "e"}
     assert {"a", "e"} <= alike(checkpoint(frame), [*rows]) <= {"a", "d", "e"}
     assert alike(spark.range(1), ["id"]) == frozenset()
+
+
+@pytest.mark.parametrize("keep", [inline, checkpoint])
+def test_columns_are_alike_within_groups(spark, keep):
+    rows = {"of": [1, 1, 2], "a": [5, 5, 6], "b": [5, 6, 6], "c": ["x", None, "x"]}
+    kept = keep(frame_from_arrow(spark, pa.table(rows)))
+    assert alike(kept, ["a", "b", "c"], ["of"]) == {"a"}
+    assert not alike(kept, ["a", "b", "c"])
+
+
+@pytest.mark.parametrize("rows", [0, 2])
+def test_held_rows_are_of_the_types_that_the_engine_makes(spark, rows):
+    made = spark.range(rows).selectExpr(
+        "array(id) AS many",
+        "map('a', array(id)) AS by_name",
+        "struct(id, array(struct(id)) AS parts) AS whole",
+        "timestamp_micros(id) AS at",
+    )
+    held = inline(made)
+    assert held.select("*").dtypes == made.dtypes
+    assert held.union(made).orderBy("at").collect() == made.union(made).orderBy("at").collect()
+    assert held.join(made, ["many", "at"]).count() == rows
+
+
+@pytest.mark.parametrize("rows", [0, 2])
+def test_a_plan_has_no_types_for_the_engine_to_parse(spark, rows):
+    relation = inline(spark.range(rows))._plan.plan(spark.client).local_relation
+    assert relation.data
+    assert not relation.schema
