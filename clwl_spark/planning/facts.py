@@ -3,10 +3,10 @@
 Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from pydantic_core import from_json
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -181,6 +181,6 @@ def read_document(document: str | None) -> dict[str, Any]:
 
     PLANS and ROUTES are there always, with all their columns.
     """
-    found: dict[str, Any] = json.loads(document) if document else {}
+    found: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
     return found | {x: found.get(x) or {name: [] for name in of} for x, of in columns.items()}

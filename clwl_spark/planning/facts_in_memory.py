@@ -6,7 +6,6 @@ Tables of a folder of this machine are read so in a fraction of the time: 9 mill
 Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import accumulate, pairwise
@@ -15,6 +14,7 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import dataset as ds
+from pydantic_core import to_json
 
 from clwl_spark.mq.vocabulary import ChannelType, Usage
 from clwl_spark.planning.facts import (
@@ -69,7 +69,7 @@ def facts_in_memory(
     steps_of = {} if steps is None else _by_qmgr(steps, STEP_COLUMNS)
     routes_of = _by_qmgr(routes, ROUTE_COLUMNS)
     documents = {
-        qmgr: json.dumps(
+        qmgr: to_json(
             {
                 PLANS: of_qmgr,
                 ROUTES: routes_of.get(qmgr),

@@ -226,6 +226,9 @@ def _server_settings(scratch: Path, most_bytes: int) -> dict[str, str]:
         "RUST_LOG": os.environ.get("RUST_LOG", "off"),
         "SAIL_EXECUTION__CHECKPOINT__PATH": str(checkpoints),
         "SAIL_EXECUTION__DEFAULT_PARALLELISM": str(max(_PARTITIONS, os.cpu_count() or 1)),
+        # The only files that Sail writes are the session's own, read at once and whole.
+        "SAIL_PARQUET__COMPRESSION": "snappy",
+        "SAIL_PARQUET__STATISTICS_ENABLED": "chunk",
         # Who can spill has a share of its own: where the first took all, a later sort failed.
         "SAIL_RUNTIME__MEMORY_POOL__TYPE": "fair",
         "SAIL_RUNTIME__MEMORY_POOL__FAIR__MAX_SIZE": str(most_bytes),

@@ -251,6 +251,7 @@ def message_blocks(
     code_of_word, names = pd.factorize(np.array(of_word, dtype=object))
     codes = code_of_word.astype(np.int32)[qmgrs.indices.to_numpy()]
     order = _order(codes, table)
+    table = table.select([*_KEY_COLUMNS, *payload])
     if order is not None:
         table, codes = table.take(pa.array(order)), codes[order]
     starts = [0, *(np.nonzero(np.diff(codes))[0] + 1).tolist(), len(codes)]

@@ -86,6 +86,7 @@ class Pieces:
         if block[0] == block[-1] and bool(np.all(block == block[0])):
             self._of_block.setdefault(int(block[0]), []).append((*outcomes, code))
             return
+        self._answers.learn(pd.unique(code))  # in one go for all its blocks
         by_block = np.argsort(block, kind="stable")
         ends = np.nonzero(np.diff(block[by_block]))[0] + 1
         for part in np.split(by_block, ends):

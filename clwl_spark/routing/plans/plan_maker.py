@@ -159,8 +159,9 @@ class PlanMaker:
 
     def _append(self, table: str, frame: DataFrame) -> None:
         """Append rows that are worked out; without Spark, where they fit in memory."""
-        is_unknown = self._lake.is_here and rows_at_hand(frame) is None
-        self._lake.append(table, frame, None, frame.count() if is_unknown else None)
+        lake = self._lake
+        is_unknown = lake.is_here and not lake.is_embedded and rows_at_hand(frame) is None
+        lake.append(table, frame, None, frame.count() if is_unknown else None)
 
     def topology(self, snapshot_ids: Sequence[str]) -> Topology:
         """The topology of these snapshots, read once per run; it is small beside messages.

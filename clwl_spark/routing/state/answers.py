@@ -228,21 +228,22 @@ class Answers:
 
     def said(self, codes: NDArray[np.int64]) -> CodedAnswers:
         """The answers of distinct codes: all that are known, where these are most of them."""
-        rows = self._rows.of(codes).astype(np.int32)
-        new = codes[rows >= self._known.num_rows]
-        self._learn(np.sort(new))
+        rows = self.learn(codes)
         if self._known.num_rows <= _MOST * len(codes):
             self._all = self._all or _coded(self._known, rows)
             return replace(self._all, row=rows)
         table = _compact(self._known.take(pa.array(rows)))
         return _coded(table, np.arange(len(codes), dtype=np.int32))
 
-    def _learn(self, new: NDArray[np.int64]) -> None:
-        """Work out the answers of codes that were not met before."""
+    def learn(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
+        """(codes,) the row of each distinct code's answer; those not met before are worked out."""
+        rows = self._rows.of(codes).astype(np.int32)
+        new = np.sort(codes[rows >= self._known.num_rows])
         if len(new):
             tables = pa.concat_tables([self._known, self._named.answers(new)])
             self._known = tables.unify_dictionaries().combine_chunks()
             self._all = None
+        return rows
 
 
 def with_words(answers: pa.Table) -> pa.Table:
@@ -258,7 +259,14 @@ def _coded(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
 
 def _compact(answers: pa.Table) -> pa.Table:
     """Answers whose dictionaries have no more words than they need."""
-    return _encoded(with_words(answers))
+    columns = [_used(x.combine_chunks()) if x.type == _WORDS else x for x in answers.columns]
+    return pa.table(columns, schema=answers.schema)
+
+
+def _used(words: pa.DictionaryArray) -> pa.DictionaryArray:
+    """The same words, by a dictionary that has no others."""
+    used = words.indices.dictionary_encode()
+    return pa.DictionaryArray.from_arrays(used.indices, words.dictionary.take(used.dictionary))
 
 
 def _encoded(rows: pa.Table) -> pa.Table:

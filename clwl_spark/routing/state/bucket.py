@@ -178,7 +178,7 @@ class _Batch:
         self._remember()
         history = [history_table(*x) for x in self.chosen.items()]
         if history:
-            rows = pa.concat_tables(history)
+            rows = pa.concat_tables(history).combine_chunks()
             figures = json.dumps({CHANNELS: rows.num_rows})
             yield RoutedBlock(KIND_HISTORY, data=to_ipc(rows), figures=figures)
 
