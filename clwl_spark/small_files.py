@@ -16,7 +16,7 @@ _NO_FILE: Final = (errno.EINVAL, errno.EISDIR)
 
 
 def read_small_text(path: Path, longest: int = LONGEST) -> str:
-    """A text in UTF-8.
+    """A text in UTF-8, without the byte order mark that editors of Windows begin it with.
 
     Raises:
         OSError: it cannot be read, is no regular file, or is longer than so many bytes.
@@ -28,7 +28,7 @@ def read_small_text(path: Path, longest: int = LONGEST) -> str:
         data = file.read(longest + 1)
     if len(data) > longest:
         raise OSError(errno.EFBIG, f"longer than {longest:,} bytes")
-    return data.decode("utf-8")
+    return data.decode("utf-8-sig")
 
 
 def read_toml(path: Path) -> tuple[dict[str, Any], str]:

@@ -33,6 +33,11 @@ def test_a_link_is_followed_but_not_to_a_pipe(file, tmp_path):
         read_small_text(file)
 
 
+def test_a_byte_order_mark_is_no_part_of_the_text(file):
+    file.write_text("a = 1", "utf-8-sig")
+    assert read_toml(file) == ({"a": 1}, "a = 1")
+
+
 def test_an_empty_file_has_no_values(file):
     file.touch()
     assert read_toml(file) == ({}, "")

@@ -15,6 +15,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationEr
 from clwl_spark.checks.quality.positions import Document, Place, read_yaml
 from clwl_spark.checks.quality.results import Scope, Severity
 from clwl_spark.errors import SettingsError, did_you_mean
+from clwl_spark.small_files import read_small_text
 from clwl_spark.tables import TABLES
 
 OWN_VIEWS: Final[dict[str, tuple[str, ...]]] = {
@@ -177,7 +178,7 @@ def _files(paths: Iterable[Path]) -> list[Path]:
 
 def _read(path: Path) -> Document:
     try:
-        return read_yaml(path.read_text(encoding="utf-8"), str(path))
+        return read_yaml(read_small_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
         raise SettingsError(f"{path}: cannot be read: {error}") from error
 

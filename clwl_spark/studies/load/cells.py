@@ -36,6 +36,13 @@ _TRUE: Final = frozenset({"true", "yes", "y", "1", "persistent", "mqper_persiste
 _FALSE: Final = frozenset({"false", "no", "n", "0", "not persistent", "mqper_not_persistent"})
 _MUST: Final = {c.QMGR: "no queue manager", c.PUT_TIME: "no put_time", c.OBJECT_NAME: "no object"}
 _NUMBER: Final = re.compile(r"^\d{9,17}(\.\d+)?$")
+_THOUSANDS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:[.,'\s]\d{3})+")
+"""Refused: 25,000 and 25.000 are 25 in one country, and 25000 in another."""
+_DATES: Final = {
+    r"^(\d{4})/(\d\d)/(\d\d)\b": r"\1-\2-\3",
+    r"^(\d\d)\.(\d\d)\.(\d{4})\b": r"\3-\2-\1",
+}
+"""Spellings of a day that mean one thing, and ISO 8601's; 01/02/2026 is none of them."""
 _LEAST: Final = 10**8
 _SECONDS: Final = 10**11
 _MILLIS: Final = 10**14
@@ -145,7 +152,9 @@ def _column(name: str, cells: pa.Array, kind: pa.DataType, how: Reading, wrong: 
     shown = cells
     wrong.note(
         lost.to_numpy(zero_copy_only=False),
-        lambda at: f"{name} {shown[at].as_py()!r} {_NO[_kind(kind)]}{_hint(name, how)}",
+        lambda at: (
+            f"{name} {shown[at].as_py()!r} {_NO[_kind(kind)]}{_hint(shown[at].as_py(), kind, how)}"
+        ),
     )
     return found
 
@@ -166,9 +175,17 @@ def _kind(kind: pa.DataType) -> str:
     return "flag" if pa.types.is_boolean(kind) else "number"
 
 
-def _hint(name: str, how: Reading) -> str:
-    is_moment = name == c.PUT_TIME
-    return ", or has no time zone: give --time-zone" if is_moment and how.zone is None else ""
+def _hint(cell: object, kind: pa.DataType, how: Reading) -> str:
+    """What to do about a cell that cannot be read as its type."""
+    if pa.types.is_timestamp(kind):
+        or_zone = ", or has no time zone: give --time-zone" if how.zone is None else ""
+        return f" like 2026-09-14 08:00:00{or_zone}"
+    is_grouped = pa.types.is_integer(kind) and _has_thousands(cell)
+    return ": write it without separators of thousands, and without decimals" if is_grouped else ""
+
+
+def _has_thousands(cell: object) -> bool:
+    return isinstance(cell, str) and bool(_THOUSANDS.fullmatch(cell.strip().strip('="')))
 
 
 def _plain(cells: pa.Array) -> pa.Array:
@@ -282,7 +299,7 @@ def _whole(value: object, kind: pa.DataType) -> int | None:
     text = str(value).strip().strip('="')
     found = re.fullmatch(r"([+-]?\d+)(?:[.,]0*)?", text)
     most = 2 ** (kind.bit_width - 1)
-    number = int(found[1]) if found else most
+    number = int(found[1]) if found and not _has_thousands(value) else most
     return number if -most <= number < most else None
 
 
@@ -306,6 +323,10 @@ def _told_moments(texts: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     texts = pc.replace_substring(texts, ",", ".")
     zoned = pc.match_substring_regex(texts, _ZONED.pattern)
     found = in_type(texts, _MOMENT)[0]
+    if found.null_count > texts.null_count:
+        for spelled, as_iso in _DATES.items():
+            texts = pc.replace_substring_regex(texts, spelled, as_iso)
+        found = in_type(texts, _MOMENT)[0]
     if pc.any(pc.fill_null(pc.match_substring_regex(texts, _NUMBER.pattern), False)).as_py():
         return _with_numbers(texts, found, zone)
     if pc.all(pc.fill_null(zoned, True)).as_py():

@@ -4,10 +4,7 @@ Cells of texts stay texts; what they mean is found out column by column (`cells`
 """
 
 import codecs
-import csv
-import io
 import json
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from math import isnan
@@ -23,6 +20,7 @@ import pyarrow.parquet as pq
 from clwl_spark.errors import InputError
 from clwl_spark.mq.read import marked
 from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.studies.load.header import Header, header_of
 from clwl_spark.studies.load.lines import Longs, lines_of_csv, lines_of_json
 from clwl_spark.studies.load.spool import spooled
 from clwl_spark.tables.cells import with_readable_texts
@@ -31,9 +29,6 @@ PARQUET: Final = b"PAR1"
 ARROW: Final = b"ARROW1"
 _BEGINNING: Final = 4 << 10
 _BLOCK: Final = 8 << 20
-_SEPARATORS: Final = ",;\t|"
-_BLANK_LINES: Final = re.compile(rb"\A(?:[ \t\r]*\n)+")
-_LINE_END: Final = re.compile(rb"\r\n?|\n")
 
 
 class UnreadableFileError(InputError):
@@ -74,7 +69,7 @@ def read_table(data: bytes, head: bytes | None = None, first_line: int = 1) -> F
 
     Args:
         data: the file's bytes, or those that it grew by.
-        head: of a file that grew, its first line, which names the fields.
+        head: of a file that grew, the line that names the fields.
         first_line: the line that `data` begins with.
 
     Raises:
@@ -135,7 +130,7 @@ def read_rest(data: bytes, start: int, line: int) -> Found:
     mark = "\ufeff".encode(codec) if codec else b""
     rest = plain_text(mark + data[start:])
     loaded = plain_text(data[:start])
-    head = _BLANK_LINES.sub(b"", loaded, 1).split(b"\n", 1)[0] + b"\n"
+    head = header_of(loaded).text.encode() + b"\n"
     cut, refused = b"", []
     if not loaded.endswith(b"\n"):
         cut, _, rest = rest.partition(b"\n")
@@ -185,7 +180,9 @@ def _csv(text: bytes, head: bytes | None, first_line: int) -> Found:
         refused.append(Refused(row.number or 1, row.text[:SHOWN_TEXT], why))
         return "skip"
 
-    names = _names(text)
+    header = header_of(text)
+    text, first_line = text[header.start :], first_line + header.lines_above
+    names = _names(header)
     kinds = dict.fromkeys(names, pa.string())
     try:
         with pa.csv.open_csv(
@@ -194,7 +191,7 @@ def _csv(text: bytes, head: bytes | None, first_line: int) -> Found:
                 use_threads=False, column_names=names, skip_rows=1, block_size=_BLOCK
             ),
             parse_options=pa.csv.ParseOptions(
-                delimiter=_separator(text), invalid_row_handler=refuse, newlines_in_values=True
+                delimiter=header.separator, invalid_row_handler=refuse, newlines_in_values=True
             ),
             convert_options=pa.csv.ConvertOptions(
                 column_types=kinds,
@@ -206,7 +203,7 @@ def _csv(text: bytes, head: bytes | None, first_line: int) -> Found:
             rows = spooled(reader.schema, (pa.Table.from_batches([x]) for x in reader))
     except pa.ArrowInvalid as error:
         raise UnreadableFileError(f"it is no table ({error})") from error
-    lines = lines_of_csv(text, _separator(text), 1 + rows.num_rows + len(refused)) + first_line - 1
+    lines = lines_of_csv(text, header.separator, 1 + rows.num_rows + len(refused)) + first_line - 1
     numbers = [x.line - 1 for x in refused]
     refused = [replace(x, line=int(lines[x.line - 1])) for x in refused]
     return _with_lines(rows, np.delete(lines, [0, *numbers]), refused)
@@ -220,25 +217,10 @@ def _with_lines(rows: pa.Table, lines: Longs, refused: Sequence[Refused] = ()) -
     return Found(rows, first, [*refused])
 
 
-def _separator(text: bytes) -> str:
-    """The separator that the first line has most of."""
-    first = _first_line(text)
-    return max(_SEPARATORS, key=first.count)
-
-
-def _first_line(text: bytes) -> str:
-    end = _LINE_END.search(text)
-    return text[: end.start() if end else len(text)].decode(errors="replace")
-
-
-def _names(text: bytes) -> list[str]:
-    """The fields of the first line, each once."""
-    first = _first_line(text)
-    try:
-        names = next(csv.reader(io.StringIO(first), delimiter=_separator(text)), [])
-    except csv.Error as error:
-        raise UnreadableFileError(f"its first line names no fields ({error})") from error
-    if len(names) < 2 and "," not in first:  # noqa: PLR2004  (a line of prose is no table)
+def _names(header: Header) -> list[str]:
+    """The fields, each once."""
+    names = header.cells
+    if len(names) < 2:  # noqa: PLR2004  (a line of prose is no table)
         raise UnreadableFileError("its first line names no fields")
     seen: dict[str, int] = {}
     for name in names:

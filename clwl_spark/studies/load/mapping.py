@@ -16,6 +16,8 @@ from clwl_spark.tables import columns as c
 
 Mapped = dict[str, str]
 """Column of `messages` -> field of the file."""
+NEEDED: Final = (c.PUT_TIME, c.OBJECT_NAME)
+"""The columns that no table of puts is without."""
 
 _OTHER_NAMES: Final[Mapping[str, tuple[str, ...]]] = {
     c.QMGR: ("queue manager", "queue manager name", "queuemgr", "qmgr name", "qm"),

@@ -30,7 +30,7 @@ from clwl_spark.studies.load.files import (
 )
 from clwl_spark.studies.load.known import Known, Part
 from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
-from clwl_spark.studies.load.mapping import Mapped, mapped
+from clwl_spark.studies.load.mapping import NEEDED, Mapped, mapped
 from clwl_spark.studies.load.parts import (
     HEAD_BYTES,
     FilePart,
@@ -45,8 +45,6 @@ from clwl_spark.studies.load.span_tables import is_of_spans, text_of_spans
 from clwl_spark.studies.load.spool import Spool, ranges
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-
-_MUST: Final = (c.PUT_TIME, c.OBJECT_NAME)
 
 
 def file_of(place: int, path: Path, known: Known, options: LoadOptions) -> LoadFile | None:
@@ -229,7 +227,7 @@ def _require(found: Mapped, fields: Sequence[str], how: Reading) -> None:
     Raises:
         UnreadableFileError: it does; the sentence says what can be done.
     """
-    columns = [x for x in _MUST if x not in found]
+    columns = [x for x in NEEDED if x not in found]
     if c.QMGR not in found and how.observer is None:
         columns.insert(0, c.QMGR)
     if not columns:
