@@ -72,6 +72,14 @@ def test_a_whole_file_gives_rows_and_no_rejects(name):
     assert not found.rejects or name in PARTLY
 
 
+@pytest.mark.parametrize("name", TEXTS)
+def test_lines_that_a_terminal_has_padded_give_the_same_rows(name):
+    padded, rows = read(TEXTS[name].replace("\n", "   \n").encode())
+    plain, expected = read(TEXTS[name].encode())
+    assert rows == expected
+    assert [x.reason for x in padded.rejects] == [x.reason for x in plain.rejects]
+
+
 @pytest.mark.parametrize("name", SAMPLES)
 @settings(max_examples=20, deadline=None)
 @given(st.floats(0, 1), st.floats(0, 1))

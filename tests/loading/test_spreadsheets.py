@@ -6,6 +6,7 @@ from decimal import Decimal
 import pyarrow as pa
 import pytest
 from loading.loading_laws import read
+from loading.reader_samples import TEXTS
 
 from clwl_spark.studies.load.cells import Reading, messages_of
 from clwl_spark.studies.load.header import header_of
@@ -73,3 +74,10 @@ def test_such_a_file_may_grow(above):
 
 def test_a_row_whose_cells_read_like_names_is_no_header():
     assert header_of(b"Art,Ziel,Wann\nQUEUE,TIME,2026-09-14\n").cells == ["Art", "Ziel", "Wann"]
+
+
+def test_counts_of_smf_that_were_saved_anew_are_not_advised_to_be_mapped_as_puts():
+    text = next(x for x in TEXTS.values() if x.startswith("Date,"))
+    (reject,) = read(text.replace(",", ";").encode())[0].rejects
+    assert "mqsmfcsv" in reject.reason
+    assert "--map" not in reject.reason

@@ -54,7 +54,7 @@ def _document(record: str) -> dict[str, Any]:
     data: dict[str, Any] = {}
     trace: list[dict[str, Any]] = []
     into, name = data, ""
-    for line in record.splitlines():
+    for line in map(str.rstrip, record.splitlines()):
         if hexes := _BYTES.fullmatch(line):
             into[name] = f"{into.get(name) or ''}{hexes[1].replace(' ', '')}"
         elif terse := _TERSE.fullmatch(line):

@@ -46,6 +46,8 @@ from clwl_spark.studies.load.spool import Spool, ranges
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 
+_OF_SMF: Final = frozenset({"date", "time", "lpar", "qmgr"})
+
 
 def file_of(place: int, path: Path, known: Known, options: LoadOptions) -> LoadFile | None:
     """What is new in a file; None = nothing.
@@ -232,6 +234,11 @@ def _require(found: Mapped, fields: Sequence[str], how: Reading) -> None:
         columns.insert(0, c.QMGR)
     if not columns:
         return
+    if _OF_SMF.issubset(x.lower() for x in fields):  # by --map, each count would be a put
+        raise UnreadableFileError(
+            "it has the fields of SMF records, but not as mqsmfcsv writes them: give that file, "
+            "not what a spreadsheet has saved of it"
+        )
     named = ", ".join(fields[:12])
     ways = [f"--map {x}=FIELD" for x in columns if x != c.QMGR]
     ways += ["--observer QM"] if c.QMGR in columns else []

@@ -69,10 +69,10 @@ class Series:
 
     def _part(self, per: str, index: int) -> int | None:
         """Number of the open or group that the message belongs to; None where there are none."""
-        return self.number * 1_000_000 + index // self._number(per) if self.words.get(per) else None
+        return self.number * 1_000_000 + index // self._number(per) if self._word(per) else None
 
     def _word(self, name: str) -> str:
-        return self.words.get(name) or ""
+        return (self.words.get(name) or "").strip()
 
     def _number(self, name: str) -> int:
         word = self._word(name)
