@@ -135,6 +135,9 @@ def _held(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame 
     if not is_embedded(spark) or "[ns" in str(table.schema.types):
         return None
     connect = importlib.import_module("pyspark.sql.connect")
+    if not table.num_rows:  # no batch tells the types: in one without rows, Sail divides by zero
+        empty = connect.plan.LocalRelation(None, schema=types.json())
+        return cast(DataFrame, connect.dataframe.DataFrame(empty, spark))
     relation = connect.plan.LocalRelation(table)
     message = relation._create_proto_relation()  # noqa: SLF001
 
@@ -161,7 +164,7 @@ def _as_of_sail(field: pa.Field) -> pa.Field:
 
 
 def _as_stream(table: pa.Table, schema: pa.Schema) -> bytes:
-    """Rows as an Arrow stream of one batch, also where there are none: Sail takes its types."""
+    """Rows as an Arrow stream of one batch, in these types."""
     columns = [x.combine_chunks() for x in table.cast(schema).columns]
     sink = pa.BufferOutputStream()
     with pa.ipc.new_stream(sink, schema) as stream:

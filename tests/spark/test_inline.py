@@ -56,8 +56,11 @@ def test_held_rows_are_of_the_types_that_the_engine_makes(spark, rows):
     assert held.join(made, ["many", "at"]).count() == rows
 
 
-@pytest.mark.parametrize("rows", [0, 2])
-def test_a_plan_has_no_types_for_the_engine_to_parse(spark, rows):
-    relation = inline(spark.range(rows))._plan.plan(spark.client).local_relation
+def test_nothing_is_worked_out_of_no_rows(spark):
+    assert inline(spark.range(0)).selectExpr("id / nullif(id, 0e0)").collect() == []
+
+
+def test_a_plan_has_no_types_for_the_engine_to_parse(spark):
+    relation = inline(spark.range(2))._plan.plan(spark.client).local_relation
     assert relation.data
     assert not relation.schema
