@@ -28,7 +28,7 @@ from clwl_spark.snapshots.views import (
     own_rows,
 )
 from clwl_spark.spark.frames import known_to_have
-from clwl_spark.spark.materialize import Materialize, mapped
+from clwl_spark.spark.materialize import Materialize, is_seen_to_differ, mapped
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.arrow import from_arrow_schema
 
@@ -122,6 +122,9 @@ def own_definitions(known: DataFrame, topology: Topology) -> DataFrame:
         known.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
     attributes = [x for x in (*DEFINITION, c.CLCHNAME) if x != "shared"]
+    if is_seen_to_differ(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
+        shared = in_clusters(c.CLUSTER).alias("shared")
+        return rows.select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME), shared, *attributes)
     return (
         rows.groupBy(*VIEW_KEY, F.col(c.QUEUE).alias(NAME))
         .agg(
@@ -214,7 +217,7 @@ def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBat
     """One row per (snapshot_id, viewer) in, one row per request out."""
     for batch in batches:
         rows = [row for known in batch.to_pylist() for row in _resolve_row(known)]
-        yield pa.RecordBatch.from_pylist(rows, schema=_ARROW_SCHEMA)
+        yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))
 
 
 def knowledge(
@@ -237,19 +240,12 @@ def knowledge(
     )
 
 
-def _resolve_row(row: Row) -> Iterator[Row]:
+def _resolve_row(row: Row) -> Iterator[tuple[Any, ...]]:
+    """The requests of one sender, as cells in the order of `_ARROW_SCHEMA`."""
     lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
     known = knowledge(row, *lists)
     for asked in row["asked"]:
-        found = resolve(known, asked[c.OBJECT_NAME], asked[c.OBJECT_QMGR])
-        yield {
-            **{key: row[key] for key in VIEW_KEY},
-            **asked,
-            c.KIND: found.kind,
-            c.REASON: found.reason,
-            c.RESOLVED_OBJECT: found.resolved_object,
-            c.RESOLVED_QMGR: found.resolved_qmgr,
-            c.RESOLUTION_PATH: list(found.path),
-            c.BIND_DEFAULT: found.bind_default,
-            c.XMITQ: found.xmitq,
-        }
+        name = asked[c.OBJECT_NAME], asked[c.OBJECT_QMGR]
+        x = resolve(known, *name)
+        end = x.kind, x.reason, x.resolved_object, x.resolved_qmgr, x.path, x.bind_default, x.xmitq
+        yield (row[c.SNAPSHOT_ID], row[VIEWER], *name, *end)

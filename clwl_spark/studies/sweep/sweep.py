@@ -24,7 +24,7 @@ from clwl_spark.rules import eliminate
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.materialize import Materialize, checkpoint
+from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
 from clwl_spark.studies.shares.expected import SHARE, route_shares
 from clwl_spark.studies.sweep.outages import Case, Channels, channels_of, down_qmgrs
 from clwl_spark.tables import ROUTE_CANDIDATES
@@ -89,9 +89,10 @@ def bases_of(
     """
     traffic = keep(traffic)
     requests = traffic.select(c.PLAN_ID, *REQUEST)
-    found_types = [row[0] for row in traffic.select(c.OBJECT_TYPE).distinct().collect()]
-    types = found_types or tuple(ObjectType)
-    found = unjudged(requests, topology, ladders[0], keep, types)
+    by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
+    meanwhile = fitting(sum(by_type.values()))
+    types = by_type or tuple(ObjectType)
+    found = unjudged(meanwhile(requests), topology, ladders[0], meanwhile, types)
     channels = channels_of(topology)
 
     def planned(ladder: Ladder) -> Base:
