@@ -55,6 +55,16 @@ def test_another_one_is_set_aside_with_an_example(at):
     assert rejects == {3: f"put_time '{at}' is no moment like 2026-09-14 08:00:00"}
 
 
+def test_where_no_zone_is_given_the_example_has_one():
+    cells = messages_of(pa.table({"at": ["2026-09-14 08:00:00"]}), {"put_time": "at"}, Reading())
+    assert "like 2026-09-14 08:00:00Z, or has no time zone" in cells.reasons[0]
+
+
+def test_days_are_read_beside_numbers_since_1970():
+    moments, _ = loaded(NAMES + put("01.02.2026 08:00") + put("1769932800", 2), "put_time")
+    assert moments == [datetime(2026, 2, 1, 8, tzinfo=UTC)] * 2
+
+
 @pytest.mark.parametrize("above", ABOVE)
 def test_lines_above_the_names_are_passed_over_and_counted(above):
     numbers, rejects = loaded(above + NAMES + put() + put("soon"), "put_seq")

@@ -178,7 +178,7 @@ def _kind(kind: pa.DataType) -> str:
 def _hint(cell: object, kind: pa.DataType, how: Reading) -> str:
     """What to do about a cell that cannot be read as its type."""
     if pa.types.is_timestamp(kind):
-        or_zone = ", or has no time zone: give --time-zone" if how.zone is None else ""
+        or_zone = "Z, or has no time zone: give --time-zone" if how.zone is None else ""
         return f" like 2026-09-14 08:00:00{or_zone}"
     is_grouped = pa.types.is_integer(kind) and _has_thousands(cell)
     return ": write it without separators of thousands, and without decimals" if is_grouped else ""
@@ -323,12 +323,12 @@ def _told_moments(texts: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     texts = pc.replace_substring(texts, ",", ".")
     zoned = pc.match_substring_regex(texts, _ZONED.pattern)
     found = in_type(texts, _MOMENT)[0]
+    if pc.any(pc.fill_null(pc.match_substring_regex(texts, _NUMBER.pattern), False)).as_py():
+        return _with_numbers(texts, found, zone)
     if found.null_count > texts.null_count:
         for spelled, as_iso in _DATES.items():
             texts = pc.replace_substring_regex(texts, spelled, as_iso)
         found = in_type(texts, _MOMENT)[0]
-    if pc.any(pc.fill_null(pc.match_substring_regex(texts, _NUMBER.pattern), False)).as_py():
-        return _with_numbers(texts, found, zone)
     if pc.all(pc.fill_null(zoned, True)).as_py():
         return found
     plain = _in_zone(found, zone) if zone is not None else pa.nulls(len(texts), _MOMENT)

@@ -234,7 +234,7 @@ def _require(found: Mapped, fields: Sequence[str], how: Reading) -> None:
         columns.insert(0, c.QMGR)
     if not columns:
         return
-    if _OF_SMF.issubset(x.lower() for x in fields):  # by --map, each count would be a put
+    if _OF_SMF.issubset(x.lower() for x in fields):  # counts, which no --map makes puts
         raise UnreadableFileError(
             "it has the fields of SMF records, but not as mqsmfcsv writes them: give that file, "
             "not what a spreadsheet has saved of it"
