@@ -1,6 +1,7 @@
 """What Spark tells of a table that it alone reads is what this process tells from the files."""
 
 import os
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,9 +15,10 @@ from clwl_spark.delta import spark_reads
 from clwl_spark.delta.history import Commit, commits_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
+from clwl_spark.errors import MissingLakeError
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.storage import access
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
 
 pytestmark = pytest.mark.spark
 
@@ -108,6 +110,36 @@ def test_it_is_read_again_while_another_commit_may_come_in_the_same_second(
         monkeypatch.setattr(spark_reads, "_COARSEST_SECONDS", seconds)
         elsewhere.rows("snapshots")
     assert len(readings) == 3
+
+
+def test_to_read_it_again_takes_no_job_and_no_look_whether_it_is_there(
+    spark, here, elsewhere, readings, monkeypatch
+):
+    committed_at(here, 1_700_000_000.5)
+    rows = elsewhere.in_memory("snapshots")
+    monkeypatch.setattr("clwl_spark.delta.reader.load_if_there", pytest.fail)
+    scheduler = spark.sparkContext._jsc.sc().dagScheduler()
+    jobs = scheduler.numTotalJobs()
+    assert (elsewhere.in_memory("snapshots"), elsewhere.steps()) == (rows, {})
+    assert (scheduler.numTotalJobs(), len(readings)) == (jobs, 1)
+
+
+@pytest.mark.usefixtures("readings")
+def test_one_that_was_read_and_is_gone_has_no_rows(here, elsewhere):
+    assert elsewhere.in_memory("snapshots").num_rows == 1
+    shutil.rmtree(here.path("snapshots"))
+    assert elsewhere.in_memory("snapshots").num_rows == 0
+    with pytest.raises(MissingLakeError):
+        elsewhere.read("snapshots")
+
+
+@pytest.mark.usefixtures("readings")
+def test_a_step_that_comes_later_is_seen(here, elsewhere):
+    assert (len(elsewhere.rows("snapshots")), elsewhere.steps()) == (1, {})
+    here.create([SNAPSHOT_CHANGES])
+    step = {"snapshot_id": "B", "status": "VALID", "base": "A", "changed_tables": "queues"}
+    put_rows(here, "snapshots", [step])
+    assert [*elsewhere.steps()] == ["B"]
 
 
 def test_a_larger_one_is_left_to_spark(here, elsewhere, readings, monkeypatch):

@@ -25,7 +25,7 @@ from clwl_spark.delta.protocol import (
     unread_features,
 )
 from clwl_spark.delta.reads import AtLeast, frame_of, frame_of_files, with_one_of
-from clwl_spark.delta.spark_reads import load_if_there, load_table, small_table
+from clwl_spark.delta.spark_reads import load_if_there, load_table, small_table, was_small
 from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
@@ -107,6 +107,9 @@ class LakeReader(LakePlace):
     def steps(self) -> dict[str, Step]:
         """The snapshots that are stored as changes, by name, in the order of their lines."""
         if self.is_here and delta_files.is_absent(self.path(SNAPSHOT_CHANGES.name)):
+            return {}
+        heads = self._small_again(SNAPSHOTS.name)  # Spark takes longer to miss a table
+        if heads is not None and heads[c.CHANGED_TABLES].null_count == heads.num_rows:
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
             return {}
@@ -206,6 +209,8 @@ class LakeReader(LakePlace):
 
     def _small_or_empty(self, table: str) -> pa.Table | None:
         """As `_small`, but a table that is not there has no rows."""
+        if (rows := self._small_again(table)) is not None:
+            return rows
         if self._load(table) is None:
             return self.arrow_schema(table).empty_table()
         return self._small(table)
@@ -326,9 +331,15 @@ class LakeReader(LakePlace):
 
     def _frame(self, table: str) -> DataFrame | None:
         """As `_load`; the rows of a small table that Spark alone reads are at hand, too."""
+        if (rows := self._small_again(table)) is not None:
+            return frame_from_arrow(self.spark, rows)
         frame = self._load(table)
         rows = None if frame is None else self._small(table)
         return frame if rows is None else frame_from_arrow(self.spark, rows)
+
+    def _small_again(self, table: str) -> pa.Table | None:
+        """As `_small`, of a table that was so before; None = it may not be there at all."""
+        return self._small(table) if was_small(self.spark, self.sql_name(table)) else None
 
     def _small(self, table: str) -> pa.Table | None:
         """The rows of a table that is there, small, and read by Spark alone; each column nullable.

@@ -7,13 +7,13 @@ a dozen small tables. DESCRIBE DETAIL tells without one whether a table is what 
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 import pyarrow as pa
 from py4j.protocol import Py4JJavaError
 from pyspark.errors import AnalysisException, PySparkException
-from pyspark.sql import DataFrame, Row, SparkSession
+from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.delta.place import LakePlace
 from clwl_spark.delta.protocol import MOST_KEPT, SMALL_BYTES, SMALL_FILES, SMALL_ROWS
@@ -28,9 +28,17 @@ _NOT_THERE: Final = (
     "SCHEMA_NOT_FOUND",
     "DELTA_SCHEMA_NOT_SET",
 )
-_STATE: Final = ("id", "numFiles", "sizeInBytes", "unix_millis(lastModified) AS millis")
 _COARSEST_SECONDS: Final = 1.1
 """Some stores tell the second of a commit only: one that comes so much later has another moment."""
+
+
+class _State(NamedTuple):
+    """Of DESCRIBE DETAIL: Delta's id, files, their bytes, and the last commit's milliseconds."""
+
+    table_id: str
+    files: int
+    size: int
+    millis: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +52,7 @@ class _Read:
         is_certain: no commit after the reading can leave the same state.
     """
 
-    state: Row
+    state: _State
     since: float
     rows: pa.Table | None
     is_certain: bool
@@ -74,38 +82,46 @@ def load_if_there(place: LakePlace, table: str) -> DataFrame | None:
     return frame if names else None
 
 
+def was_small(spark: SparkSession, name: str) -> bool:
+    """Whether `small_table` gave rows the last time; it need not be asked whether that is there."""
+    before = _READ.get(spark, {}).get(name)
+    return before is not None and before.rows is not None
+
+
 def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -> pa.Table | None:
     """All rows of a table as it is now; None = it is not small, or no table of Delta's.
 
     Args:
         spark: the session.
-        name: within SQL, of a table or view that is there.
+        name: within SQL, of a table or view that is there, or `was_small`.
         load: gives its rows, as they are to be kept.
     """
     state = _state_if_small(spark, name)
-    if state is None:
-        return None
     known, since = _READ.setdefault(spark, {}), time.monotonic()
+    if state is None:
+        known.pop(name, None)
+        return None
     if (before := known.get(name)) is not None and before.state == state:
         if before.is_certain:
             return before.rows
         since = before.since
     is_certain = state.millis % 1000 != 0 or time.monotonic() - since > _COARSEST_SECONDS
-    rows = _few_rows(load(), is_empty=not state.numFiles)
+    rows = _few_rows(load(), is_empty=not state.files)
     if len(known) >= MOST_KEPT:
         known.clear()
     known[name] = _Read(state, since, rows, is_certain)
     return rows
 
 
-def _state_if_small(spark: SparkSession, name: str) -> Row | None:
+def _state_if_small(spark: SparkSession, name: str) -> _State | None:
     try:
-        (state,) = spark.sql(f"DESCRIBE DETAIL {name}").selectExpr(*_STATE).collect()
+        (x,) = spark.sql(f"DESCRIBE DETAIL {name}").collect()  # to select from it takes a job
     except (PySparkException, Py4JJavaError):  # a view, or a table of which only rows are shared
         return None
-    if None in [*state] or state.numFiles > SMALL_FILES or state.sizeInBytes > SMALL_BYTES:
+    said = (x.id, x.numFiles, x.sizeInBytes)
+    if None in (*said, x.lastModified) or x.numFiles > SMALL_FILES or x.sizeInBytes > SMALL_BYTES:
         return None
-    return state
+    return _State(*said, round(x.lastModified.timestamp() * 1000))
 
 
 def _few_rows(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:
