@@ -40,10 +40,18 @@ from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.semantics import semantics_in, semantics_of
 from clwl_spark.spark.embedded import without_panic_texts
 from clwl_spark.spark.limits import limit
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage import access, places
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, TOPOLOGY
+from clwl_spark.tables import (
+    INGEST_REJECTS,
+    MESSAGES,
+    OUTCOMES,
+    RUNS,
+    SNAPSHOT_CONTENT,
+    SNAPSHOTS,
+    TOPOLOGY,
+)
 
 _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
 """They print an error that is raised as well, so it would be told twice."""
@@ -51,6 +59,7 @@ _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger"
 _FEW_ROWS: Final = 100_000
 _ROWS: Final = "rows"
 """Beside checkpoints: where a session of serverless compute keeps rows."""
+_OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
 
 TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
 ROUTED: Final = (*TOPOLOGY_TABLES, MESSAGES.name, OUTCOMES.name)
@@ -169,7 +178,7 @@ def at_work(
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(screen_of(common, settings, command), engine=str(choice.engine))
         _tell(choice)
-        suited = SMALL_WORK if reads_little(choice) else writes.routes or {}
+        suited = _suited(choice, needs, reads, writes)
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,
@@ -209,6 +218,20 @@ def _tell(choice: EngineChoice) -> None:
         logger.warning("engine", engine=str(choice.engine), why=choice.why)
     else:
         logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
+
+
+def _suited(
+    choice: EngineChoice, needs: str | None, reads: Iterable[str] | None, writes: Writes
+) -> Mapping[str, str]:
+    """Spark's settings that suit a command's work, for a session that is started for it.
+
+    Nobody has counted the rows in a catalog or a store. But a question about snapshots alone is
+    mostly planning there as well; it keeps the memory and the generated code that many rows need.
+    """
+    if reads_little(choice):
+        return SMALL_WORK
+    is_of_snapshots = needs == SNAPSHOTS.name and reads and _OF_SNAPSHOTS.issuperset(reads)
+    return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else writes.routes or {}
 
 
 def reads_little(choice: EngineChoice) -> bool:

@@ -51,7 +51,8 @@ requests again took 14 s for it, and with more of them kept 10.
 SMALL_WORK: Final = {
     "spark.driver.memory": "2g",
     "spark.driver.extraJavaOptions": (
-        "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC"
+        "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC "
+        "-XX:MetaspaceSize=256m"
     ),
     "spark.buffer.pageSize": "1m",
     **INTERPRETED,

@@ -25,6 +25,7 @@ from clwl_spark.spark.embedded import (
     why_not_here,
 )
 from clwl_spark.spark.local import spark_session
+from clwl_spark.spark.local_settings import SMALL_WORK
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import jar_faults, jars_folder, pyspark_fault
 from clwl_spark.spark.runtime.java import REMEDY, JavaMissing, java_home
@@ -177,7 +178,7 @@ def check_embedded() -> Check:
 def check_spark() -> Check:
     """A session starts, and a Delta table comes back as it was written."""
     try:
-        with tempfile.TemporaryDirectory() as folder, spark_session(app_name="doctor") as spark:
+        with tempfile.TemporaryDirectory() as folder, spark_session(SMALL_WORK, "doctor") as spark:
             spark.range(TRIAL_ROWS).write.format("delta").save(f"{folder}/table")
             rows = spark.read.format("delta").load(f"{folder}/table").count()
             version = spark.version
