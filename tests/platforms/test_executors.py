@@ -16,6 +16,7 @@ from clwl_spark.spark.runtime.java import java_home
 
 JOBS = Path(__file__).parents[2] / "jobs"
 FEW_TASKS = (
+    "--conf=spark.ui.enabled=false",
     "--conf=spark.sql.shuffle.partitions=2",
     "--conf=spark.databricks.delta.snapshotPartitions=1",
 )

@@ -31,6 +31,7 @@ def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):
         "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
         "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
         "spark.sql.shuffle.partitions": "1",
+        "spark.databricks.delta.snapshotPartitions": "1",
         "spark.jars.ivySettings": str(tmp_path / "ivysettings.xml"),
         "spark.jars.ivy": str(cache_folder(os.environ) / "platforms" / "ivy"),
         "spark.ui.enabled": "false",

@@ -32,6 +32,7 @@ def test_its_materialized_views_are_those_of_the_lake(tmp_path):
     here = {
         "spark.driver.extraClassPath": ":".join(map(str, jars)),
         "spark.sql.shuffle.partitions": "2",
+        "spark.databricks.delta.snapshotPartitions": "1",
         "spark.ui.enabled": "false",
     }
     given = "".join(f"{name} {value}\n" for name, value in here.items())

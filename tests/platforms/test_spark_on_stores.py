@@ -63,7 +63,7 @@ def test_abfss(tmp_path, monkeypatch):
     trust = f"-Djavax.net.ssl.trustStore={keys} -Djavax.net.ssl.trustStorePassword={word}"
     jars = platform_jars(ABFS, ABFS_EXCLUDED)
     with azurite(tmp_path, "--cert", str(keys), "--pwd", word) as address:
-        monkeypatch.setenv("JAVA_TOOL_OPTIONS", trust)
+        monkeypatch.setenv("JAVA_TOOL_OPTIONS", trust, prepend=" ")
         monkeypatch.setenv("AZURE_STORAGE_ACCOUNT_KEY", ACCOUNT_KEY)
         settings = {
             "lake": f"{CONTAINER}/lake",

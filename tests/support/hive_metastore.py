@@ -11,5 +11,6 @@ def hive_settings(folder: Path) -> Path:
         f'checkpoints = "{folder / "checkpoints"}"\n\n[spark]\nmaster = "local[2]"\n'
         f'"sql.catalogImplementation" = "hive"\n"sql.warehouse.dir" = "{folder / "warehouse"}"\n'
         f'"hadoop.javax.jdo.option.ConnectionURL" = "{url}"\n'
+        '"databricks.delta.snapshotPartitions" = "1"\n"sql.shuffle.partitions" = "1"\n'
     )
     return found
