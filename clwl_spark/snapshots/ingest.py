@@ -19,7 +19,7 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
 from clwl_spark.snapshots.for_everybody import Disagreement
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
-from clwl_spark.snapshots.reading import Sources, sources_of
+from clwl_spark.snapshots.reading import OF_A_TOPIC, Sources, sources_of
 from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
 from clwl_spark.snapshots.settled import Outcome, settle_files
 from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
@@ -98,7 +98,8 @@ class IngestSummary:
             "rows": self.rows,
             "rejects": [asdict(reject) for reject in self.rejects],
             "passed_over": [{"file": x.file, "why": x.why} for x in self.passed if not x.line],
-            "not_carried_out": [asdict(x) for x in self.passed if x.line],
+            "not_carried_out": [asdict(x) for x in self.passed if x.line and x.why != OF_A_TOPIC],
+            "topic_aliases": [asdict(x) for x in self.passed if x.why == OF_A_TOPIC],
             "written": self.written,
             "changes": self.changes,
             "rebuilt": self.rebuilt,

@@ -23,8 +23,6 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.parallel import cores
 
-"""Told (stage, done, total) as work goes on."""
-
 STANDARD_INPUT: Final = "-"
 QMGR: Final = "qmgr"
 POSITION: Final = "position"
@@ -45,6 +43,10 @@ _INPUT_NAME: Final = "standard input"
 _TOLD_EVERY: Final = 16
 _ACTS: Final = (
     "it acts on a running queue manager, and no definition changes by it; table actions keeps it"
+)
+OF_A_TOPIC: Final = (
+    "it is taken for one of a queue, so that puts to it are predicted wrongly; give them as "
+    "publications, to the topic string"
 )
 _TASKS_A_CORE: Final = 4
 
@@ -275,7 +277,7 @@ def unpacked(payload: bytes, key: bytes) -> FileReading:
 
 
 def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
-    """The files that hold nothing but what gives no row, and commands that are not carried out."""
+    """Files of which nothing gives a row, commands that are not carried out, aliases of topics."""
     found: list[PassedOver] = []
     for reading in readings:
         if reading.needless:
@@ -283,6 +285,12 @@ def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
             found.append(PassedOver(reading.source, why))
         found += [
             PassedOver(reading.source, _ACTS, line, text) for text, line in reading.actions.items()
+        ]
+        found += [
+            PassedOver(reading.source, OF_A_TOPIC, x.line, f"QALIAS({x.name})")
+            for state in reading.states
+            for x in state.objects.values()
+            if x.attributes.get("TARGTYPE") == "TOPIC"
         ]
     return found
 

@@ -122,3 +122,22 @@ def test_pipes_and_links_out_of_the_folder_are_not_read(tmp_path, capsys):
         code, _, said = run(["ingest", str(path), *lake], capsys)
         assert code == 2
         assert f"{path} is a pipe or a device: pipe what it holds into `-`" in said
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        QUEUE + "DEFINE QALIAS(B) TARGET(A)\ndef qa(news) target(t) targtype(topic)\n",
+        QUEUE + "DEFINE QALIAS(NEWS) TARGET(T)\nALTER QALIAS(NEWS) TARGTYPE(TOPIC)\n",
+        session(
+            "QM1", "AMQ8409I: Display Queue details.\n QUEUE(NEWS) TYPE(QALIAS) TARGTYPE(TOPIC)\n"
+        ),
+    ],
+)
+def test_an_alias_of_a_topic_is_named(text, tmp_path, capsys):
+    (tmp_path / "QM1.txt").write_text(text)
+    words = ["ingest", str(tmp_path / "QM1.txt"), "--snapshot=S", f"--lake={tmp_path / 'lake'}"]
+    code, document, told = run(words, capsys)
+    assert (code, document["rejects"], document["not_carried_out"]) == (0, [], [])
+    assert [x["text"] for x in document["topic_aliases"]] == ["QALIAS(NEWS)"]
+    assert "QALIAS(NEWS) is an alias of a topic" in told
