@@ -29,18 +29,9 @@ from clwl_spark.spark.local_settings import SMALL_WORK
 
 with spark_session({**SMALL_WORK, "spark.master": "local[2]"}) as spark:
     rows = spark.range(1000).selectExpr("id", "cast(id % 7 AS string) AS name")
-    table = "delta.`" + sys.argv[1].replace("`", "``") + "`"
-    spark.sql(f"CREATE TABLE {table} (id BIGINT NOT NULL, name STRING) USING DELTA")
-    rows.write.format("delta").mode("append").save(sys.argv[1])
-    spark.createDataFrame(rows.limit(9).toArrow()).createTempView("s")
-    spark.sql(f"MERGE INTO {table} t USING s ON t.id = s.id WHEN MATCHED THEN UPDATE SET *")
-    for what in ("DETAIL", "HISTORY"):
-        spark.sql(f"DESCRIBE {what} {table}").collect()
+    rows.write.format("delta").save(sys.argv[1])
     read = spark.read.format("delta").load(sys.argv[1])
-    ranked = read.selectExpr("name", "max(id) OVER (PARTITION BY name)").localCheckpoint()
-    ranked.join(rows, "name").groupBy("name").count().toArrow()
-    stream = spark.readStream.format("delta").load(sys.argv[1]).distinct().writeStream
-    stream.format("noop").trigger(availableNow=True).start().awaitTermination()
+    read.join(rows, "name").groupBy("name").count().toArrow()
 """
 _SECONDS: Final = 600
 
@@ -82,7 +73,7 @@ def archive_options(cache: Path, java: JavaHome) -> str:
 
 
 def make_archive(cache: Path, java: JavaHome) -> bool:
-    """Make the archive unless it is there, in the place of an older one.
+    """Make the archive unless it is there, in the place of an older one; 20 s, once.
 
     Returns:
         Whether there is one; without it everything works as well, and later.
