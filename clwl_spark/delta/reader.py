@@ -211,9 +211,7 @@ class LakeReader(LakePlace):
         """As `_small`, but a table that is not there has no rows."""
         if (rows := self._small_again(table)) is not None:
             return rows
-        if self._load(table) is None:
-            return self.arrow_schema(table).empty_table()
-        return self._small(table)
+        return self._small(table) if self.exists(table) else self.arrow_schema(table).empty_table()
 
     def _arrow_columns(self, table: str, names: Sequence[str]) -> pa.Schema:
         return pa.schema([x for x in self.arrow_schema(table) if not names or x.name in names])
