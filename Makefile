@@ -39,7 +39,7 @@ quick: $(PACKAGE) $(STORES) ## the tests that need no Java; 15 minutes
 test: $(SPARK) $(STORES) ## all tests but those of platforms, in JOBS processes of up to 6 GB; 25 to 80 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 
-platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; an hour or more
+platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 25 minutes or more
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m platforms
 
 soak: $(SPARK) ## KILLS (200) runs killed at random, by all engines; SEED=n tells them again
