@@ -119,7 +119,7 @@ def test_without_a_lock_there_is_no_drift(tmp_path):
 
 
 def test_a_session_that_does_not_start_is_a_check_too(monkeypatch):
-    def broken(**_words: object) -> None:
+    def broken(*_given, **_words: object) -> None:
         raise SetupError("no Java")
 
     monkeypatch.setattr(doctor, "spark_session", broken)
