@@ -337,7 +337,8 @@ class LakeReader(LakePlace):
 
     def _small_again(self, table: str) -> pa.Table | None:
         """As `_small`, of a table that was so before; None = it may not be there at all."""
-        return self._small(table) if was_small(self.spark, self.sql_name(table)) else None
+        is_known = not self.is_here and was_small(self.spark, self.sql_name(table))
+        return self._small(table) if is_known else None
 
     def _small(self, table: str) -> pa.Table | None:
         """The rows of a table that is there, small, and read by Spark alone; each column nullable.
