@@ -36,16 +36,16 @@ LAPTOP_SETTINGS: Final[Mapping[str, str]] = {
     "spark.sql.execution.arrow.maxRecordsPerBatch": "50000",
     "spark.sql.sources.parallelPartitionDiscovery.parallelism": "4",
     "spark.databricks.delta.snapshotPartitions": "2",
+    "spark.databricks.delta.allFilesInCrc.enabled": "false",
     "spark.sql.codegen.cache.maxEntries": "1000",
 }
 """Defaults on one machine, where a small query's time is mostly overhead.
 
-Without unix sockets each job waits some 50 ms for acknowledgements between Java and Python, and
-with debugging every column is looked up in both stacks (measured: `collect` of one row 94 ms,
-so 41 ms; a column 2.5 ms, so 0.8 ms). Each sort, aggregation and broadcast takes pages, 64 MB each
-by default, which Java has to clear and collect (4 of 89 s for 10 million messages). Spark keeps
-100 compiled classes, fewer than one planning of many requests needs: a session that plans 29,500
-requests again took 14 s for it, and with more of them kept 10.
+Without unix sockets each job waits for acknowledgements between Java and Python, and with debugging
+every column is looked up in both stacks. Each sort, aggregation and broadcast takes pages, 64 MB
+each by default, which Java has to clear and collect. Spark keeps 100 compiled classes, fewer than
+one planning of many requests needs. A version's checksum need not list the table's files, and that
+list is most of what it takes to create a table. docs/performance.md has the figures.
 """
 
 SMALL_WORK: Final = {
