@@ -39,6 +39,11 @@ quick: $(PACKAGE) $(STORES) ## the tests that need no Java; 15 minutes
 test: $(SPARK) $(STORES) ## all tests but those of platforms, in JOBS processes of up to 6 GB; 25 to 80 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 
+# None of these tests' fifty Javas lives until its second compiler, or a collector of many threads, pays.
+platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \
+  -XX:+NeverActAsServerClassMachine -XX:MaxRAM=8g -XX:InitialRAMPercentage=12 -XX:+UseTransparentHugePages \
+  -XX:ReservedCodeCacheSize=240m -XX:MetaspaceSize=256m \
+  -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote $(JAVA_TOOL_OPTIONS)
 platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 25 minutes or more
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m platforms
 

@@ -1,10 +1,6 @@
 """Tests that need servers, or libraries of platforms, and longer than `make test` may take."""
 
-import os
-
 import pytest
-
-FIRST_COMPILER = "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:MetaspaceSize=256m"
 
 
 @pytest.fixture(autouse=True)
@@ -13,11 +9,9 @@ def _compiled_once(monkeypatch):
     monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
 
 
-@pytest.fixture(autouse=True)
-def _short_lived_javas(monkeypatch):
-    """No Java that a test starts lives until its second compiler pays (docs/performance.md)."""
-    given = os.environ.get("JAVA_TOOL_OPTIONS", "")
-    monkeypatch.setenv("JAVA_TOOL_OPTIONS", f"{FIRST_COMPILER} {given}".strip())
+@pytest.fixture
+def _without_java(spark):
+    """Commands in this process would take the session of Spark that an earlier test has left."""
 
 
 def pytest_collection_modifyitems(items):

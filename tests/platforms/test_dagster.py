@@ -14,6 +14,8 @@ from clwl_spark.cli import main
 
 ROOT = Path(__file__).parents[2]
 
+pytestmark = pytest.mark.usefixtures("_without_java")
+
 
 @pytest.fixture
 def run(tmp_path):

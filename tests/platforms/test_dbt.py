@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import duckdb
+import pytest
 from platform_home import DBT, platform_program
 from platform_lake import in_order, routed_lake, view_of
 from questions.asking import rows_of, select_all
@@ -13,6 +14,8 @@ from questions.asking import rows_of, select_all
 from clwl_spark.cli import main
 
 PROJECT = Path(__file__).parents[2] / "conf" / "platforms" / "dbt"
+
+pytestmark = pytest.mark.usefixtures("_without_java")
 
 
 def build(lake, folder):

@@ -7,6 +7,7 @@ import sysconfig
 from pathlib import Path
 
 import pyspark
+import pytest
 from lake_rows import differing
 from standalone import standalone_cluster
 
@@ -20,6 +21,8 @@ FEW_TASKS = (
     "--conf=spark.sql.shuffle.partitions=2",
     "--conf=spark.databricks.delta.snapshotPartitions=1",
 )
+
+pytestmark = pytest.mark.usefixtures("_without_java")
 
 
 def python_without_clwl(folder):
@@ -68,6 +71,7 @@ def test_a_standalone_cluster_writes_what_one_process_writes(tmp_path):
 
 def test_the_remedy_is_named(tmp_path):
     words = [JOBS / "route.py", "--lake", generated(tmp_path / "lake"), "--engine", "spark"]
+    words += ["--set", "state_partitions=2"]
     done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *FEW_TASKS, *words)
     assert done.returncode == 3
     (said,) = [x for x in done.stderr.splitlines() if x.startswith("clwl: ")]

@@ -3,6 +3,7 @@
 import subprocess
 import textwrap
 
+import pytest
 from deltalake import DeltaTable
 from platform_home import ICEBERG, platform_program
 from platform_lake import routed_lake
@@ -21,6 +22,8 @@ READ = textwrap.dedent("""
     rows = table.scan(row_filter="reason = 0", selected_fields=("qmgr", "put_seq")).to_arrow()
     print(sorted(zip(*rows.to_pydict().values())))
 """)
+
+pytestmark = pytest.mark.usefixtures("_without_java")
 
 
 def test_it_reads_outcomes_where_they_are(tmp_path):

@@ -17,6 +17,8 @@ from clwl_spark.spark.runtime.jars import RESOLVER
 ROOT = Path(__file__).parents[2]
 BROKER = "org.apache.kafka:kafka_2.13:3.9.2"
 
+pytestmark = pytest.mark.usefixtures("_without_java")
+
 
 @pytest.mark.network
 def test_puts_of_a_topic_come_once_each_in_put_order(tmp_path):

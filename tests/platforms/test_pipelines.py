@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pyspark
+import pytest
 from deltalake import DeltaTable
 from platform_lake import in_order, routed_lake, view_of
 
@@ -16,6 +17,8 @@ from clwl_spark.spark.runtime.java import java_home
 
 PIPELINE = Path(__file__).parents[2] / "conf" / "platforms" / "pipelines"
 SPARK = Path(pyspark.__file__).parent
+
+pytestmark = pytest.mark.usefixtures("_without_java")
 
 
 def test_its_materialized_views_are_those_of_the_lake(tmp_path):

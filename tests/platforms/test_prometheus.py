@@ -45,6 +45,8 @@ CASES = {
     ),
 }
 
+pytestmark = pytest.mark.usefixtures("_without_java")
+
 
 def promtool(*words, text=None):
     program = system_program("promtool", "Debian's prometheus")
