@@ -12,6 +12,7 @@ from lake_rows import differing
 from standalone import standalone_cluster
 
 from clwl_spark.cli import main
+from clwl_spark.spark.local_settings import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 
@@ -72,7 +73,8 @@ def test_a_standalone_cluster_writes_what_one_process_writes(tmp_path):
 def test_the_remedy_is_named(tmp_path):
     words = [JOBS / "route.py", "--lake", generated(tmp_path / "lake"), "--engine", "spark"]
     words += ["--set", "state_partitions=2"]
-    done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *FEW_TASKS, *words)
+    few = [*FEW_TASKS, *(f"--conf={x}={y}" for x, y in INTERPRETED.items())]
+    done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *few, *words)
     assert done.returncode == 3
     (said,) = [x for x in done.stderr.splitlines() if x.startswith("clwl: ")]
     assert "No module named 'clwl_spark" in said

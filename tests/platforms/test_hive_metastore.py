@@ -9,9 +9,11 @@ import pytest
 from hive_metastore import hive_settings
 from lake_rows import differing
 
+from clwl_spark.spark.local_settings import INTERPRETED
+
 SAMPLES = Path(__file__).parents[2] / "data" / "samples" / "topology"
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--messages", "2000")
-
+FEW_ROWS = tuple(f"--set={x}={y}" for x, y in INTERPRETED.items())
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -43,12 +45,11 @@ def test_its_tables_are_those_of_a_folder(config, tmp_path):
     catalog = ("--catalog", "spark_catalog.mq")
     folder = ("--lake", tmp_path / "lake", "--engine", "embedded")
     for at in (folder, catalog):
-        do(config, "generate", *CLUSTER, *at)
+        do(config, "generate", *CLUSTER, *FEW_ROWS, *at)
         do(config, "route", *at)
     assert differing(tmp_path / "lake", tmp_path / "warehouse" / "mq.db") == set()
-    asked = [
-        do(config, "explain", "--from", "QM1", "--object", "Q1", *x) for x in (catalog, folder)
-    ]
+    put = ("--from", "QM1", "--object", "Q1")
+    asked = [do(config, "explain", *put, *FEW_ROWS, *x) for x in (catalog, folder)]
     assert asked[0]["candidates"] == asked[1]["candidates"]
     made = do(config, "ask", "--create-views", *catalog)["views"]
     assert "spark_catalog.mq.queue_manager_balance" in made

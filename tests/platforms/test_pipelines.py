@@ -11,6 +11,7 @@ import pytest
 from deltalake import DeltaTable
 from platform_lake import in_order, routed_lake, view_of
 
+from clwl_spark.spark.local_settings import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import delta_jars, jars_for
 from clwl_spark.spark.runtime.java import java_home
@@ -33,6 +34,7 @@ def test_its_materialized_views_are_those_of_the_lake(tmp_path):
     told = defaults.read_text()
     assert packages in told
     here = {
+        **INTERPRETED,
         "spark.driver.extraClassPath": ":".join(map(str, jars)),
         "spark.sql.shuffle.partitions": "2",
         "spark.databricks.delta.snapshotPartitions": "1",

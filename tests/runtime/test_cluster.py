@@ -30,7 +30,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-pytestmark = [pytest.mark.spark, pytest.mark.platforms]
+pytestmark = [pytest.mark.java, pytest.mark.platforms]
 
 
 PROGRAM = Path(__file__).with_name("on_cluster.py")
