@@ -39,12 +39,12 @@ quick: $(PACKAGE) $(STORES) ## the tests that need no Java; 15 minutes
 test: $(SPARK) $(STORES) ## all tests but those of platforms, in JOBS processes of up to 6 GB; 25 to 80 minutes
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder
 
-# None of these tests' fifty Javas lives until its second compiler, or a collector of many threads, pays.
+# None of these tests' Javas lives until its second compiler, or a collector of many threads, pays.
 platforms: export JAVA_TOOL_OPTIONS := -XX:+IgnoreUnrecognizedVMOptions -XX:TieredStopAtLevel=1 \
   -XX:+NeverActAsServerClassMachine -XX:MaxRAM=8g -XX:InitialRAMPercentage=12 -XX:+UseTransparentHugePages \
   -XX:ReservedCodeCacheSize=240m -XX:MetaspaceSize=256m \
   -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote $(JAVA_TOOL_OPTIONS)
-platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 25 minutes or more
+platforms: $(SPARK) $(STORES) ## what needs servers and libraries of data platforms; 20 minutes, longer while it fetches
 	@$(RUN) -m pytest -n $(JOBS) --dist loadscope --no-loadscope-reorder -m platforms
 
 soak: $(SPARK) ## KILLS (200) runs killed at random, by all engines; SEED=n tells them again
@@ -113,10 +113,11 @@ $(STORES): $(PACKAGE)
 	@rm -f $(VENV)/stores-[0-9]*
 	@touch $@
 
+# --no-deps: the lock is whole, and pip 23.2 takes a library that is asked for with an extra for one that is not locked.
 $(RELEASE): $(PACKAGE)
 	@rm -rf $(VENV)/release-[0-9]*
 	@$(PYTHON) -m venv --clear $(VENV)/new-release
-	@$(VENV)/new-release/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-release.txt
+	@$(VENV)/new-release/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements-release.txt
 	@mv $(VENV)/new-release $@
 
 $(LIBRARIES):
