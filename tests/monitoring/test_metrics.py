@@ -98,6 +98,14 @@ def test_a_file_is_written_whole(lake, tmp_path, capsys):
     assert [x.name for x in tmp_path.iterdir()] == ["clwl.prom"]
 
 
+@pytest.mark.usefixtures("spark")
+def test_all_messages_of_a_lake_that_was_never_routed_are_its_backlog(tmp_path, capsys):
+    at = ["--lake", str(tmp_path / "lake")]
+    assert main(["generate", "--messages=20", "--qmgrs=4", "--instances=2", "--quiet", *at]) == 0
+    assert main(["metrics", *at]) == 0
+    assert values(capsys.readouterr().out)["clwl_backlog_messages",] == 20
+
+
 def test_scrapes_are_answered_from_this_machine_until_it_is_told_to_end(lake):
     port = free_port()
     words = [sys.executable, "-m", "clwl_spark", "metrics", "--lake", lake.root, "--serve"]

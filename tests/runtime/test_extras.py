@@ -9,19 +9,12 @@ from clwl_spark.cli import main
 
 LACKING = """
 import sys
-from importlib.abc import MetaPathFinder
-
-class Lacking(MetaPathFinder):
-    def find_spec(self, name, path=None, target=None):
-        if name.partition(".")[0] in {given!r}:
-            raise ModuleNotFoundError(f"No module named {{name!r}}", name=name)
-
-sys.meta_path.insert(0, Lacking())
+sys.modules.update(dict.fromkeys({given!r}))  # not found, and not to be imported
 from clwl_spark.cli import main
 sys.exit(main(sys.argv[1:]))
 """
 OF_EXTRA = {
-    "gates": ["great_expectations"],
+    "gates": ["great_expectations", "scipy"],
     "report": ["altair", "networkx", "vl_convert"],
     "lineage": ["openlineage"],
 }

@@ -49,8 +49,10 @@ def _put_off(name: str) -> None:
         setattr(sys.modules[parent], own, module)
 
 
-for _name in _PUT_OFF:
-    _put_off(_name)
+# Without it these may be missing too, and it is what has to be installed.
+if importlib.util.find_spec("great_expectations"):
+    for _name in _PUT_OFF:
+        _put_off(_name)
 
 import great_expectations as gx  # noqa: E402  (its telemetry is switched off before)
 from great_expectations.core import (  # noqa: E402

@@ -103,6 +103,7 @@ def _runs(lake: Lake) -> list[Figure]:
     by_reason = _rows(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
     rejects = lake.read_or_empty(REJECTED_MESSAGES.name).groupBy(F.coalesce(c.ERROR, F.lit("")))
     by_error = rejects.count().collect()
+    is_new = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
 
     def of_engine(name: str) -> list[Sample]:
         return [Sample(float(x[name] or 0), {"engine": x["engine"]}) for x in by_engine]
@@ -118,7 +119,7 @@ def _runs(lake: Lake) -> list[Figure]:
         _counter("clwl_run_seconds", "Time that runs took.", of_engine("seconds"), "seconds"),
         _gauge("clwl_rejected_messages", "Messages set aside, by error.",
                [Sample(float(n), {"error": error}) for error, n in sorted(by_error)]),
-        *_last_run(newest_run(lake)),
+        *_last_run(None if is_new else newest_run(lake)),
     ]  # fmt: skip
 
 
