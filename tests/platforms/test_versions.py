@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,18 +14,6 @@ ROOT = Path(__file__).parents[2]
 QUICK = ("tests/kernel", "tests/rules", "-m", "not spark")
 """Tests that start no Java."""
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--messages", "1000")
-IN_ONE_JAVA = """
-import sys
-from clwl_spark.cli import main
-from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
-few = ("--set", "state_partitions=2")
-with spark_session(SMALL_WORK):
-    for x in sys.argv[1:]:
-        assert main(["route", "--lake", x, "--engine", x, "--quiet", *few]) == 0
-    main(["doctor", "--json"])
-"""
-"""Routes the lake of each engine, and prints what the doctor finds."""
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -51,20 +38,18 @@ def run(python, folder, *words, path=""):
 def works(python, folder, path="", of_spark=("spark",)):
     """The demo, then engines on one lake each, whose rows are the same."""
 
-    def do(*words):
-        code, said, told = run(python, folder, *words, path=path)
+    def clwl(*words):
+        code, said, told = run(python, folder, "-m", "clwl_spark", *words, path=path)
         assert code == 0, told[-3000:]
         return said
 
-    do("-m", "clwl_spark", "demo", "--lake", "demo")
+    clwl("demo", "--lake", "demo")
     assert (folder / "demo-report" / "report.html").is_file()
-    do("-m", "clwl_spark", "generate", "--lake", "embedded", *CLUSTER)
-    for engine in of_spark:
-        shutil.copytree(folder / "embedded", folder / engine)
-    do("-m", "clwl_spark", "route", "--lake", "embedded", "--engine", "embedded")
-    found = json.loads(do("-c", IN_ONE_JAVA, *of_spark))
-    for engine in of_spark:
+    for engine in ("embedded", *of_spark):
+        clwl("generate", "--lake", engine, *CLUSTER)
+        clwl("route", "--lake", engine, "--engine", engine, "--set", "state_partitions=2")
         assert differing(folder / "embedded", folder / engine) == set()
+    found = json.loads(run(python, folder, "-m", "clwl_spark", "doctor", "--json", path=path)[1])
     return {x["name"]: x["found"] for x in found["checks"] if not x["ok"]}
 
 
