@@ -5,7 +5,6 @@ The wheel is the one of requirements-stores.txt.
 
 import json
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -15,15 +14,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from obstore.store import S3Store
+from ports import HOST, free_port
 from pyarrow import fs
 
-HOST = "127.0.0.1"
 BUCKET = "lakes"
 KEY = "planted-key-id"
 SECRET = "planted/secret+of-the-tests"  # noqa: S105  (of a server that ends with the tests)
 REGION = "us-east-1"
 WEED = Path(sys.executable).with_name("weed")
-_PORTS = 6
+_PORTS = [f"{x}.port{y}" for x in ("s3", "master", "volume", "filer") for y in ("", ".grpc")]
 PATIENCE = 60
 
 
@@ -73,7 +72,7 @@ class Server:
 @contextmanager
 def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
     """A server with an empty bucket, for the block; it has its files in a folder."""
-    ports = _free_ports()
+    ports = {name: free_port() for name in _PORTS}
     identity = {
         "name": "tests",
         "credentials": [{"accessKey": KEY, "secretKey": SECRET}],
@@ -88,7 +87,7 @@ def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
             [str(WEED), "server", *_words(folder, ports)], stdout=log, stderr=log, cwd=folder
         )
     try:
-        server = Server(ports[0])
+        server = Server(ports["s3.port"])
         _wait_for(process, server, folder / "log")
         yield server
     finally:
@@ -96,15 +95,7 @@ def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
         process.wait()
 
 
-def _words(folder: Path, ports: list[int]) -> list[str]:
-    names = (
-        "s3.port",
-        "s3.port.grpc",
-        "master.port",
-        "volume.port",
-        "filer.port",
-        "filer.port.grpc",
-    )
+def _words(folder: Path, ports: dict[str, int]) -> list[str]:
     return [
         f"-dir={folder / 'data'}",
         f"-s3.config={folder / 'rights.json'}",
@@ -119,23 +110,8 @@ def _words(folder: Path, ports: list[int]) -> list[str]:
         "-master.volumeSizeLimitMB=256",
         "-master.volumePreallocate=false",
         "-volume.max=20",
-        *(f"-{name}={port}" for name, port in zip(names, ports, strict=True)),
+        *(f"-{name}={port}" for name, port in ports.items()),
     ]
-
-
-def _free_ports() -> list[int]:
-    """Ports that nobody listens at; the server takes 10,000 more for gRPC of some."""
-    found: list[int] = []
-    while len(found) < _PORTS:
-        with socket.socket() as probe, socket.socket() as other:
-            probe.bind((HOST, 0))
-            port = probe.getsockname()[1]
-            try:
-                other.bind((HOST, port - 10_000))
-            except (OSError, OverflowError):
-                continue
-            found.append(port - 10_000)
-    return found
 
 
 def _wait_for(process: subprocess.Popen[bytes], server: Server, log: Path) -> None:
