@@ -7,13 +7,17 @@ import sys
 import time
 import urllib.error
 import urllib.request
+from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
+from string import Template
 
 import pytest
 import yaml
 from ports import free_port
 from prometheus_client.parser import text_string_to_metric_families
-from small_worlds import message, qmgr, queue, rcvr, tables
+from questions.asking import all_rows, comparable
+from small_worlds import NOON, message, qmgr, queue, rcvr, tables
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
@@ -21,6 +25,8 @@ from clwl_spark.cli import main
 from clwl_spark.cli.metrics import address_of
 from clwl_spark.errors import UsageError
 from clwl_spark.present.metrics.reading import read_figures
+from clwl_spark.present.questions.running import prepared
+from clwl_spark.present.questions.texts import question_named
 
 CONF = Path(__file__).parents[2] / "conf" / "monitoring"
 WORLD = tables(
@@ -163,3 +169,29 @@ def test_alerts_and_the_dashboard_name_figures_that_there_are(lake):
     told = set(re.findall(r"`(clwl_\w+)`", page))
     assert named - {"clwl_gate_failing"} <= there
     assert told >= there | named
+
+
+def panels_of_views(lake, since, until):
+    """The rows of each panel of the dashboard over the views, for a time range."""
+    board = json.loads((CONF / "grafana-views.json").read_text(encoding="utf-8"))
+    moments = {"__from": int(since.timestamp() * 1000), "__to": int(until.timestamp() * 1000)}
+    found = {}
+    for panel in board["panels"]:
+        sql = Template(panel["targets"][0]["rawSql"].replace("${schema}.", "")).substitute(moments)
+        question = replace(question_named("failures"), sql=sql)
+        with prepared(lake, [question]) as named:
+            rows = comparable(all_rows(named, question))
+        found[panel["title"]] = [tuple(x.values()) for x in rows]
+    return found
+
+
+def test_the_dashboard_over_the_views_shows_the_hours_of_its_time_range(lake):
+    hour = timedelta(hours=1)
+    assert panels_of_views(lake, NOON + hour / 2, NOON + hour) == {
+        "Where messages go": [(NOON, "QM1", 10), (NOON, "QM2", 10)],
+        "Puts that fail": [(NOON, "MQRC_UNKNOWN_OBJECT_NAME", 3)],
+        "Busiest channels": [("GATE", "TO.QM1", 10), ("GATE", "TO.QM2", 10)],
+        "Farthest from their weights": [("Q", "", x, 10, 0.5, 0.5) for x in ("QM1", "QM2")],
+    }
+    later = panels_of_views(lake, NOON + hour, NOON + 2 * hour)
+    assert [title for title, rows in later.items() if rows] == ["Farthest from their weights"]
