@@ -27,6 +27,7 @@ from typing import Any, Final
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
+from clwl_spark.spark.machine import machine_cores, machine_memory_mib
 from clwl_spark.spark.repeating import repeating
 from clwl_spark.spark.runtime.jars import pyspark_fault
 from clwl_spark.spark.temporary import TemporaryFolder
@@ -69,11 +70,6 @@ def why_not_here() -> str:
     if absent:
         return f"PySpark's Connect client lacks {', '.join(absent)}: pip install 'pyspark[connect]'"
     return ""
-
-
-def machine_memory_mib() -> int:
-    """Memory of this machine."""
-    return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") // _MEBIBYTE
 
 
 @contextmanager
@@ -225,7 +221,7 @@ def _server_settings(scratch: Path, most_bytes: int) -> dict[str, str]:
     return {
         "RUST_LOG": os.environ.get("RUST_LOG", "off"),
         "SAIL_EXECUTION__CHECKPOINT__PATH": str(checkpoints),
-        "SAIL_EXECUTION__DEFAULT_PARALLELISM": str(max(_PARTITIONS, os.cpu_count() or 1)),
+        "SAIL_EXECUTION__DEFAULT_PARALLELISM": str(max(_PARTITIONS, machine_cores())),
         # The only files that Sail writes are the session's own, read at once and whole.
         "SAIL_PARQUET__COMPRESSION": "snappy",
         "SAIL_PARQUET__STATISTICS_ENABLED": "chunk",

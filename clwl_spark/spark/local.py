@@ -27,6 +27,7 @@ from clwl_spark.spark.local_settings import (
     QUIET_LOG,
     SHARED_SETTINGS,
 )
+from clwl_spark.spark.machine import machine_cores, machine_memory_mib
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.classes import archive_options
 from clwl_spark.spark.runtime.jars import delta_jars
@@ -214,16 +215,12 @@ def _cores(master: str) -> int:
     if master == "local":
         return 1
     asked = master.removeprefix("local[").rstrip("]").split(",")[0]
-    if asked.isdecimal():
-        return int(asked)
-    allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else None
-    return allowed or os.cpu_count() or 1
+    return int(asked) if asked.isdecimal() else machine_cores()
 
 
 def _memory_gigabytes() -> int:
     """Half of this machine's memory, but at least one and at most six gigabytes."""
-    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    return max(1, min(MOST_MEMORY_GIGABYTES, memory // 2**31))
+    return max(1, min(MOST_MEMORY_GIGABYTES, machine_memory_mib() // 2048))
 
 
 @contextmanager

@@ -1,6 +1,5 @@
 """What runs side by side: pieces of a session's small work, and its tasks."""
 
-import os
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
@@ -12,6 +11,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.machine import machine_cores
 
 Given = TypeVar("Given")
 Made = TypeVar("Made")
@@ -49,7 +49,7 @@ def by_number(frame: DataFrame, column: str, partitions: int) -> DataFrame:
 def cores(spark: SparkSession) -> int:
     """Tasks that the session runs at a time, as far as it says so."""
     if is_embedded(spark):
-        return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else _AT_A_TIME
+        return machine_cores()
     try:
         return int(spark.sparkContext.defaultParallelism)
     except PySparkAttributeError:

@@ -124,16 +124,15 @@ def test_cores_are_read_from_the_master(master, cores):
     assert module._cores(master) == cores
 
 
-def test_every_core_is_counted_for_a_star():
-    assert module._cores("local[*]") == len(os.sched_getaffinity(0))
+def test_every_core_is_counted_for_a_star(monkeypatch):
+    monkeypatch.setattr(module, "machine_cores", lambda: 7)
+    assert module._cores("local[*]") == 7
 
 
 def test_memory_is_at_most_half_of_the_machines(monkeypatch):
     sizes = {2: 1, 8: 4, 64: 6}
     for gigabytes, expected in sizes.items():
-        monkeypatch.setattr(
-            module.os, "sysconf", {"SC_PAGE_SIZE": 2**30, "SC_PHYS_PAGES": gigabytes}.get
-        )
+        monkeypatch.setattr(module, "machine_memory_mib", lambda x=gigabytes: x * 1024)
         assert module._memory_gigabytes() == expected
 
 

@@ -34,7 +34,6 @@ from clwl_spark.routing.intake.blocks import (
     from_ipc,
     gathered,
     message_blocks,
-    peak_mib,
 )
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, keys_of, rejected_rows
 from clwl_spark.routing.intake.requests import NO_ERROR, Requests
@@ -51,6 +50,7 @@ from clwl_spark.routing.output.unpack import ANSWERS, DATA, missing_plan_ids
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket
 from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import columns as c
 
 

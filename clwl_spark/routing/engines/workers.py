@@ -21,6 +21,7 @@ from types import ModuleType
 from typing import Final, TypeVar
 
 from clwl_spark.errors import WorkerLostError
+from clwl_spark.spark.machine import machine_cores
 from clwl_spark.spark.temporary import TemporaryFolder
 from clwl_spark.storage import access
 from clwl_spark.storage.access import Storage
@@ -113,7 +114,7 @@ def workers(processes: int = 0) -> Iterator[Workers]:
     Args:
         processes: how many, at the most; 0 = as many as this process has cores.
     """
-    pool = Workers(processes or len(os.sched_getaffinity(0)))
+    pool = Workers(processes or machine_cores())
     try:
         yield pool
     finally:

@@ -13,7 +13,6 @@ state of its own, are 40,000 blocks and took 94 s where buckets took 56.
 Measured on 10 million messages, 2 cores: rows through pandas 121 s, blocks 54 s.
 """
 
-import resource
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -222,11 +221,6 @@ def to_ipc(table: pa.Table) -> bytes:
 def from_ipc(data: bytes) -> pa.Table:
     """The table of an Arrow IPC stream."""
     return pa.ipc.open_stream(data).read_all()
-
-
-def peak_mib() -> float:
-    """The largest memory that this process ever had, MiB (Linux counts KiB)."""
-    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
 
 
 def message_blocks(

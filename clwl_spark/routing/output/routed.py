@@ -10,10 +10,11 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.routing.intake.blocks import BlockForm, peak_mib, to_ipc
+from clwl_spark.routing.intake.blocks import BlockForm, to_ipc
 from clwl_spark.routing.state.answers import Answers
 from clwl_spark.routing.state.plan_steps import InForce
 from clwl_spark.routing.state.spool import Spool
+from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import columns as c
 
 KIND_OUTCOMES: Final = "OUTCOMES"

@@ -21,11 +21,11 @@ from clwl_spark.errors import SetupError
 from clwl_spark.spark.embedded import (
     SAIL,
     embedded_session,
-    machine_memory_mib,
     why_not_here,
 )
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.machine import machine_memory_mib
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import jar_faults, jars_folder, pyspark_fault
 from clwl_spark.spark.runtime.java import REMEDY, JavaMissing, java_home

@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
-from clwl_spark.spark.embedded import machine_memory_mib
+from clwl_spark.spark.machine import machine_memory_mib
 from clwl_spark.studies.load.counting import FROM, TO, Counted, Row, counted
 from clwl_spark.studies.load.known import Known
 from clwl_spark.studies.load.load_file import LoadOptions
