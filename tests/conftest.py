@@ -7,7 +7,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-import hypothesis
 import pytest
 from killed_lakes import Killed
 from pyspark.sql import SparkSession
@@ -21,10 +20,6 @@ from clwl_spark.spark.local_settings import SMALL_WORK
 
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
 os.environ.pop("COLUMNS", None)
-
-# An example's time says nothing: the first one compiles the kernel, any may wait for a core.
-hypothesis.settings.register_profile("untimed", hypothesis.settings(), deadline=None)
-hypothesis.settings.load_profile("untimed")
 
 JAVA_OPTIONS = (
     "-XX:ReservedCodeCacheSize=400m",

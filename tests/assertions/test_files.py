@@ -146,7 +146,7 @@ def test_what_is_not_there_or_no_text_is_refused(tmp_path):
 TEXTS = st.lists(st.text(st.sampled_from("ab'(\"<=#:%"), min_size=1, max_size=12), min_size=1)
 
 
-@settings(max_examples=300)
+@settings(deadline=None, max_examples=300)
 @given(TEXTS, st.sampled_from((None, "'", '"', "|", ">")))
 def test_every_character_is_found_where_it_is_written(words, style):
     value = " ".join(words)

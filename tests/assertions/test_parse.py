@@ -220,13 +220,13 @@ STATEMENTS = st.builds(
 )
 
 
-@settings(max_examples=300)
+@settings(deadline=None, max_examples=300)
 @given(STATEMENTS)
 def test_what_is_printed_is_read_back(statement):
     assert parse(statement_words(statement)) == statement
 
 
-@settings(max_examples=300)
+@settings(deadline=None, max_examples=300)
 @given(STATEMENTS, st.data())
 def test_any_text_is_read_or_refused_with_a_place_in_it(statement, data):
     words = statement_words(statement)

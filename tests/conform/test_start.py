@@ -71,7 +71,7 @@ def test_equal_factors_that_the_numbers_decided_between_are_found():
     assert counters(sender(hosts("AB", A=25), "BABABBAB")) == ([1, 0], [0, 0])
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(
     st.lists(st.sampled_from([50, 50, 25, 10, 99]), min_size=4, max_size=4),
     st.permutations(range(4)),

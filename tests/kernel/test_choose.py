@@ -175,6 +175,13 @@ def test_more_choices_than_fit_between_two_settlings(weights: list[int]) -> None
     assert sender.history.counter[0] == count
 
 
+@pytest.fixture(scope="module")
+def _compiled() -> None:
+    """The first choice compiles the kernel, which is no part of an example's time."""
+    Sender([50]).put(1)
+
+
+@pytest.mark.usefixtures("_compiled")
 @given(
     st.lists(st.sampled_from([1, 10, 48, 50, 99]), min_size=1, max_size=6),
     st.lists(st.sampled_from([0, 1, 20, 10**6, 10**9, 10**12, 2**60]), min_size=6, max_size=6),

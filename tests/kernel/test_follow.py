@@ -1,7 +1,7 @@
 """Choices that are followed are the algorithm's: what it chose itself agrees to the last one."""
 
 import numpy as np
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
@@ -34,6 +34,7 @@ def world(weights: list[int], mruc: int, by_factor: bool) -> Choices:
     )
 
 
+@settings(deadline=None)
 @given(
     WEIGHTS,
     st.integers(1, 6),

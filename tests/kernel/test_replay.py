@@ -1,7 +1,7 @@
 """Choices that are repeated lead to the history that they were made with."""
 
 import numpy as np
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
@@ -10,6 +10,7 @@ from clwl_spark.algorithm.replay import LOCAL, NONE_MADE, replay
 WEIGHTS = st.lists(st.sampled_from([50, 50, 20, 99]), min_size=1, max_size=6)
 
 
+@settings(deadline=None)
 @given(
     WEIGHTS,
     st.integers(0, 3),

@@ -159,7 +159,7 @@ DEFINITIONS = st.one_of(
 )
 
 
-@settings(derandomize=True, max_examples=150)
+@settings(derandomize=True, deadline=None, max_examples=150)
 @given(st.dictionaries(NAMES, DEFINITIONS), NAMES, OR_BLANK)
 def test_whatever_is_defined_resolution_ends_at_something_that_is_there(own, name, qmgr):
     found = resolved(f"{name}@{qmgr}", own)

@@ -18,7 +18,7 @@ def error(wanted, channels, steps):
     return max(got) / min(got) - 1
 
 
-@settings(max_examples=25)
+@settings(max_examples=25, deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 200), st.integers(1, 3)), min_size=2, max_size=2))
 def test_no_weights_come_nearer(hosts):
     wanted, channels = zip(*hosts, strict=True)

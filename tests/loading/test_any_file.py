@@ -81,7 +81,7 @@ def test_lines_that_a_terminal_has_padded_give_the_same_rows(name):
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-@settings(max_examples=20)
+@settings(max_examples=20, deadline=None)
 @given(st.floats(0, 1), st.floats(0, 1))
 def test_a_part_of_a_file_gives_rows_or_rejects(name, begin, end):
     data = SAMPLES[name]
@@ -91,7 +91,7 @@ def test_a_part_of_a_file_gives_rows_or_rejects(name, begin, end):
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-@settings(max_examples=30)
+@settings(max_examples=30, deadline=None)
 @given(CHANGES)
 @example([(ALL["dspmqrtj"].index('ORDERS"') / len(ALL["dspmqrtj"]), 0, r"\ud800")])
 def test_an_altered_file_gives_rows_or_rejects(name, changes):
@@ -131,7 +131,7 @@ def altered(document, path, value, *, gone):
 
 
 @pytest.mark.parametrize("name", DOCUMENTS)
-@settings(max_examples=40)
+@settings(max_examples=40, deadline=None)
 @given(st.data())
 def test_a_document_with_another_value_or_a_key_missing_gives_rows_or_rejects(name, data):
     documents = DOCUMENTS[name]
@@ -142,7 +142,9 @@ def test_a_document_with_another_value_or_a_key_missing_gives_rows_or_rejects(na
     check_loading("\n".join(map(json.dumps, lines)).encode())
 
 
-@settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 @given(CHANGES, st.data())
 def test_a_delta_table_that_is_damaged_gives_rows_or_rejects(tmp_path_factory, changes, data):
     folder = tmp_path_factory.mktemp("delta")

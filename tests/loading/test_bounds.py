@@ -81,7 +81,7 @@ def test_bounds_that_load_other_rows_have_other_names():
     assert Bounds().name == ""
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.lists(HOURS, max_size=8), HOURS, HOURS)
 def test_every_row_is_either_within_or_without(hours, since, until):
     rows, bounds = numbered(put_time=[at(x) for x in hours]), Bounds(at(since), at(until))

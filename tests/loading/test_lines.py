@@ -48,7 +48,7 @@ def test_records_are_numbered_where_their_lines_cannot_be_told(text):
     assert lines_of_csv(text, ",", 2).tolist() == [1, 2]
 
 
-@settings(derandomize=True, max_examples=80)
+@settings(derandomize=True, deadline=None, max_examples=80)
 @given(
     st.lists(st.tuples(st.integers(0, 2), st.text('a,"\n ü', max_size=5)), min_size=1, max_size=6),
     st.sampled_from(ENDS[:2]),

@@ -6,7 +6,7 @@ import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from seed import SEED
 from worlds import put_rows
@@ -515,6 +515,7 @@ FIELDS = st.dictionaries(
 )  # fmt: skip
 
 
+@settings(deadline=None)
 @given(st.sampled_from(["Queue", "Channel", "Queue Mgr", "Topic"]), st.integers(2366, 2371), FIELDS)
 def test_any_configuration_event_gives_a_row_or_a_reason_or_nothing(kind, reason, data):
     found = records_of(json.dumps(config(1, "QM1", kind, reason, **data)))
@@ -539,6 +540,7 @@ def test_a_base_that_is_none_is_refused(lake, load, tmp_path):
 MOMENTS = st.lists(st.integers(0, 40).map(lambda x: START + timedelta(seconds=x)), max_size=30)
 
 
+@settings(deadline=None)
 @given(MOMENTS)
 def test_what_is_left_is_in_order_and_no_fewer_would_do(moments):
     refused = {x.at for x in out_of_order(moments)}
@@ -550,6 +552,7 @@ def test_what_is_left_is_in_order_and_no_fewer_would_do(moments):
     assert len(kept) == max(best, default=0)
 
 
+@settings(deadline=None)
 @given(st.lists(st.integers(0, 10_000), min_size=3, unique=True), st.integers(-900, 900))
 def test_clocks_differ_by_what_their_starts_are_apart(seconds, apart):
     mine = [START + timedelta(seconds=x) for x in sorted(seconds)]

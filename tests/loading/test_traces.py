@@ -521,7 +521,7 @@ def taken(text):
     return traced(table, ["trace"])
 
 
-@settings(max_examples=150)
+@settings(deadline=None, max_examples=150)
 @given(st.sampled_from(TEXTS), st.data())
 def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     start = data.draw(st.integers(0, len(text)))
@@ -532,7 +532,7 @@ def test_any_cut_and_any_change_of_a_file_is_read_without_a_crash(text, data):
     assert len(taken(text).messages) == 3
 
 
-@settings(max_examples=100)
+@settings(deadline=None, max_examples=100)
 @given(
     st.recursive(
         st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),

@@ -1,5 +1,5 @@
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from mq.layouts import COMMANDS, DISPLAYS, Printed
 from readings import read_text
@@ -68,12 +68,14 @@ def check(printed, layout):
 
 
 @pytest.mark.parametrize("layout", COMMANDS)
+@settings(deadline=None)
 @given(printed=definitions)
 def test_a_definition_reads_the_same_in_every_layout_of_commands(layout, printed):
     check(printed, layout)
 
 
 @pytest.mark.parametrize("layout", DISPLAYS)
+@settings(deadline=None)
 @given(printed=definitions)
 def test_a_definition_reads_the_same_in_every_layout_of_displays(layout, printed):
     plain = {key: text.replace("'", "").strip() or "x" for key, text in printed.attributes.items()}

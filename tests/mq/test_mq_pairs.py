@@ -69,7 +69,7 @@ MATCHED = st.recursive(
 )
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.sampled_from(["DESCR", "CONNAME", "X9"]), MATCHED), max_size=4))
 def test_values_whose_parentheses_match_are_read_back(pairs):
     line = "  ".join(f"{key}({value})" for key, value in pairs)

@@ -143,7 +143,7 @@ def test_a_plan_that_is_missing_is_said_and_nothing_is_guessed():
         run([(77, 0, "TO.A")], [event(1, "TO.A", 10)])
 
 
-@settings(max_examples=60)
+@settings(deadline=None, max_examples=60)
 @given(
     st.lists(
         st.tuples(

@@ -33,7 +33,7 @@ SIZES = st.fixed_dictionaries(
 )
 
 
-@settings(max_examples=120)
+@settings(deadline=None, max_examples=120)
 @given(SIZES)
 def test_the_formula_is_what_the_simulation_counts(sizes):
     full, partial, own = sizes["full"], sizes["partial"], sizes["own"]

@@ -163,7 +163,7 @@ QMGRS = ("QM1", "QM2", "FR1", "FR2")
 CHANGES = ("promote", "demote", "leave", "join", "stop", "start", "refresh", "define", "delete")
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(
     st.lists(st.tuples(st.sampled_from(CHANGES), st.sampled_from(QMGRS)), min_size=6, max_size=20)
 )

@@ -92,7 +92,7 @@ PUTS = st.one_of(
 
 
 @pytest.mark.parametrize("wish", WISHES)
-@settings(derandomize=True, max_examples=25)
+@settings(derandomize=True, deadline=None, max_examples=25)
 @given(st.lists(PUTS, min_size=8, max_size=16))
 def test_routes_bindings_and_history_are_those_of_asking_each_in_its_turn(wish, puts):
     assert at_once(puts, WISHES[wish], []) == one_after_another(puts, WISHES[wish])

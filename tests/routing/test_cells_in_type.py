@@ -12,7 +12,7 @@ from clwl_spark.tables.cells import in_type, with_readable_texts
 
 MOMENT = pa.timestamp("us", tz="UTC")
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
-FEW = settings(derandomize=True, max_examples=40)
+FEW = settings(derandomize=True, deadline=None, max_examples=40)
 
 
 def read(cells, wanted):

@@ -62,7 +62,7 @@ def questions(duplicates: Duplicates) -> pa.Table:
     return pa.concat_tables(from_ipc(x.data) for x in said)
 
 
-@settings(derandomize=True, max_examples=80)
+@settings(derandomize=True, deadline=None, max_examples=80)
 @given(st.sets(KEYS.map(plain), max_size=5), st.lists(KEYS, min_size=1, max_size=10))
 def test_after_one_question_the_first_of_each_new_key_stays_and_the_others_are_told(before, batch):
     batch.sort(key=plain)

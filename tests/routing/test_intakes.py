@@ -166,7 +166,7 @@ def _by_frames(messages: DataFrame) -> tuple[list[tuple[Any, ...]], set[Any]]:
 
 
 @given(tables())
-@settings(max_examples=80)
+@settings(max_examples=80, deadline=None)
 def test_both_intakes_say_the_same_of_every_row(spark: SparkSession, messages: pa.Table) -> None:
     with tempfile.TemporaryDirectory() as root:
         lake = Lake(spark, root)

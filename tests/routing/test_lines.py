@@ -120,7 +120,7 @@ PLAN_IDS = [2**62, -7, 0, 5]
 IDS = st.sampled_from(PLAN_IDS)
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.dictionaries(st.tuples(IDS, st.integers(-3, 3)), IDS, max_size=8))
 def test_a_message_has_the_plan_of_the_last_step_of_its_own_plan_up_to_its_put_time(steps):
     rows = [(*x, to) for x, to in steps.items()]

@@ -61,7 +61,7 @@ def place(message: Message) -> tuple:
     return message.sender, message.put_seq, message.message_id or b"", message.put_time
 
 
-@settings(derandomize=True, max_examples=60)
+@settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.lists(st.lists(MESSAGES, min_size=1, max_size=5), min_size=1, max_size=3))
 def test_each_message_comes_once_in_its_place_with_what_is_its_own(blocks):
     with ordered(*blocks) as (window, payloads):

@@ -108,7 +108,7 @@ putters_told = st.lists(
 )
 
 
-@settings(max_examples=120)
+@settings(deadline=None, max_examples=120)
 @given(members_told, putters_told, st.integers(0, 2**32), st.data())
 def test_what_always_holds(members, putters, seed, data):
     members = [{"name": f"MQ{at}"} | member for at, member in enumerate(members)]

@@ -46,6 +46,11 @@ def test_the_least_limit_counts(node, groups, files, wanted):
     assert (machine_cores(node), machine_memory_mib(node)) == wanted
 
 
+@pytest.mark.skipif(not hasattr(os, "sched_getaffinity"), reason="only Linux says so")
+def test_without_limits_every_core_of_this_process_counts(tmp_path):
+    assert machine_cores(tmp_path) == len(os.sched_getaffinity(0))
+
+
 def test_a_system_that_is_not_linux_has_workers(tmp_path, monkeypatch):
     monkeypatch.delattr(os, "sched_getaffinity", raising=False)
     assert machine_cores(tmp_path) == os.cpu_count()

@@ -115,7 +115,7 @@ def test_depth_grows_where_arrivals_outrun_the_move():
     assert greatest_depth(longs(), longs(), 3) == (0, 0, 3)
 
 
-@settings(max_examples=150)
+@settings(deadline=None, max_examples=150)
 @given(
     st.lists(st.integers(0, 40), max_size=25),
     st.integers(1, 4),
