@@ -22,6 +22,8 @@ from page import page
 from processes import timed_process
 from stages import Log, longest
 
+from clwl_spark.spark.machine import machine_cores, machine_memory_mib
+
 PARTS = ("sides", "small", "profile", "ladder", "kernel", "help", "hot")
 NOT_BY_DEFAULT = ("hot",)
 STAGES_SHOWN = 12
@@ -136,10 +138,10 @@ MEASURED: dict[str, Part] = {
 
 def machine() -> dict[str, object]:
     """What it runs on."""
-    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
+    memory = machine_memory_mib() / 1024
     packages = ("pyspark", "delta-spark", "duckdb", "polars", "deltalake", "numba", "pyarrow")
     return {
-        "cores": len(os.sched_getaffinity(0)),
+        "cores": machine_cores(),
         "processor": _processor(),
         "memory_gib": round(memory, 1),
         "load_before": round(os.getloadavg()[0], 2),

@@ -6,7 +6,6 @@ Delta's log, needs a third one: on a machine of two cores it takes time away fro
 
 import argparse
 import json
-import os
 import shutil
 import statistics
 import sys
@@ -14,6 +13,8 @@ from pathlib import Path
 
 import routing
 from standalone import standalone_cluster
+
+from clwl_spark.spark.machine import machine_cores
 
 WIDTHS = (1, 2)
 
@@ -31,7 +32,7 @@ def main() -> int:
     routing.make_lake(pristine, options.messages, 0.0, 0.0)
     document: dict[str, object] = {
         "messages": options.messages,
-        "cores of this machine": len(os.sched_getaffinity(0)),
+        "cores of this machine": machine_cores(),
     }
     for engine in options.engines:
         seconds: dict[int, list[float]] = {width: [] for width in WIDTHS}

@@ -29,7 +29,7 @@ spec:
                 - {name: HOME, value: /tmp}
               resources:
                 requests: {cpu: "1", memory: 2Gi}
-                limits: {cpu: "4", memory: 6Gi}   # a worker for each core, else for each of the node
+                limits: {cpu: "4", memory: 6Gi}   # four workers, however large the node
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities: {drop: [ALL]}
