@@ -1,5 +1,6 @@
 """A snapshot that changes little: plans are copied but for those it touches, to the same rows."""
 
+from collections import Counter
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -8,10 +9,12 @@ import pytest
 from lakes import lake_with
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
+from seed import SEED
 from small_worlds import NOON, at, message, queue, rcvr, snapshot, tables
-from worlds import put_rows
+from worlds import World, comparable, put_rows
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.engines import embedded
 from clwl_spark.routing.plans import plan_maker
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.routing.state.resets import judged_pairs
@@ -74,3 +77,27 @@ def test_a_snapshot_resets_as_it_is_when_the_first_message_comes_to_it(
     put_rows(lake, "messages", [message("L", "Q", 2, put_time=NOON + timedelta(hours=2))])
     route(lake, RouteOptions(engine="embedded"))
     assert judged_pairs(lake) == {("L", "S2", "S1"): True}
+
+
+def test_requests_planned_while_workers_load_and_later_ones_have_one_plan_each(
+    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    once, twice = (World.random(spark, tmp_path / x, SEED, 10, "v9", 2) for x in ("1", "2"))
+    for world in (once, twice):
+        for part in range(3):
+            put_rows(world.lake, "messages", world.batch(0)[part::3])
+    once.route()
+    made: list[int] = []
+    make = plan_maker.PlanMaker.make
+    monkeypatch.setattr(
+        plan_maker.PlanMaker, "make", lambda x, y: (made.append(len(y)), make(x, y))
+    )
+    monkeypatch.setattr(embedded, "HERE_ROWS", 0)
+    monkeypatch.setattr(embedded, "_TASK_ROWS", 1)
+    twice.route()
+    assert len(made) == 2, SEED
+    assert sum(made) == len(once.lake.rows("route_plans")), SEED
+    for table in WRITTEN:
+        a, b = (sorted(map(str, x.lake.rows(table))) for x in (once, twice))
+        assert a == b, (SEED, table)
+    assert twice.outcomes() == Counter(map(comparable, twice.expected(0))), SEED

@@ -10,7 +10,7 @@ the same rows.
 import time
 import uuid
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Final
 
@@ -187,9 +187,18 @@ class _Batch:
     ) -> tuple[list[Packed], list[Routed]]:
         """Pack, plan and route; of the lake's tables only those of plans are written."""
         tell("planning", 0, 1)
-        packed = self._pack(pending)
         memories = memories_before(self.lake, self.run)
-        facts = self._facts(distinct_requests(packed), ladder)
+        maker = PlanMaker(self.lake, self.run.pins, ladder)
+        if self.run.resumed:
+            maker.drop_candidates_without_plan()
+        tasks, here = self._pack_tasks(pending), self._is_small(pending.rows)
+        # While workers load their libraries: the first messages tell most of the requests.
+        goes_ahead = not here and len(tasks) > 1 and self.engine.workers.start_loading()
+        packed = [pack(tasks.pop(0))] if goes_ahead else []
+        planned = distinct_requests(packed)
+        _plan(maker, [*planned.items()])
+        packed += self.engine.workers.do(pack, tasks, here=here)
+        facts = self._facts(distinct_requests(packed), maker, planned)
         tell("routing", 0, 1)
         return packed, self._route(packed, facts, memories, pending.rows)
 
@@ -217,10 +226,10 @@ class _Batch:
         """How many buckets there are: one where so few rows are routed within this process."""
         return 1 if self._is_small(rows) else self.run.buckets
 
-    def _pack(self, pending: Pending) -> list[Packed]:
-        """The messages in blocks."""
+    def _pack_tasks(self, pending: Pending) -> list[PackTask]:
+        """What puts the messages into blocks."""
         packing, skipped = uuid.uuid4().hex, self.lake.left_out
-        tasks = [
+        return [
             PackTask(
                 splits,
                 packing,
@@ -231,24 +240,19 @@ class _Batch:
             )
             for at, splits in enumerate(grouped(pending.splits, self._rows_a_task(pending.rows)))
         ]
-        here = self._is_small(pending.rows)
-        return [*self.engine.workers.do(pack, tasks, here=here)]
 
     def _rows_a_task(self, rows: int) -> int:
         share = rows // (self.engine.workers.processes * _TASKS_A_WORKER)
         return min(_TASK_ROWS, max(share, _LEAST_ROWS))
 
-    def _facts(self, requests: Mapping[int, Request], ladder: Ladder) -> dict[str, str]:
+    def _facts(
+        self, requests: Mapping[int, Request], maker: PlanMaker, planned: Container[int]
+    ) -> dict[str, str]:
         """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
         kept: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
         if kept is None:
-            maker = PlanMaker(lake, run.pins, ladder)
-            if run.resumed:
-                maker.drop_candidates_without_plan()
-            items = [*requests.items()]
-            for at in range(0, len(items), _PLANNED_AT_ONCE):
-                maker.make(dict(items[at : at + _PLANNED_AT_ONCE]))
+            _plan(maker, [x for x in requests.items() if x[0] not in planned])
             snapshots = [x.snapshot_id for x in run.pins]
             used = frozenset(requests) | facts_cache.plan_ids(run)
             in_use = InUse(snapshots, used, run.semantics.by_factor, maker.lines)
@@ -343,3 +347,9 @@ class _Batch:
 
     def _file(self, name: str) -> str:
         return str(self.engine.workers.folder / name)
+
+
+def _plan(maker: PlanMaker, requests: Sequence[tuple[int, Request]]) -> None:
+    """Make the plans that these (plan_id, request) lack."""
+    for at in range(0, len(requests), _PLANNED_AT_ONCE):
+        maker.make(dict(requests[at : at + _PLANNED_AT_ONCE]))

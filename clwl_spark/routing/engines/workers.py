@@ -79,6 +79,12 @@ class Workers:
                 "next run goes on"
             ) from None
 
+    def start_loading(self) -> bool:
+        """Have the workers' libraries loaded meanwhile; False = the workers are there already."""
+        if self._pool is None:
+            start_soon()
+        return self._pool is None
+
     def close(self) -> None:
         """End the processes, whatever they do, and take their files away."""
         if self._pool is not None:
