@@ -10,7 +10,7 @@ from functools import lru_cache
 from re import Pattern
 from re import compile as compile_pattern
 
-from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, DefaultTransmissionQueue
+from clwl_spark.mq.vocabulary import SCTQ, SYSTEM_CLUSTER_TRANSMIT, DefaultTransmissionQueue
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ def after_next_start(channel: str, queues: TransmissionQueues) -> str:
         return fitting[0][0]
     if queues.defclxq == DefaultTransmissionQueue.CHANNEL:
         return f"{SYSTEM_CLUSTER_TRANSMIT}.{channel}"
-    return f"{SYSTEM_CLUSTER_TRANSMIT}.QUEUE"
+    return SCTQ
 
 
 def now(channel: str, remote_qmgr: str, queues: TransmissionQueues) -> str:

@@ -233,6 +233,8 @@ MAX_WEIGHT: Final = 99
 NAME_LENGTH: Final = 48
 CHANNEL_NAME_LENGTH: Final = 20
 SYSTEM_CLUSTER_TRANSMIT: Final = "SYSTEM.CLUSTER.TRANSMIT"
+SCTQ: Final = f"{SYSTEM_CLUSTER_TRANSMIT}.QUEUE"
+"""The transmission queue of all channels for which no definition names another."""
 
 REASON_TEXTS: Final[dict[int, str]] = {
     0: "MQRC_NONE",

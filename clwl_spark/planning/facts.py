@@ -11,7 +11,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.transmit import TransmissionQueues
-from clwl_spark.mq.vocabulary import ChannelType, DefaultTransmissionQueue, Usage
+from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
 from clwl_spark.planning.names import NAME, own_definitions
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
 from clwl_spark.tables import columns as c
@@ -77,8 +77,8 @@ def senders(of: DataFrame, topology: Topology, used: DataFrame | None = None) ->
     Args:
         of: (snapshot_id, viewer), distinct.
         topology: the tables.
-        used: `used_channels`, the associations that matter; None = all. 5,000 queue managers
-            that all see one another have 9 million.
+        used: `used_channels`, whose associations matter unless they are the only ones that
+            the queue manager could have given them; None = all matter.
 
     Grain: one row per (snapshot_id, viewer): CLWLMRUC, DEFCLXQ, the transmission queues with a
     CLCHNAME, and the transmission queues that channels are associated with now.
@@ -99,6 +99,7 @@ def senders_among(known: DataFrame, topology: Topology, used: DataFrame | None =
     )
     if used is not None:
         associated = associated.join(used, [c.QMGR, c.REMOTE_QMGR, c.CHANNEL], "left_semi")
+        associated = _unless_default(associated, known, defined)
     current = associated.groupBy(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).agg(
         F.collect_list(F.struct(*CURRENT_COLUMNS)).alias(CURRENT)
     )
@@ -107,6 +108,15 @@ def senders_among(known: DataFrame, topology: Topology, used: DataFrame | None =
         .join(defined, list(VIEW_KEY), "left")
         .join(current, list(VIEW_KEY), "left")
     )
+
+
+def _unless_default(associated: DataFrame, known: DataFrame, defined: DataFrame) -> DataFrame:
+    """Associations, but for those with SCTQ on a queue manager that defines no other queue."""
+    by_channel = known.where(F.col(c.DEFCLXQ) == DefaultTransmissionQueue.CHANNEL.value)
+    separating = by_channel.select(VIEWER).union(defined.select(VIEWER)).distinct()
+    marked = separating.select(F.col(VIEWER).alias(c.QMGR), F.lit(True).alias("separates"))
+    found = associated.join(F.broadcast(marked), c.QMGR, "left")
+    return found.where((F.col(c.XMITQ) != SCTQ) | F.col("separates"))
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:

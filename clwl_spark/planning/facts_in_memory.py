@@ -7,16 +7,18 @@ Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from itertools import accumulate, pairwise
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
 from typing import Any, Final
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+from numpy.typing import NDArray
 from pyarrow import dataset as ds
 from pydantic_core import to_json
 
-from clwl_spark.mq.vocabulary import ChannelType, Usage
+from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
 from clwl_spark.planning.facts import (
     BY_FACTOR,
     CURRENT,
@@ -42,7 +44,7 @@ _SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
 _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
 _OWN: Final = (pc.field(c.OBSERVER) == EVERYBODY) | (pc.field(c.OBSERVER) == pc.field(c.QMGR))
 Rows = list[dict[str, Any]]
-Columns = dict[str, list[Any]]
+Columns = dict[str, NDArray[np.object_]]
 BySender = dict[tuple[str, str], Rows]
 """Rows by (snapshot_id, qmgr)."""
 
@@ -77,7 +79,8 @@ def facts_in_memory(
                 RESETS: resets.get(qmgr),
                 BY_FACTOR: by_factor,
                 **({STEPS: steps_of[qmgr]} if qmgr in steps_of else {}),
-            }
+            },
+            fallback=np.ndarray.tolist,
         )
         for qmgr, of_qmgr in _by_qmgr(plans, PLAN_COLUMNS).items()
     }
@@ -112,7 +115,9 @@ def senders_in_memory(
     there = {name: table.filter(snapshots) for name, table in topology.items()}
     qmgrs = _own_qmgrs(of, there["queue_managers"])
     definitions = _definitions(of, there["queues"])
-    current = _current(used, there["channel_status"])
+    by_channel = (x for x, y in qmgrs.items() if y[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL)
+    separating = {qmgr for _, qmgr in (*definitions, *by_channel)}
+    current = _current(used, there["channel_status"], separating)
     found: dict[str, Rows] = defaultdict(list)
     for sender in zip(*(of[x].to_pylist() for x in _SENDER), strict=True):
         snapshot_id, qmgr = sender
@@ -158,16 +163,28 @@ def _definitions(of: pa.Table, table: ds.Dataset) -> BySender:
     return found
 
 
-def _current(used: Sequence[pa.Table], table: ds.Dataset) -> dict[tuple[str, ...], Columns]:
-    """The transmission queues that channels are associated with now."""
+def _current(
+    used: Sequence[pa.Table], table: ds.Dataset, separating: Collection[str]
+) -> dict[tuple[str, ...], Columns]:
+    """The transmission queues that channels are associated with now, where that tells anything.
+
+    Args:
+        used: as of `senders_in_memory`.
+        table: channel_status.
+        separating: queue managers whose definitions may give a channel another queue than SCTQ.
+    """
+    tells = pc.field(c.XMITQ) != SCTQ
+    if separating:
+        tells |= pc.field(c.QMGR).isin([*separating])
+    table = table.filter((pc.field(c.XMITQ) != "") & tells)
+    if not separating and not table.count_rows():  # which reads one column, not six
+        return {}
     chosen = [x.select([c.QMGR, c.DEST_QMGR, c.CHANNEL]) for x in used]
     channels = pa.concat_tables([x.rename_columns(_CHANNEL.names).cast(_CHANNEL) for x in chosen])
     distinct = channels.group_by(_CHANNEL.names).aggregate([])
     # Few of thousands of queue managers host what is asked for: the others are not joined.
-    is_one = (
-        (pc.field(c.CHLTYPE) == ChannelType.CLUSSDR.value)
-        & (pc.field(c.XMITQ) != "")
-        & pc.field(c.REMOTE_QMGR).isin(pc.unique(distinct[c.REMOTE_QMGR]))
+    is_one = (pc.field(c.CHLTYPE) == ChannelType.CLUSSDR.value) & pc.field(c.REMOTE_QMGR).isin(
+        pc.unique(distinct[c.REMOTE_QMGR])
     )
     rows = _matching(table.filter(is_one), distinct).to_table([*_SENDER, *CURRENT_COLUMNS])
     return _grouped(rows, _SENDER, CURRENT_COLUMNS)
@@ -187,14 +204,20 @@ def _grouped(
     rows: pa.Table, by: Sequence[str], names: Sequence[str]
 ) -> dict[tuple[str, ...], Columns]:
     """The columns of the rows of each key."""
-    order = [(name, "ascending") for name in by]
-    rows = rows.sort_by(order)
-    columns = {name: rows[name].to_pylist() for name in names}
-    keys = rows.group_by(by).aggregate([([], "count_all")]).sort_by(order)
-    ends = [*accumulate(keys["count_all"].to_pylist(), initial=0)]
+    numbered = rows.select(by).append_column("row", pa.array(np.arange(rows.num_rows)))
+    groups = numbered.group_by(by, use_threads=False).aggregate([("row", "list")])
+    places = groups["row_list"].combine_chunks()
+    columns = {name: _cells(rows[name], places.values) for name in names}
+    keys = zip(*(groups[x].to_pylist() for x in by), strict=True)
     return {
         key: {name: column[start:end] for name, column in columns.items()}
-        for key, (start, end) in zip(
-            zip(*(keys[x].to_pylist() for x in by), strict=True), pairwise(ends), strict=True
-        )
+        for key, (start, end) in zip(keys, pairwise(places.offsets.to_pylist()), strict=True)
     }
+
+
+def _cells(column: pa.ChunkedArray, places: pa.Array) -> NDArray[np.object_]:
+    """(places,) a column's cells; equal ones are one object, as routes repeat few names."""
+    coded = column.combine_chunks().dictionary_encode(null_encoding="encode")
+    distinct = np.array(coded.dictionary.to_pylist(), dtype=np.object_)
+    cells: NDArray[np.object_] = distinct[coded.indices.take(places).to_numpy()]
+    return cells

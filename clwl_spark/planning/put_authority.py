@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 import pyarrow as pa
 
 from clwl_spark.algorithm.authority import deciding
+from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.tables import columns as c
 
 TABLE: Final = "put_authority"
@@ -22,7 +23,6 @@ SCHEMA: Final = pa.schema(
     ]
 )
 DDL: Final = "qmgr string, entity_type string, entity string, profile string, may_put boolean"
-TRANSMIT_QUEUE: Final = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 PUT: Final = "PUT"
 
 
@@ -36,7 +36,7 @@ class Put(NamedTuple):
     may_put: bool
 
 
-def put_authority(rows: Iterable[Mapping[str, Any]], name: str = TRANSMIT_QUEUE) -> list[Put]:
+def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[Put]:
     """Whether each principal and group may put to a queue of this name.
 
     Args:

@@ -3,7 +3,8 @@
 import pytest
 
 from clwl_spark.algorithm.authority import deciding, fits
-from clwl_spark.planning.put_authority import TRANSMIT_QUEUE, Put, put_authority
+from clwl_spark.mq.vocabulary import SCTQ
+from clwl_spark.planning.put_authority import Put, put_authority
 
 
 @pytest.mark.parametrize(
@@ -63,7 +64,7 @@ def test_a_more_specific_record_that_gives_nothing_decides_all_the_same():
         {**about, "entity": "net", "profile": "OTHER", "authorities": "PUT"},
         {**about, "entity": "adm", "profile": "**", "authorities": "PUT", "objtype": "TOPIC"},
     ]
-    assert put_authority(rows, TRANSMIT_QUEUE) == [
+    assert put_authority(rows, SCTQ) == [
         Put("QM1", "GROUP", "app", "SYSTEM.CLUSTER.**", False),
         Put("QM1", "GROUP", "ops", "**", True),
     ]

@@ -9,12 +9,15 @@ import pyarrow as pa
 import pytest
 from damaged_lakes import copied
 from deltalake import DeltaTable, write_deltalake
+from lakes import lake_with
 from pyspark.sql import DataFrame, SparkSession
 from seed import SEED
-from worlds import World
+from small_worlds import message, qmgr, queue, rcvr, sender, tables
+from worlds import World, put_rows
 
 from clwl_spark.algorithm.request import Request
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.planning.facts import (
     CURRENT,
     DEFINITIONS,
@@ -119,6 +122,36 @@ def test_facts_are_the_same_of_files_that_say_that_their_texts_are_views(
     assert before is not None
     assert after is not None
     assert _said(after.facts) == _said(before.facts), SEED
+
+
+ASSOCIATED = {
+    "PLAIN": (SCTQ, qmgr("PLAIN")),
+    "FORMER": ("XQ.OLD", qmgr("FORMER")),
+    "EACH": (SCTQ, qmgr("EACH", defclxq="CHANNEL")),
+    "NAMED": (SCTQ, queue("NAMED", "XQ", usage="XMITQ", clchname="TO.*")),
+}
+"""By queue manager: what its channel is associated with, and what it defines."""
+
+
+@pytest.mark.parametrize("names", [["PLAIN"], ["PLAIN", "FORMER"], [*ASSOCIATED]], ids=len)
+def test_an_association_is_left_out_only_where_definitions_can_give_no_other(
+    spark: SparkSession, tmp_path: Path, names: list[str]
+) -> None:
+    lake = lake_with(spark, tmp_path)
+    defined = [rcvr("H"), queue("H", "Q", "K")]
+    for name in names:
+        xmitq, own = ASSOCIATED[name]
+        defined += [rcvr(name), own, sender(name, "H", "RUNNING", xmitq=xmitq)]
+    for table, rows in tables(*defined).items():
+        put_rows(lake, table, rows)
+    put_rows(lake, "messages", [message(x, "Q") for x in names])
+    World(lake).route()
+    waits_on = {x["qmgr"]: x["xmitq"] for x in lake.rows("outcomes")}
+    assert waits_on == {x: ASSOCIATED[x][0] for x in names}
+    maker, in_use = PlanMaker(lake, snapshot_catalog(lake).pins, Ladder()), InUse(["S1"])
+    for found in (gathered_here(lake, in_use), gathered_by_spark(lake, maker, in_use)):
+        about = {x["qmgr"]: read_document(x[FACTS])[SENDERS][0] for x in _documents(found.facts)}
+        assert {x for x in names if not about[x].get(CURRENT)} == {"PLAIN"}
 
 
 def test_plans_that_are_named_are_gathered_alone(world: World, maker: PlanMaker) -> None:

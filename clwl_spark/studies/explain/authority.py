@@ -12,8 +12,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType, Via
-from clwl_spark.planning.put_authority import TRANSMIT_QUEUE, Put, put_authority
+from clwl_spark.mq.vocabulary import SCTQ, ObjectType, PlanKind, QueueType, Via
+from clwl_spark.planning.put_authority import Put, put_authority
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.studies.explain.planned import Planned
 from clwl_spark.tables import AUTHORITIES, QUEUES
@@ -49,8 +49,8 @@ def _checked(lake: Lake, asked: Request, found: Planned) -> tuple[str, str]:
     if found.plan[c.KIND] == PlanKind.XMITQ:
         return found.plan[c.XMITQ], f"its way to {asked.object_qmgr or asked.object_name}"
     if is_named:
-        return TRANSMIT_QUEUE, f"as for every put to {asked.object_qmgr}: it has no name of its own"
-    return TRANSMIT_QUEUE, f"as for all that {asked.qmgr} does not define"
+        return SCTQ, f"as for every put to {asked.object_qmgr}: it has no name of its own"
+    return SCTQ, f"as for all that {asked.qmgr} does not define"
 
 
 def _is_defined(lake: Lake, asked: Request) -> bool:

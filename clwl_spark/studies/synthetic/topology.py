@@ -186,7 +186,7 @@ def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         c.CHLTYPE: F.lit(v.ChannelType.CLUSSDR.value),
         c.REMOTE_QMGR: d.qmgr_name(spec, other),
         c.STATUS: _status(spec, *key),
-        c.XMITQ: F.lit(f"{v.SYSTEM_CLUSTER_TRANSMIT}.QUEUE"),
+        c.XMITQ: F.lit(v.SCTQ),
     }
     sizes = {
         d.SNAPSHOT_NO: spec.snapshots,
