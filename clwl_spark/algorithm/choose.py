@@ -1,10 +1,9 @@
 """Rule 15, the balancing and the binding, one message after another.
 
 Balancing is sequential per queue manager and nothing else is: this loop is all that cannot be
-spread over machines. Profile: taking arrays out of the named tuples before the loop brought a
-choice among 8 routes from 150 ns to 25 ns; factor and number of a channel in one integer, so that
-one comparison decides and no branch has to be foretold, to 17 ns, weighted or not (two arrays:
-15 ns, weighted 28 ns).
+spread over machines. Arrays are taken out of the named tuples before the loop, and factor and
+number of a channel are one integer, so that one comparison decides and no branch has to be
+foretold.
 """
 
 from typing import NamedTuple

@@ -73,8 +73,7 @@ def run(common: Common, options: RouteWords) -> int:
 def _suiting(common: Common, options: RouteWords) -> Mapping[str, str]:
     """What suits a session that routes many messages once; {} = the defaults.
 
-    Hops are worked out by Spark, row by row: Java's second compiler takes a third of their time off
-    (a million messages over three hops: 117 s, so 75).
+    Hops are worked out by Spark, row by row: there Java's second compiler pays.
     """
     settings = settings_of(common)
     by_rows = settings.engine == SparkEngine.name or not is_on_this_machine(settings.lake)

@@ -126,7 +126,7 @@ def spark_one_of(column: str, values: Iterable[str | int]) -> str:
 def create_in_folder(folder: str, table: Table) -> bool:
     """Make an empty table in a folder, here or in an object store, that is not there yet.
 
-    The log gets the commit that Spark writes for `create_statement`: 1 ms, where Spark takes 0.3 s.
+    The log gets the commit that Spark writes for `create_statement`, without a job of Spark.
     (delta-rs refuses to create tables with constraints.)
 
     Returns:

@@ -274,8 +274,8 @@ class LakeReader(LakePlace):
         One micro-batch takes all that is there: messages are routed in the order of put_seq
         within a batch, so a batch must not be cut by file.
 
-        A stream that begins with the table's present state makes Spark sort its files first: 3 s
-        where Java is cold. One that was only appended to is read commit by commit.
+        A stream that begins with the table's present state makes Spark sort its files first, which
+        is slow where Java is cold. One that was only appended to is read commit by commit.
         """
         self.read(table)
         reader = (
@@ -358,8 +358,8 @@ class LakeReader(LakePlace):
     def _load(self, table: str, at_least: AtLeast | None = None) -> DataFrame | None:
         """All rows, or all that `frame_of` leaves; None where there is no such table.
 
-        In a folder of this machine, few rows are read by delta-rs, whichever the engine: a table
-        takes Spark 0.1 s, and 1 s where it is cold.
+        In a folder of this machine, few rows are read by delta-rs, whichever the engine: Spark is
+        slow to open a table.
         """
         if self.is_here:
             folder = self.path(table)

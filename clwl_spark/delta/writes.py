@@ -1,10 +1,10 @@
 """Rows in memory written to Delta tables by delta-rs, where Spark would run jobs.
 
-An append of few rows takes Spark 0.5 s and a merge 2 s; delta-rs 20 ms. Every function here looks
-at the table first and leaves it to Spark unless it is certain what a writer has to do there: the
-table is where this process writes, its columns, constraints and properties are those that the
-contract declares, and its protocol has no feature but those. Both CHECK and NOT NULL are enforced
-by delta-rs, and a commit that another writer's commit contradicts is refused.
+delta-rs writes few rows far sooner than Spark. Every function here looks at the table first and
+leaves it to Spark unless it is certain what a writer has to do there: the table is where this
+process writes, its columns, constraints and properties are those that the contract declares, and
+its protocol has no feature but those. Both CHECK and NOT NULL are enforced by delta-rs, and a
+commit that another writer's commit contradicts is refused.
 """
 
 import json

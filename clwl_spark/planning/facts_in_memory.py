@@ -1,7 +1,6 @@
 """`planning.facts` of rows in memory and of datasets that are passed over; no Spark.
 
-Tables of a folder of this machine are read so in a fraction of the time: 9 million statuses in
-1.3 s, which take Spark 7 to 13.
+Tables of a folder of this machine are read so in a fraction of Spark's time.
 
 Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
 """

@@ -104,7 +104,7 @@ def make_plans(
         topology: the snapshots that the requests name.
         ladder: which order of the rules, and the exit.
         keep: what to do with frames that several steps read; without caching them here the
-            optimizer meets each step many times over (measured: 116 requests 65 s, cached 9 s).
+            optimizer meets each step many times over.
         object_types: those that the requests have; what other types need is left out.
 
     Source: SEMANTICS 2, 3, 4, 9.

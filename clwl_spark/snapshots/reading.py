@@ -32,7 +32,7 @@ ERROR: Final = "error"
 
 FEW_FILES: Final = 64
 FEW_BYTES: Final = 16 << 20
-"""Up to here, starting workers takes about as long as reading: 6 MB a second, as measured."""
+"""Up to here, starting workers takes about as long as reading."""
 
 _REMEDY: Final = "give MQ's exports or their folder"
 _NAMED: Final = 3

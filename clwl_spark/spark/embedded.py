@@ -1,8 +1,8 @@
 """The embedded engine: Sail, which answers PySpark's Connect client within this process.
 
-Sail runs DataFrame code on DataFusion: no Java, and the first answer after half a second. The
-server listens on loopback, at a port that the system gives it, and is a thread of this process:
-however the process ends, it ends as well.
+Sail runs DataFrame code on DataFusion: there is no Java to wait for. The server listens on
+loopback, at a port that the system gives it, and is a thread of this process: however the process
+ends, it ends as well.
 """
 
 import atexit

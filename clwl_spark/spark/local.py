@@ -49,7 +49,7 @@ _WORKERS_OF: Final = "spark.python.daemon.module"
 _WORKERS: Final = "clwl_spark.routing.engines.python_workers"
 _CLASS_PATH: Final = "spark.driver.extraClassPath"
 _COLLECTOR: Final = "-XX:+UseParallelGC"
-"""On two cores it takes 8 s off the minute in which 10 million messages are routed."""
+"""It takes less processor time from routing than the default does."""
 
 
 def local_session(

@@ -69,7 +69,7 @@ ROWS_BEYOND_JAVA: Final = {
     )
 }
 """A session for rows that Python reads: what Java does is planning, which its second compiler only
-delays (10 million messages with engine arrow: 48.7 s, so 42.7 s)."""
+delays."""
 
 QUIET_LOG: Final = """\
 status = error

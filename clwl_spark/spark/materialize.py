@@ -36,8 +36,7 @@ FEW: Final = 1_000
 """Up to so many requests, what belongs to them is small enough to be held by the driver."""
 
 ROWS_HERE: Final = 1_000_000
-"""Rows of plans that are read and written within this process, some 200 MB: where Java is cold,
-Spark's first writes to Delta take 5 s, and reading and gathering 29,500 plans 8."""
+"""Rows of plans that are read and written within this process, some 200 MB."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -283,7 +282,7 @@ def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) ->
 def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
     """A frame in which millions of rows are looked up: held by all, unless it is large itself.
 
-    9 million statuses against 500,000 rows: sorted 23 s, hashed 16, held 6.
+    A join that sorts or hashes the millions takes several times as long.
     """
     if keep is not checkpoint:
         return frame

@@ -13,7 +13,7 @@ from clwl_spark.spark.limits import limit, limited_to
 
 BatchFunction = Callable[[DataFrame, int], None]
 _SLOW_START: Final = "Python worker failed to connect back"
-"""Spark gives a new Python 10 s to start; on a machine that is busy it may need longer."""
+"""Spark gives a new Python 10 seconds to start; on a machine that is busy it may need longer."""
 _STARTS: Final = 4
 _OF_STATE: Final = (
     "numRowsTotal",

@@ -48,7 +48,7 @@ _READERS: Final = 4
 
 
 class Frames(Mapping[str, DataFrame]):
-    """Frames by name, each made when it is first asked for: Spark takes 0.1 s for a table."""
+    """Frames by name, each made when it is first asked for: Spark is slow to open a table."""
 
     def __init__(self, makers: Mapping[str, Callable[[], DataFrame]]) -> None:
         """Take what makes each frame."""

@@ -349,7 +349,7 @@ class _Batch:
     def _history(self, blocks: DataFrame, channels: int) -> DataFrame | pa.Table:
         """Rows of `balance_history`; in memory unless they are very many.
 
-        Half a million of them take Spark 6 s to merge, and delta-rs half a second.
+        delta-rs merges them far sooner than Spark.
         """
         history = _of(blocks, KIND_HISTORY).select(DATA)
         if channels > ROWS_HERE:

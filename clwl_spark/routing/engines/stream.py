@@ -195,7 +195,7 @@ def route_bucket(
     """Make the state function of one run; its state is the memories of a bucket.
 
     Blocks come with `empty_rows` and answers go with them, so that what a worker holds does not
-    grow with the batch (40 million messages: 1.8 GB without).
+    grow with the batch.
     """
 
     def route(

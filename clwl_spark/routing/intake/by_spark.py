@@ -125,8 +125,7 @@ def _kept(column: str, put_time: Column) -> Column:
 def distinct_requests(messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:
     """The distinct requests of messages that can be routed.
 
-    Counted, though nobody asks how many: only for aggregates Spark has its fast hash map
-    (10 million messages: `distinct` 2.5 s, so 1.4 s).
+    Counted, though nobody asks how many: only for aggregates Spark has its fast hash map.
 
     Grain: one row per (plan_id, *REQUEST).
     """

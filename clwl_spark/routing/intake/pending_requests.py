@@ -1,7 +1,6 @@
 """What new messages ask for, read within this process: no stream has to start for it.
 
-10,000 messages take 30 ms so, and ten million a second or two on two cores; a stream that looks
-at them takes a second before it sees the first, and six where Java is cold.
+Most batches are read so before a stream would have seen their first message.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """The requests that messages make, each judged once, however many messages make it; no Spark.
 
 Rows get a number of their request by their columns' dictionaries. The numbers last from batch to
-batch: 60,210 requests looked up anew for every 400,000 messages took 2.5 s of 10 million.
+batch, so that a request is looked up once.
 
 Source: SEMANTICS S1, P1.
 """

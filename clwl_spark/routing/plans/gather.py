@@ -1,7 +1,7 @@
 """The facts of the plans that a run may use, gathered from the lake.
 
 Plans in a folder of this machine are read and gathered within this process, unless they are very
-many; then, and elsewhere, Spark does it (29,500 plans in a fresh session: 7.9 s instead of 1.2).
+many; then, and elsewhere, Spark does it.
 
 Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
 """

@@ -31,8 +31,7 @@ from clwl_spark.tables import columns as c
 
 POSITION: Final = "position"
 MANY: Final = 100_000
-"""Fewer requests are planned as soon as snapshots are compared: 1,000 queue managers, 1 % of the
-channels changed, 100,000 requests 28 s anew and 31 compared, a million some 160 and 82."""
+"""Fewer requests are planned anew in the time that comparing two snapshots takes."""
 REQUESTS: Final = f"{c.PLAN_ID} bigint, {REQUEST_TYPES}"
 _VIEWED_PAIRS: Final = f"{VIEWER} string, {c.SNAPSHOT_ID} string, {c.PREVIOUS_ID} string"
 

@@ -33,8 +33,7 @@ from clwl_spark.spark.streams import run_batches
 from clwl_spark.tables import columns as c
 
 _FEW = 2_000
-"""Up to so many requests, what is about them is interpreted: that takes 1 ms a request longer than
-compiled code, which takes 2 s to compile (29,500 requests: 82 s interpreted, 54 compiled)."""
+"""Up to so many requests, what is about them is interpreted: compiling would take longer."""
 
 
 class PlanProvider:
@@ -125,8 +124,7 @@ class PlanProvider:
     def _plan(self, requests: Mapping[int, Request]) -> None:
         """Plan those requests that have no plan yet, and count all as used by this run.
 
-        Profile: of 110 s for 10 million messages and 1,000 requests, 36 s were planning, most of
-        them in compiling some 60 queries: what is about few requests is interpreted.
+        What is about few requests is interpreted: compiling its queries would be most of it.
         """
         if not requests:
             return

@@ -3,7 +3,7 @@
 An answer is what an outcome says beyond its message: a head, what was asked for, by its plan, and
 an end, where it goes, by its route, or why by none. It has a code, so that millions of outcomes
 carry an integer and each block a small table of the answers in it, words as dictionaries. Answers
-are worked out by columns: one after the other, 480,000 took 5.5 s of a core.
+are worked out by columns, since a large cluster has hundreds of thousands.
 
 Source: SEMANTICS 7, P14, P16, P24.
 """

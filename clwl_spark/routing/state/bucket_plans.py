@@ -1,8 +1,7 @@
 """The plans of a bucket's queue managers in one line, as arrays for the kernel and as columns.
 
-All of a bucket's are worked out at once: 5,000 queue managers have 60,000 plans with 480,000
-routes, and a row at a time took 4.5 s of a core. Plans lie by queue manager, choices by plan,
-routes by choice and in route order.
+All of a bucket's are worked out at once, since a large cluster has hundreds of thousands of routes.
+Plans lie by queue manager, choices by plan, routes by choice and in route order.
 
 Source: SEMANTICS 4 (R1, R2), 5, 7, P16.
 """

@@ -1,8 +1,8 @@
 """Classes as one Java has loaded them, kept for the next: Spark starts and answers sooner.
 
 Java reads, checks and links some 20,000 classes before Spark's first answer. An archive of them
-(class-data sharing) takes 190 MB of disk and 5 of the 12 s of CPU that a session takes which
-writes and reads one small table. A Java that an archive does not fit goes without it.
+(class-data sharing) takes 190 MB of disk and saves much of a short session's processor time. A Java
+that an archive does not fit goes without it.
 """
 
 import hashlib
@@ -73,7 +73,7 @@ def archive_options(cache: Path, java: JavaHome) -> str:
 
 
 def make_archive(cache: Path, java: JavaHome) -> bool:
-    """Make the archive unless it is there, in the place of an older one; 20 s, once.
+    """Make the archive unless it is there, in the place of an older one.
 
     Returns:
         Whether there is one; without it everything works as well, and later.
