@@ -1,16 +1,19 @@
 """Loops that numba compiles, and keeps compiled where it can write.
 
+numba is imported when the first loop is called: many commands import loops and call none.
 Whoever comes first waits for the compiler. Within a loop, arrays are copied cell by cell: for
 `a[:] = b` numba compiles the wording of an error, and much of its library of strings with it.
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
-
-from numba import njit
-from numba.extending import register_jitable
+from functools import update_wrapper
+from threading import Lock
+from typing import Any, Final, TypeVar, cast
 
 Loop = TypeVar("Loop", bound=Callable[..., Any])
+_UNREGISTERED: Final[list[Callable[..., Any]]] = []
+"""`internal` parts that numba has not been told of."""
+_MAKING: Final = Lock()
 
 
 def compiled(loop: Loop) -> Loop:
@@ -29,8 +32,8 @@ def borrowing(loop: Loop) -> Loop:
 
 def internal(loop: Loop) -> Loop:
     """A part of compiled loops, and kept with them. Called by Python, it is plain Python."""
-    made: Loop = register_jitable(no_cfunc_wrapper=True, _nrt=True)(loop)
-    return made
+    _UNREGISTERED.append(loop)
+    return loop
 
 
 def inlined(loop: Loop) -> Loop:
@@ -38,11 +41,41 @@ def inlined(loop: Loop) -> Loop:
     return _compiled(loop, inline="always")
 
 
-def _compiled(loop: Loop, **options: Any) -> Loop:  # noqa: ANN401  (as `njit`)
-    """The loop; each process compiles it where neither the package nor a cache can be written."""
-    options["no_cfunc_wrapper"] = True
-    try:
-        made: Loop = njit(cache=True, **options)(loop)
-    except RuntimeError:
-        made = njit(**options)(loop)
-    return made
+def _compiled(loop: Loop, **options: object) -> Loop:
+    return cast("Loop", _Deferred(loop, {"no_cfunc_wrapper": True, **options}))
+
+
+class _Deferred:
+    """Stands for numba's dispatcher of a loop, to Python and to numba, and makes it when asked."""
+
+    def __init__(self, loop: Callable[..., Any], options: dict[str, Any]) -> None:
+        update_wrapper(self, loop)
+        self._loop, self._options = loop, options
+        self._made: Callable[..., Any] | None = None
+
+    def __call__(self, *arguments: object, **named: object) -> object:
+        """What the compiled loop gives."""
+        return (self._made or self._dispatcher())(*arguments, **named)
+
+    def __getattr__(self, name: str) -> object:
+        """What numba asks of a loop that another one calls: its type, whether it is inlined."""
+        return getattr(self._dispatcher(), name)
+
+    def __reduce__(self) -> str:
+        """To another process it goes by name, as a function does."""
+        return self._loop.__qualname__
+
+    def _dispatcher(self) -> Callable[..., Any]:
+        """Each process compiles the loop where neither the package nor a cache can be written."""
+        with _MAKING:
+            from numba import njit  # noqa: PLC0415
+            from numba.extending import register_jitable  # noqa: PLC0415
+
+            while _UNREGISTERED:
+                register_jitable(no_cfunc_wrapper=True, _nrt=True)(_UNREGISTERED.pop())
+            if self._made is None:
+                try:
+                    self._made = njit(cache=True, **self._options)(self._loop)
+                except RuntimeError:
+                    self._made = njit(**self._options)(self._loop)
+            return self._made

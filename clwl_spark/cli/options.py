@@ -1,10 +1,13 @@
 """Options as records: a field is an option. Imports nothing heavy."""
 
+import gc
 import inspect
+import sys
 from collections.abc import Callable
 from dataclasses import MISSING, Field, dataclass, field, fields
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 from typing import Annotated, Any, get_type_hints
 
 import typer
@@ -87,7 +90,22 @@ def run_command(name: str, *options: object) -> int:
     Returns:
         The exit code.
     """
-    return int(import_module(f"clwl_spark.cli.{name}").run(*options))
+    module = f"clwl_spark.cli.{name}"
+    return int((import_module if module in sys.modules else _imported)(module).run(*options))
+
+
+def _imported(name: str) -> ModuleType:
+    """A module; what its libraries leave is there to stay, and is not searched for garbage."""
+    was_on = gc.isenabled()
+    gc.disable()
+    try:
+        return import_module(name)
+    finally:
+        if not gc.get_freeze_count():
+            gc.freeze()
+            gc.unfreeze()  # into the oldest generation
+        if was_on:
+            gc.enable()
 
 
 def with_options(command: Callable[..., int]) -> Callable[..., int]:

@@ -4,7 +4,6 @@ import structlog
 
 from clwl_spark.checks.quality.hook import run_hook, words_of
 from clwl_spark.checks.quality.judge import refuse_broken
-from clwl_spark.checks.quality.observed import validate_observed
 from clwl_spark.checks.quality.page import page, sentence
 from clwl_spark.checks.quality.rendering import explained, report_table
 from clwl_spark.checks.quality.results import Report
@@ -69,6 +68,9 @@ def _judged(work: Work, options: ValidateWords) -> Report:
     if options.outcomes:
         return validate_outcomes(work.lake, how)
     if options.observed:
+        # It imports all of routing, which the other gates do without.
+        from clwl_spark.checks.quality.observed import validate_observed  # noqa: PLC0415
+
         return validate_observed(work.lake, how)
     return validate_snapshot(work.lake, options.snapshot, how)
 
