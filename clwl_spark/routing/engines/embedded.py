@@ -10,7 +10,7 @@ the same rows.
 import time
 import uuid
 from collections import defaultdict
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Final
 
@@ -60,8 +60,6 @@ _LEAST_ROWS: Final = 100_000
 """Rows of a task at the least, if there are so many."""
 _TASKS_A_WORKER: Final = 4
 """Tasks of buckets for each worker, so that none waits long for another one."""
-_PLANNED_AT_ONCE: Final = 100_000
-"""Requests; plans do not know of one another, and more at once take more memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,10 +193,9 @@ class _Batch:
         # While workers load their libraries: the first messages tell most of the requests.
         goes_ahead = not here and len(tasks) > 1 and self.engine.workers.start_loading()
         packed = [pack(tasks.pop(0))] if goes_ahead else []
-        planned = distinct_requests(packed)
-        _plan(maker, [*planned.items()])
+        maker.make_in_parts(distinct_requests(packed))
         packed += self.engine.workers.do(pack, tasks, here=here)
-        facts = self._facts(distinct_requests(packed), maker, planned)
+        facts = self._facts(distinct_requests(packed), maker)
         tell("routing", 0, 1)
         return packed, self._route(packed, facts, memories, pending.rows)
 
@@ -245,14 +242,12 @@ class _Batch:
         share = rows // (self.engine.workers.processes * _TASKS_A_WORKER)
         return min(_TASK_ROWS, max(share, _LEAST_ROWS))
 
-    def _facts(
-        self, requests: Mapping[int, Request], maker: PlanMaker, planned: Container[int]
-    ) -> dict[str, str]:
+    def _facts(self, requests: Mapping[int, Request], maker: PlanMaker) -> dict[str, str]:
         """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
         kept: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
         if kept is None:
-            _plan(maker, [x for x in requests.items() if x[0] not in planned])
+            maker.make_in_parts(requests)
             snapshots = [x.snapshot_id for x in run.pins]
             used = frozenset(requests) | facts_cache.plan_ids(run)
             in_use = InUse(snapshots, used, run.semantics.by_factor, maker.lines)
@@ -347,9 +342,3 @@ class _Batch:
 
     def _file(self, name: str) -> str:
         return str(self.engine.workers.folder / name)
-
-
-def _plan(maker: PlanMaker, requests: Sequence[tuple[int, Request]]) -> None:
-    """Make the plans that these (plan_id, request) lack."""
-    for at in range(0, len(requests), _PLANNED_AT_ONCE):
-        maker.make(dict(requests[at : at + _PLANNED_AT_ONCE]))

@@ -32,6 +32,8 @@ from clwl_spark.tables import columns as c
 POSITION: Final = "position"
 MANY: Final = 100_000
 """Fewer requests are planned anew in the time that comparing two snapshots takes."""
+_PLANNED_AT_ONCE: Final = 100_000
+"""Requests; plans do not know of one another, and more at once take more memory."""
 REQUESTS: Final = f"{c.PLAN_ID} bigint, {REQUEST_TYPES}"
 _VIEWED_PAIRS: Final = f"{VIEWER} string, {c.SNAPSHOT_ID} string, {c.PREVIOUS_ID} string"
 
@@ -53,6 +55,7 @@ class PlanMaker:
         self._read_snapshots: Written = {}
         self._read: Topology | None = None
         self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
+        self._made: set[int] = set()
         self.lines = Lines(lake, pins)
 
     def make(self, requests: Mapping[int, Request]) -> None:
@@ -66,6 +69,13 @@ class PlanMaker:
         self._make_heads(new)
         if self.lines.by_head:
             self._make_variants(requests)
+
+    def make_in_parts(self, requests: Mapping[int, Request]) -> None:
+        """As `make`, within bounded memory; those of an earlier call are not looked up again."""
+        new = [x for x in requests if x not in self._made]
+        for at in range(0, len(new), _PLANNED_AT_ONCE):
+            self.make({x: requests[x] for x in new[at : at + _PLANNED_AT_ONCE]})
+        self._made.update(new)
 
     def _unplanned(self, requests: Mapping[int, Request]) -> dict[int, Request]:
         """Those that have no plan yet.
