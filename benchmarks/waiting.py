@@ -38,11 +38,14 @@ def main() -> int:
     routed = _clwl(fresh_lake(options.work / "new", options.work / "routed"), "route")
     lake = options.work / "waiting"
     _clwl(lake, "route")
-    about = ("--qmgr", "APP", "--channel", CHANNEL)
+    about = ("--qmgr", "APP", "--channel", CHANNEL, "--backlog", str(options.messages))
     switched = _clwl(lake, "xmitq", *about, "--start-at", LATER)
     stop = (*about, "--status", "STOPPED", "--at", LATER)
     reallocated = _clwl(lake, "reallocate", *stop)
     shutil.rmtree(options.work)
+    worked_on = {switched.output["switched"], reallocated.output["events"][0]["waiting"]}
+    if worked_on != {options.messages}:
+        sys.exit(f"{options.messages} messages were to wait, not {sorted(worked_on)}")
     document = {
         "messages": options.messages,
         "route_seconds": round(routed.seconds, 1),
