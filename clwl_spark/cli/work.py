@@ -172,6 +172,8 @@ def at_work(
     writes = writes or Writes()
     waiting = waiting_messages(settings) if writes.routes is not None else Waiting()
     choice = choose_engine(settings, reads, waiting.only_spark, writes.tables)
+    if choice.rows is not None:
+        choice = replace(choice, rows=choice.rows + waiting.messages)
     is_embedded = choice.engine is Engine.EMBEDDED
     if is_embedded and waiting.is_for_workers:
         start_soon()
