@@ -14,6 +14,7 @@ from clwl_spark.cli.work import Writes, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
+from clwl_spark.snapshots.reading import may_be_large
 from clwl_spark.studies.load.bounds import Bounds
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.load_file import LoadOptions
@@ -61,7 +62,8 @@ def _writes(options: LoadWords) -> Writes | None:
         return None
     ours = [x for x in WRITTEN if x != MESSAGES.name]
     return Writes(
-        (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
+        (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ())),
+        is_much=options.synthesize or may_be_large(options.paths),
     )
 
 

@@ -26,6 +26,7 @@ from clwl_spark.delta.sessions import (
     EngineChoice,
     choose_engine,
     is_given,
+    rows_in,
     session_for,
 )
 from clwl_spark.errors import MissingLakeError, UsageError
@@ -56,7 +57,8 @@ from clwl_spark.tables import (
 _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
 """They print an error that is raised as well, so it would be told twice."""
 
-_FEW_ROWS: Final = 100_000
+FEW_ROWS: Final = 100_000
+"""Up to so many, a session of Spark is started for small work."""
 _ROWS: Final = "rows"
 """Beside checkpoints: where a session of serverless compute keeps rows."""
 _OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
@@ -105,10 +107,12 @@ class Writes:
         tables: their names.
         routes: Spark's settings for routing the lake's messages, which Spark alone may have to
             do, where a session is started for it; the settings win. None = it routes none.
+        is_much: many rows may come that no table has yet: of files, made up, or put later.
     """
 
     tables: Sequence[str] = ()
     routes: Mapping[str, str] | None = None
+    is_much: bool = False
 
 
 class AsksForSnapshot(Protocol):
@@ -172,15 +176,13 @@ def at_work(
     writes = writes or Writes()
     waiting = waiting_messages(settings) if writes.routes is not None else Waiting()
     choice = choose_engine(settings, reads, waiting.only_spark, writes.tables)
-    if choice.rows is not None:
-        choice = replace(choice, rows=choice.rows + waiting.messages)
     is_embedded = choice.engine is Engine.EMBEDDED
     if is_embedded and waiting.is_for_workers:
         start_soon()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(screen_of(common, settings, command), engine=str(choice.engine))
         _tell(choice)
-        suited = _suited(choice, needs, reads, writes)
+        suited = _suited(_with_traffic(choice, settings, reads, writes), needs, reads, writes)
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,
@@ -222,6 +224,18 @@ def _tell(choice: EngineChoice) -> None:
         logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
 
 
+def _with_traffic(
+    choice: EngineChoice, settings: Settings, reads: Iterable[str] | None, writes: Writes
+) -> EngineChoice:
+    """With all rows counted that Spark may meet.
+
+    Routing and upkeep go through messages and outcomes in parts, so their `reads` names neither.
+    """
+    if choice.engine is Engine.EMBEDDED or (reads and writes.routes is None):
+        return choice
+    return replace(choice, rows=rows_in(settings, ROUTED))
+
+
 def _suited(
     choice: EngineChoice, needs: str | None, reads: Iterable[str] | None, writes: Writes
 ) -> Mapping[str, str]:
@@ -230,7 +244,7 @@ def _suited(
     Nobody has counted the rows in a catalog or a store. But a question about snapshots alone is
     mostly planning there as well; it keeps the memory and the generated code that many rows need.
     """
-    if reads_little(choice):
+    if reads_little(choice) and not writes.is_much:
         return SMALL_WORK
     is_of_snapshots = needs == SNAPSHOTS.name and reads and _OF_SNAPSHOTS.issuperset(reads)
     return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else writes.routes or {}
@@ -238,7 +252,7 @@ def _suited(
 
 def reads_little(choice: EngineChoice) -> bool:
     """Whether few rows are read; not where nobody knows."""
-    return choice.rows is not None and choice.rows <= _FEW_ROWS
+    return choice.rows is not None and choice.rows <= FEW_ROWS
 
 
 def settings_of(common: Common, options: Mapping[str, str | None] | None = None) -> Settings:

@@ -97,7 +97,7 @@ def choose_engine(
     if (running := running_session()) is not None:
         return _of_running(running, asked, only_spark)
     if asked in ("spark", "arrow"):
-        return EngineChoice(Engine.SPARK, f"engine {asked} is asked for", _rows(settings, tables))
+        return EngineChoice(Engine.SPARK, f"engine {asked} is asked for", rows_in(settings, tables))
     if asked == "auto" and is_given():
         return EngineChoice(Engine.SPARK, "a session is given")
     embedded = _embedded(settings, tables, only_spark)
@@ -107,7 +107,7 @@ def choose_engine(
         return embedded
     if asked == _EMBEDDED:
         raise EngineError(f"engine embedded cannot do this: {embedded.why}; give --engine spark")
-    return replace(embedded, engine=Engine.SPARK, rows=_rows(settings, tables))
+    return replace(embedded, engine=Engine.SPARK, rows=rows_in(settings, tables))
 
 
 def _embedded(settings: Settings, tables: Iterable[str] | None, only_spark: str) -> EngineChoice:
@@ -193,8 +193,8 @@ def _place_reason(settings: Settings) -> str:
     return ""
 
 
-def _rows(settings: Settings, tables: Iterable[str] | None) -> int | None:
-    """Rows by Delta's log; None where that cannot be told here."""
+def rows_in(settings: Settings, tables: Iterable[str] | None) -> int | None:
+    """Rows of a lake's tables by Delta's log; None where that cannot be told here."""
     if tables is None or is_given() or is_left_to_spark(settings):
         return None
     seen = _seen(settings, tables)

@@ -34,6 +34,7 @@ FEW_FILES: Final = 64
 FEW_BYTES: Final = 16 << 20
 """Up to here, starting workers takes about as long as reading."""
 
+_FEW_BYTES: Final = 4 << 20
 _REMEDY: Final = "give MQ's exports or their folder"
 _NAMED: Final = 3
 _PIECES: Final = (
@@ -110,6 +111,15 @@ def sources_of(
     named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else _name(path) for path in paths)
     files = tuple(dict.fromkeys(found))
     return Sources(files, named, observer, encoding, text, tuple(dict.fromkeys(passed)))
+
+
+def may_be_large(paths: Iterable[Path]) -> bool:
+    """Whether files and folders have more than 4 MiB together; of a pipe nobody knows."""
+    try:
+        files = [file for path in paths for file in _files_of(path)]
+        return not all(x.is_file() for x in files) or sum(map(_size, files)) > _FEW_BYTES
+    except OSError:  # told when they are read
+        return True
 
 
 def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:

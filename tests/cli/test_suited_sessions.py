@@ -26,18 +26,56 @@ def test_java_keeps_its_second_compiler_where_many_rows_may_come(rows, needs, re
     assert _suited(EngineChoice(Engine.SPARK, rows=rows), needs, reads, Writes()) == wanted
 
 
-@pytest.mark.parametrize(("messages", "wanted"), [(10, SMALL_WORK), (200_000, {})])
-def test_messages_that_wait_count_however_small_the_topology_is(
-    tmp_path, monkeypatch, messages, wanted
-):
-    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(messages)}))
+@pytest.fixture
+def suited(tmp_path, monkeypatch):
+    """Spark's settings that a command asks for, about the lake in `tmp_path`."""
     asked = []
 
     def session_for(_choice, _settings, _name, suited):
         asked.append(suited)
         raise UsageError("no further")
 
+    def of(*words):
+        main([*map(str, words), "--lake", str(tmp_path), "--engine", "spark"])
+        return asked.pop()
+
     monkeypatch.setattr(sessions, "running_session", lambda: None)
     monkeypatch.setattr(work, "session_for", session_for)
-    main(["route", "--lake", str(tmp_path), "--engine", "spark"])
-    assert asked == [wanted]
+    return of
+
+
+FEW_AND_MANY = pytest.mark.parametrize(("rows", "wanted"), [(10, SMALL_WORK), (200_000, {})])
+
+
+@FEW_AND_MANY
+@pytest.mark.parametrize("table", ["messages", "outcomes"])
+@pytest.mark.parametrize("words", ["route", "route --hops 3", "state verify", "maintain"])
+def test_traffic_counts_however_small_the_topology_is(tmp_path, suited, words, table, rows, wanted):
+    write_deltalake(tmp_path / table, pa.table({"put_seq": range(rows)}))
+    assert suited(*words.split()) == wanted
+
+
+def test_nobody_knows_how_many_messages_follow(tmp_path, suited):
+    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(10)}))
+    assert suited("route", "--follow") == {}
+
+
+@FEW_AND_MANY
+@pytest.mark.parametrize("words", ["ingest --snapshot S1", "load"])
+def test_files_count_though_the_lake_is_empty(tmp_path, suited, words, rows, wanted):
+    (tmp_path / "texts").mkdir()
+    (tmp_path / "texts" / "QM1.mqsc").write_text("DEFINE QLOCAL(ORDERS) REPLACE\n" * rows)
+    assert suited(*words.split(), tmp_path / "texts") == wanted
+
+
+def test_nobody_knows_how_long_standard_input_is(suited):
+    assert suited("ingest", "-", "--snapshot", "S1") == {}
+
+
+@FEW_AND_MANY
+def test_messages_that_are_made_up_count(suited, rows, wanted):
+    assert suited("generate", "--messages", rows) == wanted
+
+
+def test_statuses_that_are_made_up_count(suited):
+    assert suited("generate", "--messages", 10, "--qmgrs", 1_000) == {}
