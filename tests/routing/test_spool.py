@@ -58,3 +58,16 @@ def test_what_comes_after_something_was_read_from_disk_goes_behind_it():
     assert spool.payload(0) == first
     assert [spool.payload(BLOCKS + x) for x in range(4)] == [payload] * 4
     spool.close()
+
+
+def test_blocks_that_do_not_overlap_come_in_order_and_are_read_for_their_own_windows(monkeypatch):
+    spool = Spool(1)
+    for at in (5, 0, 7, 3, 1, 6, 2, 4):
+        spool.add(to_ipc(pa.table({"put_seq": np.arange(at * ROWS, (at + 1) * ROWS)})), b"")
+    read, keys = [], spool.keys
+    monkeypatch.setattr(spool, "keys", lambda at: read.append(at) or keys(at))
+    slices = [x for window in spool.windows() for x in window]
+    put_seq = np.concatenate([x.keys["put_seq"].to_numpy() for x in slices])
+    assert np.array_equal(put_seq, np.arange(BLOCKS * ROWS))
+    assert read == [x.block for x in slices]
+    spool.close()

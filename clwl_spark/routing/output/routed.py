@@ -89,8 +89,8 @@ class Pieces:
             return
         self._answers.learn(pd.unique(code))  # in one go for all its blocks
         by_block = np.argsort(block, kind="stable")
-        ends = np.nonzero(np.diff(block[by_block]))[0] + 1
-        for part in np.split(by_block, ends):
+        in_order = block[by_block]
+        for part in np.split(by_block, np.flatnonzero(in_order[1:] != in_order[:-1]) + 1):
             pieces = self._of_block.setdefault(int(block[part[0]]), [])
             pieces.append((*(x[part] for x in outcomes), code[part]))
 

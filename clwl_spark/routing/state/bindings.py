@@ -87,9 +87,9 @@ class Bindings:
             and are opens of their own, since they name none.
         """
         asked = keys[c.BIND].to_numpy()
-        kind = np.where(asked == 0, self.plans.bind_default[plan], _EFFECTIVE[asked])
-        kind[self.plans.is_publication[plan]] = NO_BINDING
-        opens = (kind == BY_OPEN) & self._has_several[plan]
+        kind = np.where(asked == 0, self.plans.bind_default.take(plan), _EFFECTIVE.take(asked))
+        kind[self.plans.is_publication.take(plan)] = NO_BINDING
+        opens = (kind == BY_OPEN) & self._has_several.take(plan)
         own_opens = int(np.count_nonzero(opens))
         result = np.full(len(plan), NO_KEY, dtype=np.int32)
         for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):

@@ -229,7 +229,8 @@ class _Batch:
             choice, its route, whether bound.
         """
         sender, plan = window.sender, window.plan
-        first = np.cumsum(copies, dtype=np.int64) - copies
+        first = np.cumsum(copies, dtype=np.int64)
+        first -= copies
         total = int(first[-1] + copies[-1])
         chosen = np.full(total, NOT_CHOSEN, dtype=np.int64)
         bound = np.zeros(total, dtype=np.bool_)
@@ -238,7 +239,7 @@ class _Batch:
             snapshot = self._in_force.places(window.put_time)
         late = np.empty(len(plan), dtype=np.bool_)
         bound_to = (self._bindings.route, self._bindings.time)
-        ends = np.nonzero(np.diff(sender))[0] + 1
+        ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
         for start, end in pairwise([0, *ends.tolist(), len(sender)]):
             own, at = slice(start, end), int(sender[start])
             one = self._senders[at]
@@ -270,5 +271,5 @@ class _Batch:
         """(messages,) index of each message's plan."""
         ids = keys[c.PLAN_ID].combine_chunks()
         index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
-        asked: NDArray[np.int32] = np.array(index, dtype=np.int32)[ids.indices.to_numpy()]
+        asked: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
         return self._plans.steps.at(asked, keys[c.PUT_TIME].to_numpy())

@@ -21,6 +21,9 @@ from clwl_spark.tables import columns as c
 BYTES_PER_MESSAGE: Final = 400
 """Working memory of a window: keys, orders, choices, codes (measured with 2 million messages)."""
 SAMPLE_EVERY: Final = 1024
+_CACHED: Final = 1 << 20
+"""Messages of a window whose arrays the processor's cache holds. Larger ones pay only where they
+save reading blocks from disk again."""
 
 
 @dataclass(slots=True)
@@ -60,6 +63,8 @@ class Spool:
         self._most = memory_mib * 2**20 // 2
         self._window = max(self._most // BYTES_PER_MESSAGE, SAMPLE_EVERY)
         self._samples: list[NDArray[np.int64]] = []
+        self._next: dict[int, int] = {}
+        """By block that has messages left, the put_seq of the first."""
         self._held = 0
         self._on_disk = 0
         self.blocks: list[Block] = []
@@ -68,6 +73,7 @@ class Spool:
         """Put a block aside; its keys are returned, for those who look at them now."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
+        self._next[len(self.blocks)] = int(put_seq[0])
         self.blocks.append(Block(len(put_seq), split, keys, payload))
         self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
         self._held += len(keys) + len(payload)
@@ -76,10 +82,14 @@ class Spool:
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
-        """The messages in the order of put_seq, a window at a time; equal ones stay together."""
+        """The messages in the order of put_seq, a window at a time; equal ones stay together.
+
+        Blocks come in any order. Slices are in that of their first messages, so that those that
+        do not overlap need no sorting; a block is read only for windows that it has a part in.
+        """
         for up_to in self._bounds():
-            slices = [self._slice(at, up_to) for at in range(len(self.blocks))]
-            yield [x for x in slices if x is not None]
+            due = sorted((first, at) for at, first in self._next.items() if first <= up_to)
+            yield [self._slice(at, up_to) for _, at in due]
 
     def payload(self, block: int) -> bytes:
         """The payload of a block, unread."""
@@ -96,20 +106,20 @@ class Spool:
     def _bounds(self) -> list[int]:
         """Last put_seq of each window, from a sample of every block."""
         samples = np.sort(np.concatenate(self._samples))
-        every = max(self._window // SAMPLE_EVERY, 1)
+        window = self._window if self._on_disk else min(self._window, _CACHED)
+        every = max(window // SAMPLE_EVERY, 1)
         bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
         return [int(x) for x in bounds]
 
-    def _slice(self, at: int, up_to: int) -> Slice | None:
+    def _slice(self, at: int, up_to: int) -> Slice:
         """The rows of block `at` up to a put_seq that are in no window yet."""
-        block = self.blocks[at]
+        block, keys = self.blocks[at], self.keys(at)
+        put_seq = keys[c.PUT_SEQ].to_numpy()
+        start, block.taken = block.taken, int(np.searchsorted(put_seq, up_to, side="right"))
         if block.taken == block.messages:
-            return None
-        keys = self.keys(at)
-        end = int(np.searchsorted(keys[c.PUT_SEQ].to_numpy(), up_to, side="right"))
-        start, block.taken = block.taken, max(end, block.taken)
-        if start == block.taken:
-            return None
+            del self._next[at]
+        else:
+            self._next[at] = int(put_seq[block.taken])
         return Slice(at, start, keys.slice(start, block.taken - start))
 
     def _write(self) -> None:
