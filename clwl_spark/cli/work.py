@@ -59,6 +59,7 @@ _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger"
 
 FEW_ROWS: Final = 100_000
 """Up to so many, a session of Spark is started for small work."""
+_SOON_SUMMED: Final = 20_000_000
 _ROWS: Final = "rows"
 """Beside checkpoints: where a session of serverless compute keeps rows."""
 _OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
@@ -246,8 +247,16 @@ def _suited(
     """
     if reads_little(choice) and not writes.is_much:
         return SMALL_WORK
+    if _sums_up_outcomes(choice, needs, writes):
+        return ROWS_BEYOND_JAVA
     is_of_snapshots = needs == SNAPSHOTS.name and reads and _OF_SNAPSHOTS.issuperset(reads)
     return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else writes.routes or {}
+
+
+def _sums_up_outcomes(choice: EngineChoice, needs: str | None, writes: Writes) -> bool:
+    """Whether it is a question about so few outcomes that planning takes longer than reading."""
+    is_question = needs == OUTCOMES.name and not writes.tables
+    return is_question and choice.rows is not None and choice.rows <= _SOON_SUMMED
 
 
 def reads_little(choice: EngineChoice) -> bool:

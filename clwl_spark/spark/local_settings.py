@@ -68,8 +68,8 @@ ROWS_BEYOND_JAVA: Final = {
         "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseParallelGC"
     )
 }
-"""A session for rows that Python reads: what Java does is planning, which its second compiler only
-delays."""
+"""A session for rows that Python reads, or that are soon read: what Java does is planning, which
+its second compiler only delays."""
 
 QUIET_LOG: Final = """\
 status = error

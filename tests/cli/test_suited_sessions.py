@@ -14,6 +14,9 @@ from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
 CASES = {
     "few rows": (100, "snapshots", ROUTED, SMALL_WORK),
     "millions of statuses": (9_000_000, "snapshots", TOPOLOGY_TABLES, {}),
+    "report of millions": (8_000_000, "outcomes", ROUTED, ROWS_BEYOND_JAVA),
+    "report of a billion": (10**9, "outcomes", ROUTED, {}),
+    "report in a catalog": (None, "outcomes", ROUTED, {}),
     "explain in a catalog": (None, "snapshots", TOPOLOGY_TABLES, ROWS_BEYOND_JAVA),
     "what-if in a catalog": (None, "snapshots", ROUTED, {}),
     "route in a catalog": (None, "messages", TOPOLOGY_TABLES, {}),
