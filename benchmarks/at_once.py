@@ -133,12 +133,14 @@ def _measured(
             shutil.rmtree(copy, ignore_errors=True)
             if lake.is_dir():
                 shutil.copytree(lake, copy)
-            seconds[side].append(_seconds(checkout, copy, [x.format(work=copy) for x in words]))
+            seconds[side].append(
+                command_seconds(checkout, copy, [x.format(work=copy) for x in words])
+            )
     medians = {side: round(statistics.median(x), 2) for side, x in seconds.items()}
     return {"command": name, **medians, "limit": LIMITS[name]}
 
 
-def _seconds(checkout: Path, lake: Path, words: list[str]) -> float:
+def command_seconds(checkout: Path, lake: Path, words: list[str]) -> float:
     """Seconds of a command of a checkout, a whole process."""
     command = [sys.executable, "-m", "clwl_spark.cli", *words, "--lake", str(lake), "--json"]
     env = {**os.environ, "PYTHONPATH": str(checkout)}
