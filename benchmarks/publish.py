@@ -1,8 +1,8 @@
 """Writes figures into `docs/performance.md`: what was measured is kept in `docs/measured.json`.
 
-`python benchmarks/publish.py build/bench/results.json at_once.json` adds the documents of `run.py`
-and of `at_once.py` as one entry, that of the day of the first one, and makes the page's tables
-anew. Without a document it only makes the tables. Nobody writes a figure into the page by hand.
+`python benchmarks/publish.py build/bench/results.json at_once.json` adds the documents of `run.py`,
+`at_once.py`, `goals.py` or `on_spark.py` as one entry, that of the day of the first one, and makes
+the tables of the page and of the README anew. Without a document it only makes the tables.
 """
 
 import argparse
@@ -13,14 +13,19 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from routing import EMBEDDED, EXPERT, FLOOR
+from routing import EMBEDDED, EXPERT, FLOOR, PLAIN_FLOOR
 
 DOCS: Final = Path(__file__).parents[1] / "docs"
 MEASURED: Final = DOCS / "measured.json"
 PAGE: Final = DOCS / "performance.md"
-KEPT: Final = ("machine", "sides", "small", "commands")
+README: Final = DOCS.parent / "README.md"
+KEPT: Final = ("machine", "sides", "small", "commands", "goals", "on_spark")
 """Parts of the documents that the page has tables of."""
-WAYS: Final = {FLOOR: "Spark's copy, which decides nothing", EXPERT: EXPERT}
+WAYS: Final = {
+    FLOOR: "Spark's copy, which decides nothing",
+    PLAIN_FLOOR: "the copy in a session as Spark comes",
+    EXPERT: EXPERT,
+}
 _BLOCK: Final = re.compile(r"(<!-- measured: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 Entry = Mapping[str, Any]
 
@@ -28,7 +33,7 @@ Entry = Mapping[str, Any]
 def main() -> None:
     """Add what was measured, and write the page."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("documents", type=Path, nargs="*", help="JSON of run.py and at_once.py")
+    parser.add_argument("documents", type=Path, nargs="*", help="JSON of the programs")
     options = parser.parse_args()
     entries: list[Entry] = json.loads(MEASURED.read_text())
     found = [json.loads(path.read_text()) for path in options.documents]
@@ -39,7 +44,8 @@ def main() -> None:
         same_day = next((x for x in entries if x["date"] == day), {})
         entries = [x for x in entries if x["date"] != day] + [{**same_day, **new}]
         MEASURED.write_text(json.dumps(entries, indent=1) + "\n")
-    PAGE.write_text(with_tables(PAGE.read_text(), entries))
+    for page in (PAGE, README):
+        page.write_text(with_tables(page.read_text(), entries))
 
 
 def with_tables(page: str, entries: Sequence[Entry]) -> str:
@@ -64,6 +70,27 @@ def _commands(entries: Sequence[Entry]) -> str:
         for x in entry["commands"]
     ]
     return _table(("command", "with Java, before", "now", "goal"), rows) + _told(entry)
+
+
+def _goals(entries: Sequence[Entry]) -> str:
+    """A figure that misses its goal is bold."""
+    entry = _newest(entries, "goals")
+    rows = []
+    for line in entry["goals"]:
+        figures = [f"**{x:g}**" if x > goal else f"{x:.3g}" for x, goal in line["figures"]]
+        goals = [f"{goal:g}" for _, goal in line["figures"]]
+        cells = (figures, goals[:1] if len(set(goals)) == 1 else goals)
+        rows.append((line["what"], *(f"{', '.join(x)} {line['unit']}".strip() for x in cells)))
+    return _table(("what", "measured", "goal"), rows) + _told(entry)
+
+
+def _on_spark(entries: Sequence[Entry]) -> str:
+    entry = _newest(entries, "on_spark")
+    rows = []
+    for x in entry["on_spark"]:
+        seconds = map(_seconds, (x["before"], x["now"]))
+        rows.append((x["lake"], x["command"], *seconds, f"{x['now'] / x['before']:.2f}"))
+    return _table(("lake", "command", "before", "now", "ratio"), rows) + _told(entry)
 
 
 def _sides(entries: Sequence[Entry]) -> str:
@@ -120,6 +147,8 @@ def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 TABLES: Final[Mapping[str, Callable[[Sequence[Entry]], str]]] = {
     "commands": _commands,
+    "goals": _goals,
+    "on_spark": _on_spark,
     "sides": _sides,
     "small": _small,
     "history": _history,

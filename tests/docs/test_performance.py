@@ -18,6 +18,14 @@ def test_tables_are_made_from_what_was_measured():
     assert all(f"<!-- measured: {name} -->" in page for name in publish.TABLES)
 
 
+def test_the_readme_has_what_was_measured_and_marks_what_misses_its_goal():
+    page = publish.README.read_text(encoding="utf-8")
+    assert publish.with_tables(page, json.loads(publish.MEASURED.read_text())) == page
+    goals = [{"what": "two", "unit": "s", "figures": [[3.0, 3], [3.25, 3]]}]
+    made = publish.with_tables(page, [{"date": "X", "goals": goals}])
+    assert "| two | 3, **3.25** s | 3 s |" in made
+
+
 def test_a_later_day_comes_into_the_tables_and_the_history():
     entries = json.loads(publish.MEASURED.read_text())
     small = [{"engine": "embedded", "followed": 7.1, "little_new": 7.2, "nothing_new": 7.3}]
