@@ -60,6 +60,7 @@ _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger"
 FEW_ROWS: Final = 100_000
 """Up to so many, a session of Spark is started for small work."""
 _SOON_SUMMED: Final = 20_000_000
+"""Up to so many rows, questions about outcomes go without Java's second compiler."""
 _ROWS: Final = "rows"
 """Beside checkpoints: where a session of serverless compute keeps rows."""
 _OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
@@ -232,7 +233,7 @@ def _with_traffic(
 
     Routing and upkeep go through messages and outcomes in parts, so their `reads` names neither.
     """
-    if choice.engine is Engine.EMBEDDED or (reads and writes.routes is None):
+    if choice.engine is Engine.EMBEDDED or choice.rows is None or (reads and writes.routes is None):
         return choice
     return replace(choice, rows=rows_in(settings, ROUTED))
 

@@ -34,7 +34,8 @@ FEW_FILES: Final = 64
 FEW_BYTES: Final = 16 << 20
 """Up to here, starting workers takes about as long as reading."""
 
-_FEW_BYTES: Final = 4 << 20
+_SMALL_WORK_BYTES: Final = 4 << 20
+"""Up to here, a session of Spark that is started for few rows does."""
 _REMEDY: Final = "give MQ's exports or their folder"
 _NAMED: Final = 3
 _PIECES: Final = (
@@ -117,7 +118,7 @@ def may_be_large(paths: Iterable[Path]) -> bool:
     """Whether files and folders have more than 4 MiB together; of a pipe nobody knows."""
     try:
         files = [file for path in paths for file in _files_of(path)]
-        return not all(x.is_file() for x in files) or sum(map(_size, files)) > _FEW_BYTES
+        return not all(x.is_file() for x in files) or sum(map(_size, files)) > _SMALL_WORK_BYTES
     except OSError:  # told when they are read
         return True
 

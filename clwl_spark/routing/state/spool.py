@@ -21,9 +21,8 @@ from clwl_spark.tables import columns as c
 BYTES_PER_MESSAGE: Final = 400
 """Working memory of a window: keys, orders, choices, codes (measured with 2 million messages)."""
 SAMPLE_EVERY: Final = 1024
-_CACHED: Final = 1 << 20
-"""Messages of a window whose arrays the processor's cache holds. Larger ones pay only where they
-save reading blocks from disk again."""
+_FASTEST_WINDOW: Final = 1 << 20
+"""Messages. Larger windows are slower, and pay only where they save reading from disk again."""
 
 
 @dataclass(slots=True)
@@ -106,7 +105,7 @@ class Spool:
     def _bounds(self) -> list[int]:
         """Last put_seq of each window, from a sample of every block."""
         samples = np.sort(np.concatenate(self._samples))
-        window = self._window if self._on_disk else min(self._window, _CACHED)
+        window = self._window if self._on_disk else min(self._window, _FASTEST_WINDOW)
         every = max(window // SAMPLE_EVERY, 1)
         bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
         return [int(x) for x in bounds]
