@@ -11,6 +11,7 @@ import shutil
 import statistics
 import sys
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from processes import Run, timed_process
@@ -31,13 +32,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--messages", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--engine", default="auto")
     parser.add_argument("--work", type=Path, default=Path("build/bench-hops"))
     options = parser.parse_args()
     shutil.rmtree(options.work, ignore_errors=True)
     pristine = options.work / "pristine"
     make_lake(pristine, options.messages)
-    pairs = [(_run(pristine, options.work), _run(pristine, options.work, "--hops", "3"))
-             for _ in range(options.rounds)]  # fmt: skip
+    route = partial(_run, pristine, options.work, "--engine", options.engine)
+    pairs = [(route(), route("--hops", "3")) for _ in range(options.rounds)]
     shutil.rmtree(options.work)
     first, followed = ([run.seconds for run in runs] for runs in zip(*pairs, strict=True))
     document = {

@@ -28,6 +28,7 @@ LAKES = {
         "route": ("route",),
         "validate --outcomes": ("validate", "--outcomes"),
         "report": DEMO["report"],
+        "lint": ("lint",),
         "explain": ("explain", *GENERATED),
     },
 }

@@ -56,14 +56,14 @@ def run(common: Common, options: LoadWords) -> int:
     return 0
 
 
-def _writes(options: LoadWords) -> Writes | None:
+def _writes(options: LoadWords) -> Writes:
     """What may be written, but for `messages`: often a producer's own, and mostly left alone."""
-    if options.dry_run:
-        return None
     ours = [x for x in WRITTEN if x != MESSAGES.name]
+    tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
     return Writes(
-        (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ())),
+        () if options.dry_run else tables,
         is_much=options.synthesize or may_be_large(options.paths),
+        scans_messages=True,
     )
 
 

@@ -29,7 +29,7 @@ def run(common: Common, options: ValidateWords) -> int:
     """Judge, tell, and return the exit code."""
     _check(options)
     heads = () if options.outcomes or options.observed else (SNAPSHOTS.name,)
-    writes = Writes((GATE_RESULTS.name, GATE_FAILURES.name, *heads))
+    writes = Writes((GATE_RESULTS.name, GATE_FAILURES.name, *heads), scans_messages=bool(heads))
     with at_work(
         "validate", common, needs=SNAPSHOTS.name, reads=_read(options), writes=writes
     ) as work:

@@ -110,11 +110,13 @@ class Writes:
         routes: Spark's settings for routing the lake's messages, which Spark alone may have to
             do, where a session is started for it; the settings win. None = it routes none.
         is_much: many rows may come that no table has yet: of files, made up, or put later.
+        scans_messages: it sums up all of `messages` first, which any engine can, however many.
     """
 
     tables: Sequence[str] = ()
     routes: Mapping[str, str] | None = None
     is_much: bool = False
+    scans_messages: bool = False
 
 
 class AsksForSnapshot(Protocol):
@@ -231,9 +233,10 @@ def _with_traffic(
 ) -> EngineChoice:
     """With all rows counted that Spark may meet.
 
-    Routing and upkeep go through messages and outcomes in parts, so their `reads` names neither.
+    Routing, upkeep and scans go through traffic in parts, so their `reads` does not name it.
     """
-    if choice.engine is Engine.EMBEDDED or choice.rows is None or (reads and writes.routes is None):
+    meets_traffic = not reads or writes.routes is not None or writes.scans_messages
+    if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
         return choice
     return replace(choice, rows=rows_in(settings, ROUTED))
 

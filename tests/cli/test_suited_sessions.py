@@ -58,13 +58,26 @@ def test_traffic_counts_however_small_the_topology_is(tmp_path, suited, words, t
     assert suited(*words.split()) == wanted
 
 
+@FEW_AND_MANY
+@pytest.mark.parametrize("words", ["lint", "validate", "load {}", "load {} --dry-run"])
+def test_messages_count_where_a_command_passes_over_them(tmp_path, suited, words, rows, wanted):
+    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(rows)}))
+    (tmp_path / "puts.csv").write_text("qmgr,object_name,put_time\n")
+    assert suited(*(x.format(tmp_path / "puts.csv") for x in words.split())) == wanted
+
+
+def test_messages_do_not_count_for_a_question_about_a_snapshot(tmp_path, suited):
+    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(200_000)}))
+    assert suited("explain", "--from", "QM1", "--object", "ORDERS") == SMALL_WORK
+
+
 def test_nobody_knows_how_many_messages_follow(tmp_path, suited):
     write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(10)}))
     assert suited("route", "--follow") == {}
 
 
 @FEW_AND_MANY
-@pytest.mark.parametrize("words", ["ingest --snapshot S1", "load"])
+@pytest.mark.parametrize("words", ["ingest --snapshot S1", "load", "load --dry-run"])
 def test_files_count_though_the_lake_is_empty(tmp_path, suited, words, rows, wanted):
     (tmp_path / "texts").mkdir()
     (tmp_path / "texts" / "QM1.mqsc").write_text("DEFINE QLOCAL(ORDERS) REPLACE\n" * rows)

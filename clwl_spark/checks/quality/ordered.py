@@ -42,7 +42,8 @@ def ordered_words(lake: Lake) -> DataFrame:
     """
     messages = lake.read_or_empty(MESSAGES.name)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
-    ordered = messages.where(F.coalesce(c.LOGICAL_ORDER, F.lit(False)) & ~is_topic)
+    # The bare column: by Parquet's statistics, row groups without such a message are not read.
+    ordered = messages.where(F.col(c.LOGICAL_ORDER) & ~is_topic)
     object_qmgr = F.coalesce(c.OBJECT_QMGR, F.lit("")).alias(c.OBJECT_QMGR)
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)).alias(c.BIND)
     in_group = F.col(c.GROUP_ID).isNotNull().alias(_IN_GROUP)
