@@ -9,7 +9,7 @@ from rich.console import RenderableType
 from clwl_spark.cli.commands.shares import SharesWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
+from clwl_spark.cli.work import TOPOLOGY_TABLES, WITH_MESSAGES, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.planning.plans import Ladder
@@ -32,7 +32,8 @@ def run(common: Common, options: SharesWords) -> int:
     """Answer, and return the exit code."""
     puts = _puts(options)
     own = {"exit": options.exit}
-    with at_work("shares", common, own, needs=SNAPSHOTS.name, reads=ROUTED) as work:
+    reads = WITH_MESSAGES if options.traffic else TOPOLOGY_TABLES
+    with at_work("shares", common, own, needs=SNAPSHOTS.name, reads=reads) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id])
@@ -129,7 +130,7 @@ def _notes(found: Balance) -> list[RenderableType]:
         for names in alike(weights)
     ]
     if not found.is_exact:
-        notes.append("the shares did not repeat within 50 million choices: they are counted")
+        notes.append("the choices did not repeat soon enough to be exact: the shares are counted")
     return notes
 
 

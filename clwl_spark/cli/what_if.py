@@ -10,7 +10,14 @@ from clwl_spark.cli.commands.what_if import Swept, WhatIfWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Work, asked_snapshot, at_work
+from clwl_spark.cli.work import (
+    ROUTED,
+    TOPOLOGY_TABLES,
+    WITH_MESSAGES,
+    Work,
+    asked_snapshot,
+    at_work,
+)
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.engines.batch import of_lake
@@ -49,7 +56,7 @@ def run(common: Common, options: WhatIfWords) -> int:
     _check(options)
     changes = [understood(words) for words in options.change]
     own = {"exit": options.exit}
-    with at_work("what-if", common, own, needs=SNAPSHOTS.name, reads=ROUTED) as work:
+    with at_work("what-if", common, own, needs=SNAPSHOTS.name, reads=_read(options)) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         if options.sweep:
             _sweep(work, options, snapshot_id)
@@ -70,6 +77,13 @@ def run(common: Common, options: WhatIfWords) -> int:
         if len(answer.new_hosts) == MOST_HOSTS:
             work.screen.show(f"{MOST_HOSTS} new hosts are told at most: see clwl advise --add-host")
     return 0
+
+
+def _read(options: WhatIfWords) -> tuple[str, ...]:
+    """Tables whose rows count; the lake's outcomes stand for those that a change is routed to."""
+    if not options.sweep:
+        return ROUTED
+    return TOPOLOGY_TABLES if options.puts else WITH_MESSAGES
 
 
 def _check(options: WhatIfWords) -> None:

@@ -66,7 +66,8 @@ _ROWS: Final = "rows"
 _OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
 
 TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
-ROUTED: Final = (*TOPOLOGY_TABLES, MESSAGES.name, OUTCOMES.name)
+WITH_MESSAGES: Final = (*TOPOLOGY_TABLES, MESSAGES.name)
+ROUTED: Final = (*WITH_MESSAGES, OUTCOMES.name)
 """Tables whose size says how much work there is."""
 
 

@@ -48,8 +48,8 @@ class Insights:
             defines, and that are defined in a cluster of the observer's and not in its view.
         releases: (qmgr, object_name, object_qmgr, messages, moved): what the rules of the other
             release would send otherwise.
-        balancing: the same columns: what the other release's balancing would send otherwise over
-            the same routes.
+        balancing: the same columns and is_exact: what the other release's balancing would send
+            otherwise over the same routes.
         failing: (qmgr, object_type, object_name, object_qmgr, via, reason, messages) of requests
             that fail.
     """

@@ -28,7 +28,11 @@ Request = list[Row]
 
 SENDERS: Final = 20
 """Queue managers whose balancing is compared: those that put most."""
+_CHOICES: Final = 2_000_000
+"""Of a queue manager, over which shares that do not repeat are counted."""
 _LEAST: Final = 1e-6
+_LEAST_COUNTED: Final = 1e-3
+"""Part of a request's messages by which counted shares differ by chance."""
 _ASKED: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
@@ -41,8 +45,8 @@ def balancing_moves(base: Base, topology: Topology, edition: Edition) -> list[Ro
         edition: of the semantics; in the first one both balance alike.
 
     Returns:
-        (qmgr, object_name, object_qmgr, messages, moved), the most first, of the `SENDERS` queue
-        managers that put most.
+        (qmgr, object_name, object_qmgr, messages, moved, is_exact), the most first, of the
+        `SENDERS` queue managers that put most; `is_exact` as of `shares.mix.MixShares`.
     """
     if edition < Edition.SECOND:
         return []
@@ -92,13 +96,17 @@ def _moves(requests: Sequence[Request], mruc: int) -> Iterable[Row]:
     from clwl_spark.studies.shares.mix import Stream, mixed_shares  # noqa: PLC0415  (it has the kernel)
 
     streams = [Stream(_in_choice(rows), max(round(rows[0][MESSAGES_OF]), 1)) for rows in requests]
-    sides = [mixed_shares(streams, mruc, by_factor=x).shares for x in (False, True)]
-    for rows, one, other in zip(requests, *sides, strict=True):
+    sides = [mixed_shares(streams, mruc, by_factor=x, choices=_CHOICES) for x in (False, True)]
+    is_exact = sides[0].is_exact and sides[1].is_exact
+    every = sum(x.messages for x in streams)
+    for rows, one, other in zip(requests, sides[0].shares, sides[1].shares, strict=True):
         moved = float(sum(max(x, Fraction(0)) for x in _differences(rows, one, other).values()))
-        if moved > _LEAST:
-            messages = rows[0][MESSAGES_OF]
+        messages = rows[0][MESSAGES_OF]
+        # Where counting ends, each route may be one choice ahead: much for a rare request.
+        chance = max(_LEAST_COUNTED, len(rows) * every / (_CHOICES * max(messages, 1)))
+        if moved > (_LEAST if is_exact else chance):
             named = {name: rows[0][name] for name in (*_ASKED, MESSAGES_OF)}
-            yield {**named, "moved": moved * messages}
+            yield {**named, "moved": moved * messages, "is_exact": is_exact}
 
 
 def _differences(

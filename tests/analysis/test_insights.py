@@ -183,6 +183,15 @@ def test_the_older_balancing_counts_what_other_queues_got(counted):
     assert counted.releases == []
 
 
+def test_the_older_balancing_of_ten_billion_messages_is_estimated(spark, tmp_path, counted):
+    counts = {("APP", "WIDE"): 8 * 10**9 + 1, ("APP", "NARROW"): 4 * 10**9, ("APP", "FREE"): 7}
+    many = insights_of(spark, tmp_path, COUNTED, counts)
+    moved = [(x["object_name"], x["moved"], x["is_exact"]) for x in many.balancing]
+    assert moved == [("WIDE", pytest.approx(2e9, rel=1e-3), False)]
+    said = [" ".join(map(str, parts(x, "S1", Algorithm.V9, 10))) for x in (many, counted)]
+    assert ["estimates" in x for x in said] == [True, False]
+
+
 def test_where_nothing_is_set_that_is_what_is_said():
     nothing = Insights([], [], [], [], [], [])
     text = " ".join(str(x) for x in parts(nothing, "S1", Algorithm.V9, 10))

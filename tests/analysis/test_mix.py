@@ -8,6 +8,7 @@ from itertools import pairwise
 import pytest
 
 from clwl_spark.algorithm.shares import Route, long_run_shares
+from clwl_spark.studies.shares import mix
 from clwl_spark.studies.shares.mix import MixShares, Stream, mixed_shares
 
 ALL = 999_999_999
@@ -218,6 +219,30 @@ def test_only_the_proportions_of_messages_count(scale):
     streams = [Stream([far("A"), far("B", 20)], 3), Stream([far("B", 20), far("C")], 2)]
     larger = [Stream(x.routes, x.messages * scale) for x in streams]
     assert mixed_shares(larger, ALL) == mixed_shares(streams, ALL)
+
+
+def test_billions_of_messages_have_nearly_the_shares_of_their_proportion():
+    streams = [Stream([far("A"), far("B", 20)], 3), Stream([far("B", 20), far("C")], 2)]
+    many = [Stream(x.routes, x.messages * 10**12 + 1) for x in streams]
+    found = mixed_shares([*many, Stream([far("D"), far("E")], 1)], ALL, choices=100_000)
+    assert not found.is_exact
+    *often, rare = found.shares
+    assert often == [pytest.approx(x, abs=1e-3) for x in mixed_shares(streams, ALL).shares]
+    assert rare == pytest.approx([0.5, 0.5], abs=0.1)
+
+
+def test_a_long_period_that_does_not_repeat_is_played_less_often(monkeypatch):
+    played, choose = [], mix.route_in_turn
+
+    def counted(puts, choices, history, ttl, chosen, flags):
+        played.append(len(chosen))
+        choose(puts, choices, history, ttl, chosen, flags)
+
+    monkeypatch.setattr(mix, "route_in_turn", counted)
+    routes = [far(f"QM{x}", x) for x in (7, 11, 13, 17, 19)]
+    found = mixed_shares([Stream(routes, 5_003), Stream(routes[1:], 4_001)], ALL, choices=100_000)
+    assert not found.is_exact
+    assert 100_000 < sum(played) <= 200_000
 
 
 def test_no_requests_have_no_shares():

@@ -66,9 +66,28 @@ def test_messages_count_where_a_command_passes_over_them(tmp_path, suited, words
     assert suited(*(x.format(tmp_path / "puts.csv") for x in words.split())) == wanted
 
 
-def test_messages_do_not_count_for_a_question_about_a_snapshot(tmp_path, suited):
-    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(200_000)}))
-    assert suited("explain", "--from", "QM1", "--object", "ORDERS") == SMALL_WORK
+TRAFFIC_READ = {
+    "explain --from QM1 --object Q": (),
+    "shares --from QM1 --object Q": (),
+    "xmitq --qmgr QM1": (),
+    "what-if --sweep all --put QM1:Q": (),
+    "shares --traffic": ("messages",),
+    "what-if --sweep all": ("messages",),
+    "insights": ("messages",),
+    "incident --object Q --since 10:00": ("outcomes",),
+    "xmitq --qmgr QM1 --channel C --start-at 2026-01-01T00:00:00Z": ("messages", "outcomes"),
+}
+
+
+@pytest.mark.usefixtures("suited")
+@pytest.mark.parametrize("table", ["messages", "outcomes"])
+@pytest.mark.parametrize("words", TRAFFIC_READ)
+def test_only_a_table_that_is_read_makes_a_question_need_spark(tmp_path, capsys, words, table):
+    write_deltalake(tmp_path / table, pa.table({"put_seq": range(10)}))
+    few = ("--engine", "embedded", "--set", "embedded_rows=9")
+    main([*words.split(), "--lake", str(tmp_path), *few])
+    said = "10 rows are to be read" if table in TRAFFIC_READ[words] else "no further"
+    assert said in capsys.readouterr().err
 
 
 def test_nobody_knows_how_many_messages_follow(tmp_path, suited):

@@ -5,7 +5,8 @@ channels, each changes the numbers and factors that the others choose by. Then t
 chooses, for one period of the traffic after the other, until the history is what it was at the
 start of an earlier period: what lies between repeats for ever, so its shares are exact.
 
-In a period each request has its number of messages, as evenly spaced as they can be.
+In a period each request has its number of messages, as evenly spaced as they can be. The work
+does not grow with these numbers: a period that is too long to be played often is cut in proportion.
 
 Source: SEMANTICS 5. Pure numpy, no Spark.
 """
@@ -24,11 +25,11 @@ from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Pu
 from clwl_spark.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
+_CHOICES: Final = 50_000_000
 _PERIODS: Final = 2_000
 _LONG: Final = 100_000
-_LONG_PERIODS: Final = 500
-"""First single periods are looked at, then many together, of as many choices as this, and so often:
-50 million choices in a second or two."""
+"""First single periods are looked at, then many together, of as many choices as this."""
+_FEWEST_PERIODS: Final = 10
 
 
 Longs = NDArray[np.int64]
@@ -53,44 +54,60 @@ class MixShares:
 
     Attributes:
         shares: by request, (routes,) of its messages; they sum to 1.
-        is_exact: they repeat for ever; else they are counted over millions of choices.
+        is_exact: they repeat for ever; else they are counted, or of a period that was cut.
+            Counted shares are the coarser, the rarer the request: it may choose ten times only.
     """
 
     shares: list[list[Fraction]]
     is_exact: bool
 
 
-def mixed_shares(streams: Sequence[Stream], mruc: int, *, by_factor: bool = False) -> MixShares:
+def mixed_shares(
+    streams: Sequence[Stream], mruc: int, *, by_factor: bool = False, choices: int = _CHOICES
+) -> MixShares:
     """What each request's routes get in the long run, from an empty history.
 
     Args:
         streams: the requests, each with one route at least and one message.
         mruc: CLWLMRUC of the queue manager.
         by_factor: of the semantics (R3).
+        choices: over so many, shares that do not repeat are counted; at most as many go before.
     """
     if not streams:
         return MixShares([], is_exact=True)
-    order = _spaced([stream.messages for stream in streams])
+    period, is_whole = _period([x.messages for x in streams], choices // _FEWEST_PERIODS)
+    order = _spaced(period)
     kernel = _Kernel(streams, mruc, order, by_factor)
     seen: dict[tuple[int, ...], tuple[Longs, Longs]] = {}
     counts = np.zeros(kernel.routes, dtype=np.int64)
     early = counts
-    for times, rounds in ((1, _PERIODS), (max(_LONG // len(order), 1), _LONG_PERIODS)):
+    periods = max(choices // len(order), 1)
+    together = min(max(_LONG // len(order), 1), periods)
+    for times, rounds in ((1, min(_PERIODS, periods)), (together, periods // together)):
         early = counts.copy()
         for _ in range(rounds):
             state, gaps = kernel.state()
             before = seen.get(state)
             if before is not None and (gaps >= before[1]).all():
-                return MixShares(_of_counts(streams, counts - before[0]), is_exact=True)
+                return MixShares(_of_counts(streams, counts - before[0]), is_exact=is_whole)
             seen[state] = counts.copy(), gaps
             counts += kernel.play(times)
     return MixShares(_of_counts(streams, counts - early), is_exact=False)
 
 
-def _spaced(messages: Sequence[int]) -> NDArray[np.int32]:
+def _period(messages: Sequence[int], most: int) -> tuple[list[int], bool]:
+    """Each request's messages in a period, and whether that is their exact proportion.
+
+    They are some `most` in all, at the most; but no request has none.
+    """
+    common, total = reduce(gcd, messages), sum(messages)
+    if total // common <= most:
+        return [x // common for x in messages], True
+    return [max(round(Fraction(x * most, total)), 1) for x in messages], False
+
+
+def _spaced(counts: Sequence[int]) -> NDArray[np.int32]:
     """Which request each message of a period is of: message k of n stands at (k + 1/2) / n."""
-    common = reduce(gcd, messages)
-    counts = [count // common for count in messages]
     place = np.concatenate([(np.arange(n) + 0.5) / n for n in counts])
     of = np.concatenate([np.full(n, at, dtype=np.int32) for at, n in enumerate(counts)])
     ordered: NDArray[np.int32] = of[np.lexsort((of, place))]
