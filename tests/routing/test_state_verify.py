@@ -14,6 +14,7 @@ from worlds import World
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.routing.ledger.outcome_parts import OutcomeParts
 from clwl_spark.routing.ledger.runs import begin, claim
 from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
@@ -94,6 +95,29 @@ def test_a_memory_that_was_changed_is_told(
     assert {x.qmgr for x in found} == {qmgr}
     assert all(any(x.what.startswith(y) for y in what) for x in found)
     assert all(any(x.what.startswith(y) for x in found) for y in what)
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_parts_of_the_outcomes_come_to_what_all_come_to(lake: Lake, *, is_compacted: bool) -> None:
+    changed(lake, weigh_more)
+    changed(lake, bind_elsewhere)
+    if is_compacted:
+        compact_and_vacuum(lake, "outcomes")
+        compact_and_vacuum(lake, "messages")
+    whole = verify(lake)
+    assert whole.differences
+    assert whole.bindings
+    assert verify(lake, at_once=whole.outcomes // 4) == whole
+
+
+def test_a_part_has_few_outcomes_or_those_of_one_queue_manager(lake: Lake) -> None:
+    counts = dict(lake.read("outcomes").groupBy("qmgr").count().collect())
+    most = max(counts.values()) - 1
+    parts = OutcomeParts(lake, "nobody", ())
+    senders = parts.senders(most)
+    assert sorted(x for part in senders for x in part) == sorted(counts)
+    assert 1 < len(senders) < len(counts)
+    assert all(len(x) == 1 or len(parts.of(x).answer) <= most for x in senders)
 
 
 def test_an_older_history_is_told(lake: Lake, routed: Routed) -> None:

@@ -108,7 +108,8 @@ def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
         codes = pd.factorize(codes)[0].astype(np.int64)
     first = np.unique(codes, return_index=True)[1]
     answers = rows.select(ANSWER).take(pa.array(first))
-    return Outcomes(codes, answers, batch, rows.select(ORDER))
+    # In chunks, a column would be copied whole for each queue manager that takes its rows of it.
+    return Outcomes(codes, answers, batch, rows.select(ORDER).combine_chunks())
 
 
 def replayed(

@@ -3,29 +3,18 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
-from urllib.parse import unquote
 
 import pyarrow as pa
 from deltalake.exceptions import DeltaError
 
-from clwl_spark.delta.files import transactions_of_files
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.routing.hops.lakes import hop_of, later_hops
 from clwl_spark.routing.ledger.imported import imported_before, imported_semantics
 from clwl_spark.routing.ledger.losses import BATCH, losses
-from clwl_spark.routing.ledger.replayed import (
-    ANSWER,
-    NOT_KNOWN,
-    ORDER,
-    Made,
-    Outcomes,
-    Replayed,
-    Resets,
-    outcomes_of,
-    replayed,
-)
+from clwl_spark.routing.ledger.outcome_parts import OutcomeParts
+from clwl_spark.routing.ledger.replayed import Made, Outcomes, Replayed, Resets, replayed
 from clwl_spark.routing.ledger.run_snapshots import known_snapshots
 from clwl_spark.routing.ledger.runs import DONE, after, newest_run, run_of_batch
 from clwl_spark.routing.plans.gather import InUse, gathered_here
@@ -39,6 +28,7 @@ from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 
+_AT_ONCE: Final = 8_000_000
 _NOTHING: Final = "nothing"
 _GONE: Final = "clean-up has deleted the memory that was imported, with which its outcomes begin"
 _NOT_ROUTED: Final = "nothing was routed since its memory was imported"
@@ -85,27 +75,28 @@ class Verdict:
         return asdict(self)
 
 
-def verify(lake: Lake) -> Verdict:
+def verify(lake: Lake, at_once: int = _AT_ONCE) -> Verdict:
     """Replay the outcomes, and compare what they lead to with the memory.
 
     What later hops differ in is told with the number of the hop; the counts are the first one's.
 
     Args:
         lake: in folders of this machine.
+        at_once: outcomes that are in memory together, unless one queue manager has more.
 
     Raises:
         EngineError: the lake is elsewhere, or its tables need Spark.
         LakeStateError: a run is in hand, or tables are not of one moment.
     """
-    verdict = _of_hop(lake, "clwl route")
+    verdict = _of_hop(lake, "clwl route", at_once)
     for here in later_hops(lake):
-        found, hop = _of_hop(here, "clwl route with --hops"), f"hop {hop_of(here)}"
+        found, hop = _of_hop(here, "clwl route with --hops", at_once), f"hop {hop_of(here)}"
         verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in found.differences]
         verdict.untold |= {f"{x} ({hop})": why for x, why in found.untold.items()}
     return verdict
 
 
-def _of_hop(lake: Lake, command: str) -> Verdict:
+def _of_hop(lake: Lake, command: str, at_once: int) -> Verdict:
     """As `verify`, of the lake as one hop sees it, which a command routes."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
@@ -122,20 +113,44 @@ def _of_hop(lake: Lake, command: str) -> Verdict:
         verdict.untold = dict.fromkeys(sorted(known), _GONE if runs else _NOT_ROUTED)
         _compare_history(lake, verdict, known)
         return verdict
-    outcomes = outcomes_of(_parts(lake, last, {x[BATCH] for x in runs}))
-    batches, used = _batches(lake, runs)
-    made = _made(lake, outcomes, used)
-    found = replayed(outcomes, made, before, batches)
+    application = after(last).once(OUTCOMES.name).application
+    parts = OutcomeParts(lake, application, {x[BATCH] for x in runs})
+    replay = _Replay(lake, known, before, *_batches(lake, runs))
+    for qmgrs in parts.senders(at_once):
+        replay.add(qmgrs, parts.of(qmgrs), verdict)
+    found = replay.found
     if any(x["memory_version"] is None for x in runs):
         found.untold |= dict.fromkeys(found.memories.keys() - known.keys(), _FAR)
     _compare(verdict, known, found, before)
     _compare_history(lake, verdict, known)
-    verdict.outcomes = len(outcomes.answer)
-    told = {x: y for x, y in known.items() if x not in found.untold}
-    verdict.bindings, astray = bindings_astray(lake, told, outcomes, made)
-    verdict.differences += [Difference(*x) for x in astray]
+    verdict.differences += replay.astray
     verdict.differences.sort(key=lambda x: x.qmgr)
     return verdict
+
+
+@dataclass
+class _Replay:
+    """What the parts of the outcomes have led to so far, and the bindings that differ."""
+
+    lake: Lake
+    known: Mapping[str, Memory]
+    before: Mapping[str, Memory]
+    batches: Mapping[int, Resets]
+    used: set[str]
+    found: Replayed = field(default_factory=Replayed)
+    astray: list[Difference] = field(default_factory=list)
+
+    def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verdict) -> None:
+        """Replay all outcomes of some queue managers, and count them in the verdict."""
+        made = _made(self.lake, outcomes, self.used)
+        found = replayed(outcomes, made, self.before, self.batches)
+        self.found.memories |= found.memories
+        self.found.untold |= found.untold
+        told = {x: self.known[x] for x in qmgrs if x in self.known and x not in found.untold}
+        bindings, astray = bindings_astray(self.lake, told, outcomes, made)
+        self.astray += [Difference(*x) for x in astray]
+        verdict.outcomes += len(outcomes.answer)
+        verdict.bindings += bindings
 
 
 def _lost(lake: Lake) -> Iterator[Difference]:
@@ -149,26 +164,6 @@ def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
     there = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
     rows = [x for x in there if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
     return sorted(rows, key=lambda x: int(x[BATCH]))
-
-
-def _parts(lake: Lake, last: Mapping[str, Any], batches: set[int]) -> list[tuple[int, pa.Table]]:
-    """The outcomes of each file, with its batch; without those of other batches than these."""
-    found = lake.dataset(OUTCOMES.name)
-    if found is None:
-        raise EngineError(
-            f"the outcomes of lake {lake.root} can only be read by Spark, which cannot replay "
-            "them: copy the lake to a folder of this machine"
-        )
-    application = after(last).once(OUTCOMES.name).application
-    batch_of = transactions_of_files(lake.path(OUTCOMES.name), application)
-    columns = list(dict.fromkeys([*ANSWER, *ORDER]))
-    parts = [(NOT_KNOWN, lake.arrow_schema(OUTCOMES.name).empty_table().select(columns))]
-    for fragment in found.get_fragments():
-        batch = batch_of.get(unquote(fragment.path), NOT_KNOWN)
-        if batch in batches or batch == NOT_KNOWN:
-            rows = fragment.to_table(schema=found.schema, columns=columns)
-            parts.append((batch, rows.cast(parts[0][1].schema)))
-    return parts
 
 
 def _made(lake: Lake, outcomes: Outcomes, used: set[str]) -> Made:

@@ -37,7 +37,7 @@ def bindings_astray(
     Args:
         lake: has the messages.
         memories: by queue manager.
-        outcomes: all of them.
+        outcomes: all of these queue managers.
         made: what their answers say.
 
     Returns:
@@ -66,13 +66,15 @@ def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
     """
     rows = lake.dataset(MESSAGES.name)
     columns = [*_MESSAGE, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND]
+    # Applications number their opens alike on all queue managers. `coalesce`: as in `read_among`.
+    is_theirs = pc.coalesce(pc.field(c.QMGR)).isin(sorted({qmgr for qmgr, _ in keys}))
     tables = []
     for by_group, name in ((False, c.OPEN_ID), (True, c.GROUP_ID)):
         own = [(at, x) for at, x in enumerate(keys) if x[1][0] is by_group]
         if rows is None or not own:
             continue
         ids = pa.array([x[1][1] for _, x in own], lake.arrow_schema(MESSAGES.name).field(name).type)
-        found = read_among(rows, [*columns, name], (name, ids))
+        found = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
         is_put = pc.not_equal(pc.fill_null(found[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
         found = _filled(found.filter(is_put), c.OBJECT_QMGR, "")
         found = _filled(_told_apart(found, name), c.BIND, Bind.AS_Q_DEF.value)

@@ -1,0 +1,75 @@
+"""A lake's outcomes in memory, those of some queue managers at a time.
+
+Queue managers do not know of one another, so each part can be replayed by itself. The outcomes of
+one queue manager are never parted, however many they are.
+
+Source: SEMANTICS 5.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Final
+from urllib.parse import unquote
+
+import pyarrow as pa
+from pyarrow.dataset import FileSystemDataset
+
+from clwl_spark.delta.files import read_among, transactions_of_files
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import EngineError
+from clwl_spark.routing.ledger.replayed import ANSWER, NOT_KNOWN, ORDER, Outcomes, outcomes_of
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables import columns as c
+
+_COLUMNS: Final = (*ANSWER, *ORDER)
+
+
+class OutcomeParts:
+    """The files of `outcomes` that are of some batches, or of one that is not known any more."""
+
+    def __init__(self, lake: Lake, application: str, batches: Collection[int]) -> None:
+        """Read no row yet; the transactions of `application` say which batch a file is of.
+
+        Raises:
+            EngineError: the lake is elsewhere, or the table needs Spark.
+        """
+        found = lake.dataset(OUTCOMES.name)
+        if found is None:
+            raise EngineError(
+                f"the outcomes of lake {lake.root} can only be read by Spark, which cannot replay "
+                "them: copy the lake to a folder of this machine"
+            )
+        batch_of = transactions_of_files(lake.path(OUTCOMES.name), application)
+        self._none = lake.arrow_schema(OUTCOMES.name).empty_table().select(_COLUMNS)
+        self._files: list[tuple[int, FileSystemDataset]] = []
+        for x in found.get_fragments():
+            batch = batch_of.get(unquote(x.path), NOT_KNOWN)
+            if batch in batches or batch == NOT_KNOWN:
+                file = FileSystemDataset([x], found.schema, x.format, x.filesystem)
+                self._files.append((batch, file))
+
+    def senders(self, most: int) -> list[list[str]]:
+        """The queue managers of each part: they have at most so many outcomes, or it is one."""
+        counts: Counter[str] = Counter()
+        for _, file in self._files:
+            for rows in file.to_batches([c.QMGR]):
+                counted = (x.to_pylist() for x in rows[c.QMGR].value_counts().flatten())
+                counts.update(dict(zip(*counted, strict=True)))
+        parts: list[list[str]] = []
+        room = 0
+        for qmgr, count in counts.items():
+            if count > room:
+                parts.append([])
+                room = most
+            parts[-1].append(qmgr)
+            room -= count
+        return parts
+
+    def of(self, qmgrs: Sequence[str]) -> Outcomes:
+        """The outcomes of these queue managers."""
+        wanted = (c.QMGR, pa.array(qmgrs, pa.string()))
+        found = [
+            (batch, read_among(file, [*_COLUMNS], wanted).cast(self._none.schema))
+            for batch, file in self._files
+        ]
+        return outcomes_of([(NOT_KNOWN, self._none), *found])
