@@ -35,6 +35,7 @@ from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
 from clwl_spark.rules.named import FAULTS, named_function
 from clwl_spark.snapshots.views import EVERYBODY, VIEWER, Topology
+from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
 
@@ -171,7 +172,7 @@ def _attributes(table: DataFrame, key: dict[str, str], told: tuple[str, ...]) ->
 
     Grain: one row per (snapshot_id, key), the key's columns renamed.
     """
-    best = F.max_by(F.struct(*told), F.struct(F.col(c.OBSERVER) == EVERYBODY, F.col(c.OBSERVER)))
+    best = greatest_by(F.struct(*told), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
     return (
         table.groupBy(c.SNAPSHOT_ID, *(F.col(x).alias(name) for x, name in key.items()))
         .agg(best.alias("told"))

@@ -12,6 +12,7 @@ from clwl_spark.present.report.data import Edge, Funnel, Node
 from clwl_spark.present.report.findings import ChannelStory
 from clwl_spark.rules.recently_used import keep_most_recently_used
 from clwl_spark.snapshots.views import with_limit
+from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.waits import WAY, ways_that_wait
 from clwl_spark.tables import (
@@ -137,12 +138,12 @@ def holding_channels(
     """Channels that were down when messages were put to them, and how many messages wait so."""
     name = F.struct(*_ASKED, c.SNAPSHOT_ID)
     went = aggregate.rows.join(ways_that_wait(lake, aggregate.rows), list(WAY))
-    most = F.max_by(c.SNAPSHOT_ID, F.struct(COUNT, c.SNAPSHOT_ID)).alias(c.SNAPSHOT_ID)
+    most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     of_object = went.groupBy(*_LINK, *_ASKED).agg(F.sum(COUNT).alias(_MESSAGES), most)
     rows = checkpoint(
         of_object.groupBy(*_LINK)
         .agg(
-            F.max_by(name, F.struct(_MESSAGES, *_ASKED)).alias(_ROUTE_OBJECT),
+            greatest_by(name, _MESSAGES).alias(_ROUTE_OBJECT),
             F.sum(_MESSAGES).alias(_HELD),
         )
         .join(found.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
@@ -244,8 +245,7 @@ def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
 def _example(condition: Column) -> Column:
     """Snapshot and rule of the plan of an object that has most messages; of equal ones the last."""
     said = F.struct(c.SNAPSHOT_ID, _RULE)
-    order = F.struct(F.round(_MESSAGES, _ROUNDED), c.SNAPSHOT_ID, _RULE)
-    return F.max_by(F.when(condition, said), F.when(condition, order))
+    return greatest_by(said, F.round(_MESSAGES, _ROUNDED), where=condition)
 
 
 def _asked(example: str) -> Column:
@@ -255,9 +255,7 @@ def _asked(example: str) -> Column:
 
 def _of_most(messages: str, what: Column) -> Column:
     """What the object with most messages has; of equal ones the last."""
-    some = F.col(messages) > 0
-    order = F.struct(F.round(messages, _ROUNDED), *_ASKED)
-    return F.max_by(F.when(some, what), F.when(some, order))
+    return greatest_by(what, F.round(messages, _ROUNDED), *_ASKED, where=F.col(messages) > 0)
 
 
 def _sum_where(condition: Column, messages: Column) -> Column:

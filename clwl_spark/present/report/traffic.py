@@ -10,6 +10,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, FIRST, OUT_OF_ORDER, Aggregate, moment_of
 from clwl_spark.present.report.data import Node, SnapshotUse, Timeline
 from clwl_spark.present.report.findings import Failure, Failures
+from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.tables import CLUSTER_CHANNELS, REJECTED_MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
@@ -100,7 +101,7 @@ def timeline(aggregate: Aggregate) -> Timeline:
 def failures(lake: Lake, aggregate: Aggregate, failed: int) -> Failures:
     """Reasons by request, errors of rejected messages, and who put out of order."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
-    most = F.max_by(c.SNAPSHOT_ID, F.struct(COUNT, c.SNAPSHOT_ID)).alias(c.SNAPSHOT_ID)
+    most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(F.sum(COUNT).alias(COUNT), most)
     asked = F.sum(COUNT).over(Window.partitionBy(*request))
     rows = (

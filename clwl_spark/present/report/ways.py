@@ -9,6 +9,7 @@ from pyspark.sql import functions as F
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
 from clwl_spark.present.report.data import ObjectShares, Share, SnapshotUse
 from clwl_spark.present.report.findings import Deviation, Move
+from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
 
@@ -199,8 +200,8 @@ def _object_shares(
 
 def _farthest(before: str, after: str, by: Column) -> Column:
     """The way that differs most; of several the one that got more than the others, then by name."""
-    order = F.struct(F.round(F.abs(by), 9), F.round(by, 9), c.DEST_QMGR, c.CHANNEL)
-    return F.max_by(F.struct(c.DEST_QMGR, c.CHANNEL, before, after), order)
+    way = F.struct(c.DEST_QMGR, c.CHANNEL, before, after)
+    return greatest_by(way, F.round(F.abs(by), 9), F.round(by, 9))
 
 
 def _type() -> Column:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from pyspark.sql import DataFrame
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.spark.materialize import checkpoint
@@ -222,16 +222,12 @@ def _busiest(base: Base, ends: DataFrame, silent: DataFrame, cases: int) -> Data
     )
     loads = loads.where(F.col(_LOAD) > _LITTLE)
     # Of equal loads the first by name, so that two runs say the same.
-    order = F.struct(F.round(-F.col(_LOAD), _ROUNDED), *_CHANNEL)
-    busiest = F.min_by(F.struct(*_CHANNEL, _BEFORE, _LOAD), order)
-    return (
-        loads.groupBy(CASE)
-        .agg(busiest.alias("busiest"))
-        .select(
-            CASE,
-            F.col(f"busiest.{c.CHANNEL}").alias("busiest_channel"),
-            F.col(f"busiest.{c.DEST_QMGR}").alias("busiest_qmgr"),
-            F.col(f"busiest.{_BEFORE}").alias("busiest_before"),
-            F.col(f"busiest.{_LOAD}").alias("busiest_after"),
-        )
+    order = Window.partitionBy(CASE).orderBy(F.round(-F.col(_LOAD), _ROUNDED), *_CHANNEL)
+    busiest = loads.withColumn("place", F.row_number().over(order)).where("place = 1")
+    return busiest.select(
+        CASE,
+        F.col(c.CHANNEL).alias("busiest_channel"),
+        F.col(c.DEST_QMGR).alias("busiest_qmgr"),
+        F.col(_BEFORE).alias("busiest_before"),
+        F.col(_LOAD).alias("busiest_after"),
     )

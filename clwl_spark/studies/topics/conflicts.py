@@ -14,6 +14,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import ClusterRoute, ProxySub
 from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.tables import TOPIC_CONFLICTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.publishing import ATTRIBUTE, CODE, VALUE, ConflictCode
@@ -43,7 +44,7 @@ def cluster_definitions(topics: DataFrame) -> DataFrame:
         **{scope: AS_PARENT for scope in SCOPES.values() if scope in topics.columns},
     }
     columns = [x for x in topics.columns if x not in (*key, c.OBSERVER, c.SOURCE)]
-    best = F.max_by(F.struct(*columns), F.struct(F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER))
+    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
     shared = topics.where(F.col(c.CLUSTER) != "")
     rows = shared.groupBy(*key).agg(best.alias("row")).select(*key, "row.*")
     return rows.fillna({name: value for name, value in defaults.items() if name in columns})
