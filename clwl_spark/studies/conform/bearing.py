@@ -24,7 +24,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.moments import moment_at, moment_text
 
-Ranked = Mapping[str, tuple[Sender, Sequence[Hypothesis]]]
 _NEAR: Final = timedelta(hours=1)
 _TOLD: Final = 5
 """Hypotheses that are told."""
@@ -35,20 +34,14 @@ _OF_CANDIDATE: Final = (
 )  # fmt: skip
 
 
-def disagreement(lake: Lake, told: Sequence[Disagreement], ranked: Ranked) -> list[Disagreement]:
-    """Disagreements with what explains them.
-
-    Args:
-        lake: has the status events.
-        told: of queue managers.
-        ranked: of each queue manager, as arrays, and hypotheses on it, the best first.
-    """
-    known = [_explained(x, *ranked[x.qmgr]) if x.qmgr in ranked else x for x in told]
-    events = _events(lake, known)
-    return [replace(x, status_events=events.get(x.qmgr, ())) for x in known]
+def with_events(lake: Lake, told: Sequence[Disagreement]) -> list[Disagreement]:
+    """Disagreements with the lake's status events that are near them."""
+    events = _events(lake, told)
+    return [replace(x, status_events=events.get(x.qmgr, ())) for x in told]
 
 
-def _explained(told: Disagreement, sender: Sender, tried: Sequence[Hypothesis]) -> Disagreement:
+def explained(told: Disagreement, sender: Sender, tried: Sequence[Hypothesis]) -> Disagreement:
+    """A disagreement with what explains it; the best hypothesis is the first of those tried."""
     best = tried[0]
     is_lost = best.cause == Cause.UNKNOWN
     message = int(sender.evidence.puts[c.PUT_SEQ].searchsorted(told.put_seq))

@@ -198,7 +198,7 @@ class Trials:
         return self._made(one, trial, self._sender.held(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
-        """Every other weight of every channel that is chosen among several."""
+        """Every other weight of every suspect channel that is chosen among several."""
         sender, choices = self._sender, self._sender.choices
         several = np.diff(choices.route_start) > 1
         used = {
@@ -207,7 +207,7 @@ class Trials:
             for x in choices.channel[choices.route_start[at] : choices.route_start[at + 1]]
         }
         found = []
-        for channel in sorted(used):
+        for channel in sorted(x for x in used if sender.evidence.is_suspect(sender.channels[x])):
             known = int(choices.weight[np.flatnonzero(choices.channel == channel)[0]])
             for weight in _weights():
                 if LARGEST_STEP // weight != LARGEST_STEP // known:

@@ -67,6 +67,7 @@ class Evidence:
         in_force: tells the snapshot of a put; None = its plan does.
         binding_ttl: a binding without a message for longer is forgotten.
         memory: before its first message: empty, unless it was imported.
+        suspects: (dest_qmgr, channel) of which something may be supposed; None = all.
     """
 
     qmgr: str
@@ -81,6 +82,11 @@ class Evidence:
     in_force: InForce | None = None
     binding_ttl: timedelta = TTL
     memory: Memory = field(default_factory=Memory)
+    suspects: frozenset[tuple[str, str]] | None = None
+
+    def is_suspect(self, channel: tuple[str, str]) -> bool:
+        """Whether something may be supposed of a (dest_qmgr, channel)."""
+        return self.suspects is None or channel in self.suspects
 
     def pending(self) -> list[bool]:
         """Of each snapshot, whether its reset is still to come before the first message."""

@@ -8,7 +8,7 @@ import pandas as pd
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
-from clwl_spark.studies.conform.bearing import disagreement
+from clwl_spark.studies.conform.bearing import explained, with_events
 from clwl_spark.studies.conform.causes import Trials
 from clwl_spark.studies.conform.counted import counted
 from clwl_spark.studies.conform.evidence import TTL, gathered
@@ -30,6 +30,7 @@ from clwl_spark.studies.conform.match import (
 )
 from clwl_spark.studies.conform.model import Conformity, Disagreement, Document
 from clwl_spark.studies.conform.suppose import supposed
+from clwl_spark.studies.conform.suspects import in_parts, with_suspects
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_text
@@ -175,12 +176,12 @@ def _explained(
     looked_into = first[:most]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
     evidence = gathered(lake, seqs, binding_ttl) if seqs else []
-    variants = supposed(lake.spark, evidence) if evidence else []
-    ranked = {}
-    for x, own in zip(evidence, variants, strict=True):
-        sender = Sender(x, own, seqs[x.qmgr])
-        ranked[x.qmgr] = (sender, Trials(sender).ranked())
-    return disagreement(lake, [_ends(x) for x in first], ranked)
+    told = {x[c.QMGR]: _ends(x) for x in first}
+    for part in in_parts([with_suspects(x, seqs[x.qmgr]) for x in evidence]):
+        for x, own in zip(part, supposed(lake.spark, part), strict=True):
+            sender = Sender(x, own, seqs[x.qmgr])
+            told[x.qmgr] = explained(told[x.qmgr], sender, Trials(sender).ranked())
+    return with_events(lake, [*told.values()])
 
 
 def _ends(row: Mapping[str, Any]) -> Disagreement:

@@ -167,7 +167,7 @@ def _changes(x: Evidence) -> Iterator[_Change]:
     met: dict[Key, set[int | None]] = {}
     for dest, channel, by in zip(*(rows[n].to_pylist() for n in names), strict=True):
         met.setdefault((dest, channel), set()).add(by)
-    keys = sorted(met)
+    keys = sorted(filter(x.is_suspect, met))
     dest = np.array(asked[c.DEST_QMGR].to_pylist(), dtype=object)
     channel = np.array(asked[c.CHANNEL].to_pylist(), dtype=object)
     is_queue = _are_of_queues(x, asked)

@@ -1,0 +1,49 @@
+"""Of a queue manager with many channels, those of its first disagreement are looked into."""
+
+import pytest
+from orders_worlds import ways
+from small_worlds import message, qmgr, queue, rcvr, sender, tables
+from waiting_worlds import SECOND, routed_lake
+from worlds import put_rows
+
+from clwl_spark.studies.conform import find, suspects
+from clwl_spark.studies.conform.match import Wanted
+
+APPS = ("APP1", "APP2")
+HOSTS = [f"SRV{x}" for x in range(9)]
+
+
+def world(status="RUNNING", **of_channel):
+    """Three queues with three hosts each; what is given is of the channel to SRV7."""
+    rows = [x(app) for app in APPS for x in (qmgr, rcvr)]
+    for at, host in enumerate(HOSTS):
+        is_it = host == "SRV7"
+        rows.append(rcvr(host, **(of_channel if is_it else {})))
+        rows.append(queue(host, f"Q{at // 3}", "K", defbind="NOTFIXED"))
+        rows += [sender(app, host, status if is_it else "RUNNING") for app in APPS]
+    return tables(*rows)
+
+
+@pytest.mark.parametrize(
+    ("truth", "why"),
+    [
+        ({"status": "STOPPED"}, "TO.SRV7 to SRV7 was not up"),
+        ({"clwlwght": 20}, "CLWLWGHT of TO.SRV7 to SRV7 is 20"),
+    ],
+)
+def test_the_cause_is_found_among_them(spark, tmp_path, monkeypatch, truth, why):
+    puts = [message(app, f"Q{x % 3}", x) for app in APPS for x in range(1, 181)]
+    lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
+    put_rows(lake, "observed_routes", ways(world(**truth), puts))
+    supposed, parts = find.supposed, []
+
+    def telling(session, evidence):
+        found = supposed(session, evidence)
+        parts.append([{x.of[0] for x in own if x.of} for own in found])
+        return found
+
+    monkeypatch.setattr(find, "supposed", telling)
+    monkeypatch.setattr(suspects, "_MOST_PAIRS", 40)
+    found = find.conform(lake, Wanted()).first_disagreements
+    assert [(x.qmgr, x.fits, why in x.why) for x in found] == [(x, 180, True) for x in APPS]
+    assert parts == [[{"SRV6", "SRV7", "SRV8"}]] * 2
