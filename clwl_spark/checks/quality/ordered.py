@@ -34,6 +34,15 @@ DDL: Final = (
 )
 
 
+def has_none(lake: Lake) -> bool:
+    """Whether it is certain without a query that no message was put in logical order."""
+    if not lake.is_here:
+        return not lake.exists(MESSAGES.name)
+    flag = c.LOGICAL_ORDER
+    none = lake.few_in_memory(MESSAGES.name, flag, [True], most=0, names=[flag])
+    return none is not None
+
+
 def ordered_words(lake: Lake) -> DataFrame:
     """Messages that were put to queues in logical order.
 

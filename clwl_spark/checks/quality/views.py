@@ -29,7 +29,6 @@ from clwl_spark.tables import (
     AUTHORITIES,
     CLUSTER_SENDERS,
     INGEST_REJECTS,
-    MESSAGES,
     QUEUE_STATUS,
     SNAPSHOTS,
     TABLES,
@@ -112,7 +111,7 @@ def read_rows(lake: Lake, snapshot_id: str, most_in_memory: int) -> SnapshotRows
 
 def _ordered(lake: Lake) -> pa.Table:
     """Messages put in logical order; grain as `ordered.ordered_words`."""
-    if not lake.exists(MESSAGES.name):
+    if ordered.has_none(lake):
         return ordered.SCHEMA.empty_table()
     found = to_arrow(ordered.ordered_words(lake))
     keys = [(x, "ascending") for x in found.column_names]
