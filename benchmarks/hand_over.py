@@ -27,7 +27,7 @@ from clwl_spark.routing.ledger.runs import begin
 from clwl_spark.routing.state.history import STATE_SCHEMA
 from clwl_spark.spark.local import local_session
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTER_MEMORY, RUNS
 
 PASSED = ("bucket", "kind", "messages", "keys", "payload", "split")
 PASSED_SCHEMA = (
@@ -48,7 +48,7 @@ def main() -> int:
     routing.make_lake(work / "lake", options.messages, 0.0, 0.0, *more)
     spark = local_session(ROWS_BEYOND_JAVA, app_name="hand over")
     lake = Lake(spark, str(work / "lake"))
-    lake.create([OUTCOMES, RUNS])
+    lake.create([OUTCOMES, ROUTER_MEMORY, RUNS])
     run = begin(lake)
     engine = engine_for(lake, ArrowEngine.name, 8)
     rows = int(str(spark.conf.get(ARROW_ROWS)))
