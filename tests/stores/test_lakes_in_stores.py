@@ -161,6 +161,7 @@ def test_it_is_maintained_without_java_but_not_under_who_still_reads(two, proxy,
     assert lost.met
     do("route", "--lake", lake)
     assert {x: rows_of(lake, x) for x in before} == before
+    do("state", "verify", "--lake", lake)
 
 
 def test_files_that_no_version_needs_are_deleted_there(two):
