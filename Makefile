@@ -76,10 +76,10 @@ release: $(RELEASE) ## wheel, source distribution and SBOM into dist: the same b
 doctor: $(PACKAGE) ## say what is wrong with this machine, if anything
 	@$(VENV)/bin/clwl doctor
 
-COMPILE := uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+COMPILE := $(VENV)/bin/uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
   --no-annotate --custom-compile-command "make lock" --quiet
 
-lock: ## write the requirements files anew from pyproject.toml; needs uv
+lock: $(LIBRARIES) ## write the requirements files anew from pyproject.toml
 	@$(COMPILE) pyproject.toml --extra dev --extra all --output-file requirements.txt
 	@sed -n 's/^java = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-java.txt
 	@sed -n 's/^stores = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-stores.txt
@@ -120,12 +120,19 @@ $(RELEASE): $(PACKAGE)
 	@$(VENV)/new-release/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements-release.txt
 	@mv $(VENV)/new-release $@
 
+# uv needs a third of pip's time, but knows nothing of pip's settings: where these name an index or a proxy, or uv fails, pip installs.
+# PySpark comes as sources, nearly all of them JARs, which are not worth compressing into its wheel.
+LOCKED := --quiet --disable-pip-version-check --no-compile --no-deps --require-hashes
+BY_UV  := ! $(RUN) -m pip config list | grep -qE '^[^=]*(index|proxy)' && \
+  sed -n '/^uv==/,/[^\\]$$/p' requirements.txt > $(VENV)/uv.txt && $(RUN) -m pip install $(LOCKED) -r $(VENV)/uv.txt && \
+  $(VENV)/bin/uv pip install $(LOCKED) --python $(RUN) --config-settings-package=pyspark:--build-option=--compression=stored
+
 $(LIBRARIES):
 	@test -n "$(PYTHON)" && $(PYTHON) -c '$(NEW_ENOUGH)' || { \
 	  echo "clwl needs Python 3.11 or newer; found none, or an older one: make PYTHON=/path/to/python3.11 ..." >&2; exit 1; }
 	@$(RUN) -c '' 2>/dev/null || $(PYTHON) -m venv --clear $(VENV)
-	@echo "installing the libraries of requirements.txt into $(VENV); a few minutes, once"
-	@$(RUN) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements.txt
+	@echo "installing the libraries of requirements.txt into $(VENV); a minute or a few, once"
+	@$(BY_UV) -r requirements.txt || $(RUN) -m pip install $(LOCKED) -r requirements.txt
 	@$(RUN) -W ignore -m compileall -qq -j 0 -x 'site-packages/.*/tests/' $(VENV)/lib || true # on all cores; as for pip, a file that is no Python is no fault
 	@rm -f $(VENV)/ready-[0-9]*
 	@touch $@
