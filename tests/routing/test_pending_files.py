@@ -13,6 +13,7 @@ from lakes import lake_with
 from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
+from clwl_spark.routing.intake import unrouted
 from clwl_spark.routing.intake.message_files import unreadable_messages
 from clwl_spark.routing.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
 from clwl_spark.routing.intake.pending_messages import pending_messages
@@ -190,4 +191,38 @@ def test_rows_taken_from_among_others_leave_no_file_for_each_batch(lake: Lake) -
     assert pending(lake, run) == [THREE]
     write(lake, "messages", FOUR)
     assert sorted(pending(lake, run)) == [THREE, FOUR]
-    assert len([*Path(lake.root).glob("*.parquet")]) == 1
+    assert len([*Path(lake.root).glob("unrouted/*")]) == 2  # one for each file that has some
+    write(lake, "outcomes", THREE, FOUR)
+    assert pending(lake, run) == []
+    assert not [*Path(lake.root).glob("unrouted/*")]
+
+
+@pytest.mark.parametrize("step", [1, 1_000, -(2**40)])
+def test_keys_are_compared_in_parts_however_many_a_lake_has(lake, run, monkeypatch, step):
+    keys = [(qmgr, x * step, None) for x in range(10, 400) for qmgr in "AB"]
+    write(lake, "outcomes", *keys[::3])
+    write(lake, "rejected_messages", *keys[1::6])
+    write(lake, "messages", *keys[:300], mode="overwrite")
+    write(lake, "messages", *keys, mode="overwrite")
+    in_parts, sizes = unrouted._keys_in_parts, []
+
+    def measured(*sides):
+        for part in in_parts(*sides):
+            sizes.append(len(part))
+            yield part
+
+    monkeypatch.setattr(unrouted, "_keys_in_parts", measured)
+    monkeypatch.setattr(unrouted, "_AT_ONCE", 150)
+    monkeypatch.setattr(unrouted, "_READ_ROWS", 64)
+    assert pending(lake, run) == [x for at, x in enumerate(keys) if at % 6 in (2, 4, 5)]
+    assert max(sizes) < 2 * 150
+
+
+def test_a_far_time_as_spark_writes_it_stays_what_it_is_among_rewritten_rows(lake, run):
+    file = write(lake, "messages", ONE, THREE, mode="overwrite")
+    far, rows = datetime(2500, 1, 1, tzinfo=UTC), pq.read_table(file).drop_columns("put_time")
+    rows = rows.append_column("put_time", pa.array([far, far]))
+    pq.write_table(rows, file, use_deprecated_int96_timestamps=True, store_schema=False)
+    (split,) = pending_messages(lake, run, Path(lake.root)).splits
+    (read,) = read_split(split, MESSAGES.arrow(["put_time"]), 100)
+    assert read.to_pylist() == [{"put_time": far}]

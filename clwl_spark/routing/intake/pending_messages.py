@@ -8,33 +8,23 @@ routed changes nothing.
 Source: SEMANTICS C2, C3.
 """
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
-
-import numpy as np
-import pyarrow as pa
-import pyarrow.compute as pc
-import pyarrow.parquet as pq
 
 from clwl_spark.delta.files import active_files, new_files, newest_version
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.intake.message_files import first_missing, gone
-from clwl_spark.routing.intake.new_messages import MESSAGE_KEY
-from clwl_spark.routing.intake.splits import Split, middle_of, read_split, without_views
+from clwl_spark.routing.intake.splits import Split, middle_of
+from clwl_spark.routing.intake.unrouted import Files, unrouted
 from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
 from clwl_spark.routing.ledger.source_offsets import newest, taken_before, taken_by_batch
-from clwl_spark.storage.files import parquet_file, parquet_source
+from clwl_spark.storage.files import parquet_file
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
-from clwl_spark.tables import columns as c
 
-_KEY_COLUMNS: Final = MESSAGES.arrow(MESSAGE_KEY)
-_READ_ROWS: Final = 200_000
 _SPLIT_ROWS: Final = 2_000_000
 """Rows of a split at the most, in so far as a file has row groups of its own."""
-Files = Sequence[tuple[str, int]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +102,7 @@ class _Asked:
 
 
 def _files(asked: _Asked, before: Taken, upto: Taken) -> Files | None:
-    """The files whose rows are new, the last of them of rows that were taken from others."""
+    """The files whose rows are new, the last ones of rows that were taken from others."""
     lake = asked.lake
     folder = lake.path(MESSAGES.name)
     if before.version == NOTHING:
@@ -155,78 +145,16 @@ def _unrouted_by_key(asked: _Asked, upto: Taken) -> Files | None:
 
 
 def _unrouted(asked: _Asked, among: Files, taken: Files, *, rewritten: bool = False) -> Files:
-    """The rows of files that were not routed by a batch before, as a file of their own.
+    """The rows of files that no other batch has routed or rejected; arguments as of `unrouted`.
 
-    Args:
-        asked: whose messages are asked for.
-        among: files with new rows and others.
-        taken: files whose rows the batch takes already, or does not take.
-        rewritten: a later file may have the rows of an earlier one again; the first one counts.
+    A batch that was killed may have written some of them, and is routed again as a whole.
     """
     if not among:
         return []
-    keys = pa.concat_tables([_keys_of(x) for x in among])
-    known = pa.concat_tables([*(_keys_of(x) for x in taken), *_routed_keys(asked, keys)])
-    numbered = keys.append_column("row", pa.array(range(keys.num_rows), pa.int64()))
-    unknown = numbered.join(known, [*MESSAGE_KEY], join_type="left anti")
-    new = (_of_first_files(unknown, among) if rewritten else unknown)["row"].sort()
-    rows = pa.concat_tables([_plain(x) for x, _ in among], promote_options="permissive")
-    if not len(new):
-        return []
-    file = asked.scratch / "unrouted.parquet"
-    pq.write_table(rows.take(new.combine_chunks()), file)
-    return [(str(file), len(new))]
-
-
-def _of_first_files(keys: pa.Table, files: Files) -> pa.Table:
-    """Of keys with their `row`, counted over all files, those in the first file that has them."""
-    ends = np.cumsum([rows for _, rows in files])
-    at = np.searchsorted(ends, keys["row"].to_numpy(), side="right")
-    placed = keys.append_column("file", pa.array(at))
-    first = placed.group_by([*MESSAGE_KEY]).aggregate([("file", "min")])
-    return placed.join(first, [*MESSAGE_KEY, "file"], [*MESSAGE_KEY, "file_min"], "left semi")
-
-
-def _plain(path: str) -> pa.Table:
-    """A file's rows, of which some can be taken."""
-    rows = pq.read_table(parquet_source(path))
-    return rows.cast(without_views(rows.schema))
-
-
-def _keys_of(file: tuple[str, int]) -> pa.Table:
-    path, rows = file
-    split = Split(path, 0, rows)
-    return _without_nulls(
-        pa.Table.from_batches(read_split(split, _KEY_COLUMNS, _READ_ROWS), _KEY_COLUMNS)
-    )
-
-
-def _routed_keys(asked: _Asked, keys: pa.Table) -> list[pa.Table]:
-    """What other batches have routed or rejected, as far as it may be among the keys.
-
-    A batch that was killed may have written some of it, and is routed again as a whole.
-    """
-    found = pc.min_max(keys[c.PUT_SEQ])
-    low, high = (found[x].as_py() for x in ("min", "max"))
-    between = (pc.field(c.PUT_SEQ) >= low) & (pc.field(c.PUT_SEQ) <= high)
-    tables = []
-    for table in (OUTCOMES, REJECTED_MESSAGES):
-        once = asked.run.once(table.name) if asked.run.resumed else None
-        rows = asked.lake.dataset(table.name, without=once)
-        if rows is not None:
-            kept = rows.to_table([*MESSAGE_KEY], filter=between | pc.field(c.PUT_SEQ).is_null())
-            tables.append(_without_nulls(kept.cast(_KEY_COLUMNS)))
-    return tables
-
-
-def _without_nulls(keys: pa.Table) -> pa.Table:
-    """Keys that can be compared: a null is equal to no other one."""
-    columns = {
-        c.QMGR: pc.fill_null(keys[c.QMGR], ""),
-        c.PUT_SEQ: pc.fill_null(keys[c.PUT_SEQ], -(2**63)),
-        c.MESSAGE_ID: pc.fill_null(keys[c.MESSAGE_ID], b""),
-    }
-    return pa.table(columns)
+    run, names = asked.run, (OUTCOMES.name, REJECTED_MESSAGES.name)
+    tables = (asked.lake.dataset(x, without=run.once(x) if run.resumed else None) for x in names)
+    routed = [x for x in tables if x is not None]
+    return unrouted(among, taken, routed, asked.scratch / "unrouted", rewritten=rewritten)
 
 
 def _splits(files: Files) -> list[Split]:
