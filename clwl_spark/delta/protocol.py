@@ -18,7 +18,7 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
-from pyarrow.dataset import FileSystemDataset, Fragment, get_partition_keys
+from pyarrow.dataset import FileSystemDataset, Fragment, ParquetReadOptions, get_partition_keys
 from pyarrow.fs import LocalFileSystem, SubTreeFileSystem
 from pyspark.sql.types import StructType
 
@@ -30,6 +30,8 @@ from clwl_spark.storage.places import is_plain_uri, is_store, joined
 
 Fact = TypeVar("Fact")
 
+SPARKS_TIMES: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
+"""Spark writes moments as INT96, whose range Arrow's nanoseconds do not have."""
 NO_TRANSACTION: Final = -1
 """Comes before the version of any transaction."""
 _KNOWN: Final = frozenset(
@@ -198,12 +200,12 @@ def types_of(found: DeltaTable) -> dict[str, str]:
 @once_a_version
 def rows_of(table: DeltaTable) -> FileSystemDataset:
     """A table's rows, of which nothing is read yet; by Arrow's own file systems."""
-    place = table.table_uri
-    if not is_plain_uri(place):
-        return _without_false_bounds(table, table.to_pyarrow_dataset())
-    here = (LocalFileSystem(), place.removeprefix("file://"))
-    store, path = access.within(place) if is_store(place) else here
-    rows = table.to_pyarrow_dataset(filesystem=SubTreeFileSystem(path, store))
+    place, files = table.table_uri, None
+    if is_plain_uri(place):
+        here = (LocalFileSystem(), place.removeprefix("file://"))
+        store, path = access.within(place) if is_store(place) else here
+        files = SubTreeFileSystem(path, store)
+    rows = table.to_pyarrow_dataset(filesystem=files, parquet_read_options=SPARKS_TIMES)
     return _without_false_bounds(table, rows)
 
 

@@ -16,12 +16,18 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
-from pyarrow.dataset import ParquetFileFormat, ParquetReadOptions, dataset
+from pyarrow.dataset import ParquetFileFormat, dataset
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.delta.protocol import add_actions, cached_rows, has_long_lists, rows_of
+from clwl_spark.delta.protocol import (
+    SPARKS_TIMES,
+    add_actions,
+    cached_rows,
+    has_long_lists,
+    rows_of,
+)
 from clwl_spark.delta.used import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
@@ -153,8 +159,7 @@ def _in_memory(files: Sequence[str], types: StructType) -> pa.Table:
     wanted = to_arrow_schema(types)
     if not files:
         return wanted.empty_table()
-    # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
-    spark_s = ParquetFileFormat(ParquetReadOptions(coerce_int96_timestamp_unit="us"))
+    spark_s = ParquetFileFormat(SPARKS_TIMES)
     if is_store(files[0]):
         store, _ = access.within(files[0])
         paths = [access.within(x)[1] for x in files]

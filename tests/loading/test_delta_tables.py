@@ -3,8 +3,13 @@
 from datetime import UTC, datetime, timedelta
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable, write_deltalake
+from deltalake.transaction import AddAction
+
+from clwl_spark.delta.protocol import rows_of
+from clwl_spark.studies.load import delta_tables
 
 BEGIN = datetime(2026, 9, 14, 8, tzinfo=UTC)
 
@@ -117,3 +122,28 @@ def test_a_folder_that_only_looks_like_a_table_is_told(puts, load):
     (puts / "_delta_log").mkdir(parents=True)
     (puts / "_delta_log" / "notes.txt").write_text("no log")
     assert "a Delta table that cannot be read" in load(puts.parent, code=2)
+
+
+@pytest.mark.parametrize("given", ["table", "file"])
+def test_a_far_time_as_spark_writes_it_is_not_taken_for_another(lake, puts, load, given):
+    far = datetime(2500, 1, 1, tzinfo=UTC)
+    rows = pa.table({"qmgr": ["QM"], "object_name": ["A"], "put_time": [far]})
+    puts.mkdir(parents=True)
+    file = puts / "part.parquet"
+    pq.write_table(rows, file, use_deprecated_int96_timestamps=True, store_schema=False)
+    if given == "table":
+        added = AddAction(file.name, file.stat().st_size, {}, 0, data_change=True, stats="{}")
+        DeltaTable.create(puts, rows.schema).create_write_transaction(
+            [added], "append", rows.schema
+        )
+        assert rows_of(DeltaTable(puts)).to_table()["put_time"].to_pylist() == [far]
+    load(puts, "--time-zone", "UTC")
+    assert lake.read("messages").toArrow()["put_time"].to_pylist() == [far]
+
+
+def test_the_rows_of_a_table_are_not_held_in_memory(puts):
+    write_deltalake(puts, pa.table({"put_seq": range(1_000_000)}))
+    before = pa.total_allocated_bytes()
+    rows = delta_tables._rows(DeltaTable(puts), puts, range(1))
+    assert rows.num_rows == 1_000_000
+    assert pa.total_allocated_bytes() - before < rows.nbytes

@@ -6,7 +6,8 @@ anew, as by OPTIMIZE, hold no new rows.
 
 import hashlib
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
@@ -14,11 +15,14 @@ from urllib.parse import unquote
 import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
+from pyarrow.dataset import Fragment
 
+from clwl_spark.delta.protocol import SPARKS_TIMES
 from clwl_spark.studies.load.files import Found, UnreadableFileError
 from clwl_spark.studies.load.known import Known, Part
 from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
 from clwl_spark.studies.load.one_file import take_table
+from clwl_spark.studies.load.spool import spooled
 
 _LOG: Final = "_delta_log"
 
@@ -77,16 +81,24 @@ def _content(table: DeltaTable, size: int) -> str:
 
 def _rows(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
     """The rows of a table; where versions before these are loaded, those appended since."""
-    if versions.start == 0:
-        return table.to_pyarrow_dataset().to_table()
     schema = pa.schema(table.schema().to_arrow())
-    parts = [schema.empty_table()]
+    files = _files(table, folder, versions, schema)
+    batches = (y for x in files for y in x.to_batches(schema, batch_readahead=1))
+    return spooled(schema, map(pa.table, batches))
+
+
+def _files(
+    table: DeltaTable, folder: Path, versions: range, schema: pa.Schema
+) -> Iterator[Fragment]:
+    """The files that have these rows; they know the values of their partitions."""
+    dataset = partial(table.to_pyarrow_dataset, schema=schema, parquet_read_options=SPARKS_TIMES)
+    if versions.start == 0:
+        yield from dataset().get_fragments()
+        return
     for version in versions:
-        added = set(_appended(folder, version))
-        if added:
+        if added := set(_appended(folder, version)):
             table.load_as_version(version)
-            parts += _of_files(table, added, schema)
-    return pa.concat_tables(parts)
+            yield from (x for x in dataset().get_fragments() if _is_one(x.path, added))
 
 
 def _appended(folder: Path, version: int) -> Iterator[str]:
@@ -109,12 +121,6 @@ def _appended(folder: Path, version: int) -> Iterator[str]:
             )
         if action.get("add", {}).get("dataChange"):
             yield unquote(action["add"]["path"])
-
-
-def _of_files(table: DeltaTable, names: set[str], schema: pa.Schema) -> Sequence[pa.Table]:
-    """The rows of some files of the table, with the values of their partitions."""
-    fragments = table.to_pyarrow_dataset(schema=schema).get_fragments()
-    return [x.to_table(schema=schema) for x in fragments if _is_one(x.path, names)]
 
 
 def _is_one(path: str, names: set[str]) -> bool:

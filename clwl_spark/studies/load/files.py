@@ -77,7 +77,8 @@ def read_table(data: bytes, head: bytes | None = None, first_line: int = 1) -> F
     """
     try:
         if data[:4] == PARQUET:
-            rows = with_readable_texts(pq.read_table(pa.BufferReader(data)))
+            rows = pq.read_table(pa.BufferReader(data), coerce_int96_timestamp_unit="us")
+            rows = with_readable_texts(rows)
             return Found(rows.rename_columns(rows.column_names))
         if data[:6] == ARROW:
             rows = pa.ipc.open_file(pa.BufferReader(data)).read_all()
