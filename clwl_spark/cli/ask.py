@@ -13,7 +13,7 @@ from clwl_spark.cli.moments import span_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import at_work, screen_of, settings_of
+from clwl_spark.cli.work import Footprint, at_work, screen_of, settings_of
 from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
@@ -87,7 +87,9 @@ def _question(options: AskWords) -> Question | None:
 
 def _asked(common: Common, question: Question, limit: int) -> int:
     """Answer one question."""
-    with at_work("ask", common, needs=OUTCOMES.name, reads=tables_of(question.sql)) as work:
+    with at_work(
+        "ask", common, needs=OUTCOMES.name, uses=Footprint(tables_of(question.sql))
+    ) as work:
         with _prepared(work.lake, [question]) as named:
             answer = ask(named, question, limit)
         work.screen.document(answer_document(answer))
@@ -121,7 +123,7 @@ def _written(common: Common, file: Path, limit: int) -> int:
     """Answer all questions on one page."""
     questions = list(all_questions().values())
     with at_work(
-        "ask", common, needs=OUTCOMES.name, reads=tables_of(*(x.sql for x in questions))
+        "ask", common, needs=OUTCOMES.name, uses=Footprint(tables_of(*(x.sql for x in questions)))
     ) as work:
         answers = []
         with (

@@ -11,14 +11,14 @@ from clwl_spark.cli.moments import micros_if
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.present.conformity import page
 from clwl_spark.present.report.words import percent
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import Wanted
 from clwl_spark.studies.conform.model import Conformity, Disagreement
-from clwl_spark.studies.conform.wording import end, summary
+from clwl_spark.studies.conform.wording import end, narrowed, summary
 from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
@@ -28,7 +28,7 @@ def run(common: Common, options: ConformWords) -> int:
     since, until = micros_if("--since", options.since), micros_if("--until", options.until)
     wanted = Wanted(options.object_name, options.qmgr, since, until)
     reads = (OUTCOMES.name, OBSERVED_ROUTES.name)
-    with at_work("conform", common, needs=SNAPSHOTS.name, reads=reads) as work:
+    with at_work("conform", common, needs=SNAPSHOTS.name, uses=Footprint(reads)) as work:
         with work.screen.progress("conforming") as tell:
             tell("records", 0, 1)
             found = conform(work.lake, wanted, options.explained, work.settings.binding_ttl)
@@ -105,7 +105,7 @@ def _disagreement(one: Disagreement) -> list[RenderableType]:
     title = f"{one.qmgr}:{one.put_seq}{when} to {one.object_name}: {one.cause or 'not looked into'}"
     lines = [
         f"  foretold {end(one.predicted)}, seen {end(one.seen)}",
-        *([f"  {one.why}"] if one.why else []),
+        *(f"  {x}" for x in (one.why, narrowed(one)) if x),
     ]
     if one.start:
         start = ", ".join(

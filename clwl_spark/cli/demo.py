@@ -18,7 +18,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.report import write_report
 from clwl_spark.cli.route import route_options, summary_table
 from clwl_spark.cli.samples import sample_messages, samples_folder
-from clwl_spark.cli.work import Work, Writes, at_work
+from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
@@ -52,7 +52,7 @@ def run(common: Common, words: DemoWords) -> int:
     """Make the cluster, route its traffic, show it, and return the exit code."""
     placed = common.lake or common.catalog or common.config or common.assignments
     named = common if placed else replace(common, lake=LAKE)
-    with at_work("demo", named, reads=(), writes=Writes(routes={})) as work:
+    with at_work("demo", named, uses=Footprint(reads=(), routes={})) as work:
         started = time.monotonic()
         _refuse_other_lakes(work.lake)
         document = _shown(work, words)

@@ -8,7 +8,7 @@ from rich.table import Table
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.diff import DiffWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.snapshots import diff as d
 from clwl_spark.snapshots.inspection import WRITABLE
 
@@ -18,7 +18,7 @@ _SHOWN: Final = 200
 
 def run(common: Common, options: DiffWords) -> int:
     """Compare the snapshots, and return the exit code."""
-    with at_work("diff", common, needs=schemas.SNAPSHOTS.name, reads=WRITABLE) as work:
+    with at_work("diff", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(WRITABLE)) as work:
         found = d.compare(work.lake, options.before, options.after)
         work.screen.document(found.to_json())
         if not found.changes:

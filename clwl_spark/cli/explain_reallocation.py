@@ -11,7 +11,7 @@ from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.explain_reallocation import ExplainReallocationWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, at_work
+from clwl_spark.cli.work import ROUTED, Footprint, at_work
 from clwl_spark.studies.reallocate.explain import explain_message, message_id_of
 
 
@@ -20,7 +20,7 @@ def run(common: Common, options: ExplainReallocationWords) -> int:
     message_id = message_id_of(options.message_id)
     own = {"exit": options.exit}
     needs = schemas.OUTCOMES.name
-    with at_work("explain-reallocation", common, own, needs=needs, reads=ROUTED) as work:
+    with at_work("explain-reallocation", common, own, needs=needs, uses=Footprint(ROUTED)) as work:
         ladder = work.routed_by()
         stories = explain_message(work.lake, message_id, options.qmgr, ladder)
         work.screen.document(stories)

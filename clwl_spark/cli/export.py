@@ -12,7 +12,7 @@ from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.export import ExportWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.export import Exported, export
 from clwl_spark.snapshots.inspection import WRITABLE
@@ -27,7 +27,7 @@ def run(common: Common, options: ExportWords) -> int:
         raise UsageError("--out - and --json both write to standard output: leave one out")
     # Of texts on standard output nothing but texts is read.
     shown = replace(common, quiet=common.quiet or to_output)
-    with at_work("export", shown, needs=schemas.SNAPSHOTS.name, reads=WRITABLE) as work:
+    with at_work("export", shown, needs=schemas.SNAPSHOTS.name, uses=Footprint(WRITABLE)) as work:
         exported = export(
             work.lake, options.snapshot, options.qmgr, None if to_output else options.out
         )

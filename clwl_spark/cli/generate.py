@@ -10,7 +10,7 @@ from rich.table import Table
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.generate import GenerateWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import FEW_ROWS, Writes, at_work
+from clwl_spark.cli.work import FEW_ROWS, Footprint, at_work
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.settings import duration, moment
@@ -25,7 +25,7 @@ def run(common: Common, options: GenerateWords) -> int:
     spec = generate_spec(options)
     statuses, queues = spec.qmgrs**2 * spec.channels, spec.queues * spec.instances
     rows = spec.messages + spec.snapshots * (statuses + queues)
-    with at_work("generate", common, writes=Writes(is_much=rows > FEW_ROWS)) as work:
+    with at_work("generate", common, uses=Footprint(is_much=rows > FEW_ROWS)) as work:
         started = time.monotonic()
         lake = work.lake
         _refuse_used(lake)

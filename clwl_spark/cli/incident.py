@@ -11,7 +11,7 @@ from clwl_spark.cli.commands.incident import IncidentWords
 from clwl_spark.cli.moments import Moment, micros_before, micros_if
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import TOPOLOGY_TABLES, at_work
+from clwl_spark.cli.work import TOPOLOGY_TABLES, Footprint, at_work
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.studies.incident.find import Question, incident
@@ -25,7 +25,7 @@ def run(common: Common, options: IncidentWords) -> int:
     """Study the incident, and return the exit code."""
     own = {"exit": options.exit}
     reads = (*TOPOLOGY_TABLES, OUTCOMES.name)
-    with at_work("incident", common, own, needs=SNAPSHOTS.name, reads=reads) as work:
+    with at_work("incident", common, own, needs=SNAPSHOTS.name, uses=Footprint(reads)) as work:
         asked = WhichPuts(options.object_name, options.qmgr, options.object_type)
         question = question_of(work.lake, asked, options.since, options.until)
         ladder = work.routed_by()

@@ -10,7 +10,7 @@ from clwl_spark.cli.commands.ingest import IngestWords
 from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Writes, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.reading import may_be_large
@@ -25,8 +25,8 @@ def run(common: Common, options: IngestWords) -> int:
     how = IngestOptions(
         valid_from, options.observer, options.base, options.encoding, options.strict
     )
-    writes = Writes(OF_SNAPSHOTS, is_much=may_be_large(options.paths))
-    with at_work("ingest", common, writes=writes) as work:
+    uses = Footprint(writes=OF_SNAPSHOTS, is_much=may_be_large(options.paths))
+    with at_work("ingest", common, uses=uses) as work:
         with work.screen.progress("ingesting") as tell:
             summary = ingest(work.lake, options.paths, options.snapshot, how, tell).to_json()
         tell_rejects(summary)

@@ -9,7 +9,7 @@ from clwl_spark.cli.commands.ddl import DdlWords
 from clwl_spark.cli.commands.init import InitWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.delta.lake import Creation
 from clwl_spark.routing.maintenance.creation import create_tables, to_json
 from clwl_spark.tables import TABLES
@@ -21,7 +21,7 @@ def run(common: Common, options: InitWords) -> int:
 
 
 def _made(common: Common) -> int:
-    with at_work("init", common, reads=()) as work:
+    with at_work("init", common, uses=Footprint(reads=())) as work:
         made = create_tables(work.lake)
         work.screen.document({"lake": work.lake.root, **to_json(made)})
         work.screen.show(_table(work.lake.root, made))

@@ -9,7 +9,7 @@ from clwl_spark.algorithm.ladder import BY_NUMBER
 from clwl_spark.cli.commands.insights import InsightsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import WITH_MESSAGES, Work, asked_snapshot, at_work
+from clwl_spark.cli.work import WITH_MESSAGES, Footprint, Work, asked_snapshot, at_work
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via, reason_text
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.materialize import checkpoint
@@ -28,7 +28,9 @@ _LOCAL: Final = Via.LOCAL.value
 def run(common: Common, options: InsightsWords) -> int:
     """Look, tell, and return the exit code."""
     own = {"exit": options.exit}
-    with at_work("insights", common, own, needs=SNAPSHOTS.name, reads=WITH_MESSAGES) as work:
+    with at_work(
+        "insights", common, own, needs=SNAPSHOTS.name, uses=Footprint(WITH_MESSAGES)
+    ) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id], checkpoint)

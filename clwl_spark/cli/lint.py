@@ -19,7 +19,7 @@ from clwl_spark.checks.quality.suites import Gates, load_gates
 from clwl_spark.checks.quality.views import read_rows
 from clwl_spark.cli.commands.lint import LintWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import Writes, at_work, screen_of, settings_of
+from clwl_spark.cli.work import Footprint, at_work, screen_of, settings_of
 from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -33,7 +33,7 @@ def run(common: Common, options: LintWords) -> int:
     gates = load_gates(Scope.TOPOLOGY, options.gates).only_lint()
     if options.rules:
         return _listed(common, gates)
-    with at_work("lint", common, needs=SNAPSHOTS.name, writes=Writes(scans_messages=True)) as work:
+    with at_work("lint", common, needs=SNAPSHOTS.name, uses=Footprint(scans_messages=True)) as work:
         report = advice(work.lake, options.snapshot, gates)
         if options.html is not None:
             write_whole(options.html, page(report), "--html")

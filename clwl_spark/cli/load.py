@@ -10,7 +10,7 @@ from clwl_spark.cli.commands.load import LoadWords
 from clwl_spark.cli.moments import Moment, moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Writes, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
@@ -42,7 +42,7 @@ def run(common: Common, options: LoadWords) -> int:
     )
     if not options.paths and options.timeline is None and not options.synthesize:
         raise UsageError("load what? give PATH: files of puts or of records, or folders of them")
-    with at_work("load", common, writes=_writes(options)) as work:
+    with at_work("load", common, uses=_footprint(options)) as work:
         with work.screen.progress("loading") as tell:
             wanted = timeline_of(options.timeline, options.step)
             line = None if wanted is None else begin_timeline(work.lake, wanted)
@@ -56,12 +56,12 @@ def run(common: Common, options: LoadWords) -> int:
     return 0
 
 
-def _writes(options: LoadWords) -> Writes:
+def _footprint(options: LoadWords) -> Footprint:
     """What may be written, but for `messages`: often a producer's own, and mostly left alone."""
     ours = [x for x in WRITTEN if x != MESSAGES.name]
     tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if options.timeline else ()))
-    return Writes(
-        () if options.dry_run else tables,
+    return Footprint(
+        writes=() if options.dry_run else tables,
         is_much=options.synthesize or may_be_large(options.paths),
         scans_messages=True,
     )

@@ -11,7 +11,7 @@ from rich.text import Text
 from clwl_spark.cli.commands.maintain import MaintainWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.delta.upkeep import TableUpkeep
 from clwl_spark.routing.maintenance.upkeep import Upkeep, maintain, read_keep
 from clwl_spark.tables import SNAPSHOTS
@@ -23,7 +23,7 @@ _UNKNOWN: Final = "?"
 def run(common: Common, options: MaintainWords) -> int:
     """Maintain the lake, and return the exit code."""
     keep = read_keep(options.keep)
-    with at_work("maintain", common, needs=SNAPSHOTS.name, reads=()) as work:
+    with at_work("maintain", common, needs=SNAPSHOTS.name, uses=Footprint(reads=())) as work:
         with work.screen.progress("maintain") as tell:
             found = maintain(work.lake, keep, dry_run=options.dry_run, tell=tell)
         said = {"lake": work.lake.root, "keep": options.keep, "dry_run": options.dry_run}

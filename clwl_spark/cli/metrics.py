@@ -11,7 +11,7 @@ from clwl_spark.cli.commands.metrics import MetricsFormat, MetricsWords
 from clwl_spark.cli.failures import failure
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Work, at_work
+from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.errors import UsageError
 from clwl_spark.present.metrics.exposing import otlp, prometheus_text, registry_of
@@ -31,7 +31,7 @@ def run(common: Common, options: MetricsWords) -> int:
         raise UsageError("--serve answers Prometheus: leave --out and --format out")
     # Standard output is Prometheus' alone: no line on the engine.
     alone = replace(common, quiet=True)
-    with at_work("metrics", alone, needs=MESSAGES.name, reads=_READ) as work:
+    with at_work("metrics", alone, needs=MESSAGES.name, uses=Footprint(_READ)) as work:
         if address is not None:
             _serve(work, *address)
             return 0

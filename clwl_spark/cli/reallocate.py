@@ -8,7 +8,7 @@ from clwl_spark.cli.commands.reallocate import ReallocateWords
 from clwl_spark.cli.moments import micros_if, micros_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Writes, at_work
+from clwl_spark.cli.work import ROUTED, Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_told, read_events
@@ -22,8 +22,8 @@ def run(common: Common, options: ReallocateWords) -> int:
     """Run the event, or the history of events, show the counts, and return the exit code."""
     single = _single(options)
     own = {"exit": options.exit}
-    needs, writes = schemas.OUTCOMES.name, Writes([x.name for x in WRITTEN])
-    with at_work("reallocate", common, own, needs=needs, reads=ROUTED, writes=writes) as work:
+    needs, uses = schemas.OUTCOMES.name, Footprint(ROUTED, [x.name for x in WRITTEN])
+    with at_work("reallocate", common, own, needs=needs, uses=uses) as work:
         events = [single] if single else read_events(work.lake, str(options.events))
         summary = reallocate(work.lake, events, work.routed_by())
         structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)

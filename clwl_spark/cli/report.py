@@ -7,7 +7,7 @@ from typing import Final
 from clwl_spark.cli.commands.report import ReportWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.route import route_options
-from clwl_spark.cli.work import ROUTED, at_work
+from clwl_spark.cli.work import ROUTED, Footprint, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
@@ -28,7 +28,7 @@ def run(common: Common, options: ReportWords) -> int:
     """Write the report, say where it is, and return the exit code."""
     started = time.monotonic()
     _refuse_file(options.out)  # before Spark starts
-    with at_work("report", common, needs=OUTCOMES.name, reads=_READ) as work:
+    with at_work("report", common, needs=OUTCOMES.name, uses=Footprint(_READ)) as work:
         file, data, found = write_report(work.lake, options.out, route_options(work.settings))
         work.screen.document(
             {

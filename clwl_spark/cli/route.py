@@ -14,7 +14,7 @@ from rich.text import Text
 from clwl_spark.cli.commands.route import RouteWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Work, Writes, at_work, is_on_this_machine, settings_of
+from clwl_spark.cli.work import Footprint, Work, at_work, is_on_this_machine, settings_of
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.routing.engines.fitness import count_waiting, unfit_here
 from clwl_spark.routing.engines.spark import SparkEngine
@@ -53,8 +53,8 @@ def run(common: Common, options: RouteWords) -> int:
     if options.hops is not None:
         check_hops(hops)
     written = (*BESIDE_OUTCOMES, *(_OF_HOPS if hops else ()))
-    writes = Writes(written, _suiting(common, options), is_much=options.follow)
-    with at_work("route", common, own, needs=MESSAGES.name, writes=writes) as work:
+    uses = Footprint(writes=written, routes=_suiting(common, options), is_much=options.follow)
+    with at_work("route", common, own, needs=MESSAGES.name, uses=uses) as work:
         return _follow(work, hops) if options.follow else _once(work, hops)
 
 

@@ -9,7 +9,14 @@ from rich.console import RenderableType
 from clwl_spark.cli.commands.shares import SharesWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import TOPOLOGY_TABLES, WITH_MESSAGES, Work, asked_snapshot, at_work
+from clwl_spark.cli.work import (
+    TOPOLOGY_TABLES,
+    WITH_MESSAGES,
+    Footprint,
+    Work,
+    asked_snapshot,
+    at_work,
+)
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.planning.plans import Ladder
@@ -33,7 +40,7 @@ def run(common: Common, options: SharesWords) -> int:
     puts = _puts(options)
     own = {"exit": options.exit}
     reads = WITH_MESSAGES if options.traffic else TOPOLOGY_TABLES
-    with at_work("shares", common, own, needs=SNAPSHOTS.name, reads=reads) as work:
+    with at_work("shares", common, own, needs=SNAPSHOTS.name, uses=Footprint(reads)) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id])

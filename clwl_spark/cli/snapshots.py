@@ -9,7 +9,7 @@ from clwl_spark.cli.commands.snapshots import SnapshotsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import Writes, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots.catalog import SnapshotEntry, list_snapshots
 from clwl_spark.snapshots.dropping import DROPPED_FROM, drop_snapshot
@@ -19,8 +19,8 @@ from clwl_spark.snapshots.inspection import WRITABLE
 def run(common: Common, options: SnapshotsWords) -> int:
     """Drop a snapshot, if one is named, list those that are there, and return the exit code."""
     needed = schemas.SNAPSHOTS.name
-    writes = None if options.drop is None else Writes(DROPPED_FROM)
-    with at_work("snapshots", common, needs=needed, reads=WRITABLE, writes=writes) as work:
+    uses = Footprint(WRITABLE, writes=() if options.drop is None else DROPPED_FROM)
+    with at_work("snapshots", common, needs=needed, uses=uses) as work:
         # A lake without the table is told so, rather than shown as empty.
         work.lake.read(needed)
         if options.drop is not None:

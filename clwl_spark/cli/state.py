@@ -11,7 +11,7 @@ from clwl_spark.cli.commands.state import StateAction, StateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import Work, Writes, at_work
+from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
@@ -37,8 +37,8 @@ def run(common: Common, options: StateWords) -> int:
     """Do what is asked for, and return the exit code."""
     _refuse_misfits(options)
     own = {"exit": options.exit}
-    writes = Writes(BESIDE_OUTCOMES) if options.action in _WRITING else None
-    with at_work("state", common, own, needs=MESSAGES.name, reads=(), writes=writes) as work:
+    uses = Footprint(reads=(), writes=BESIDE_OUTCOMES if options.action in _WRITING else ())
+    with at_work("state", common, own, needs=MESSAGES.name, uses=uses) as work:
         return _ACTIONS[options.action](work, options)
 
 
@@ -71,7 +71,8 @@ def _list(work: Work, options: StateWords) -> int:
 
 def _verify(work: Work, _options: StateWords) -> int:
     """Verify the memory; 1 = it is not what the outcomes lead to."""
-    found = verify(work.lake)
+    with work.screen.progress("verify") as tell:
+        found = verify(work.lake, tell)
     work.screen.document({"lake": work.lake.root, **found.to_json()})
     rows = [[x.qmgr, x.what, x.remembered, x.replayed] for x in found.differences]
     headings = ("Queue manager", "What", "Remembered", "Outcomes lead to")

@@ -3,7 +3,7 @@
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.topics import TopicsWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import Writes, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.studies.topics.design import TopicQuestion, design_of, save
 from clwl_spark.studies.topics.rendering import render
 from clwl_spark.studies.topics.strings import check_topic_string
@@ -15,7 +15,9 @@ def run(common: Common, options: TopicsWords) -> int:
         check_topic_string(options.topic)
     question = TopicQuestion(options.snapshot, options.topic or "", options.qmgr, options.size)
     saved = (schemas.TOPIC_COSTS.name, schemas.TOPIC_CONFLICTS.name) if options.save else ()
-    with at_work("topics", common, needs=schemas.SNAPSHOTS.name, writes=Writes(saved)) as work:
+    with at_work(
+        "topics", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(writes=saved)
+    ) as work:
         found = design_of(work.lake, question)
         if options.save:
             save(work.lake, found.snapshot_id)

@@ -8,7 +8,7 @@ from rich.text import Text
 from clwl_spark.cli.commands.upgrade import UpgradeWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import MissingLakeError
 from clwl_spark.routing.hops.lakes import later_hops
 from clwl_spark.routing.maintenance.creation import upgrade_tables
@@ -17,7 +17,7 @@ from clwl_spark.tables import SNAPSHOTS
 
 def run(common: Common, options: UpgradeWords) -> int:
     """Upgrade the tables, or tell what would be done, and return the exit code."""
-    with at_work("upgrade", common, needs=SNAPSHOTS.name, reads=()) as work:
+    with at_work("upgrade", common, needs=SNAPSHOTS.name, uses=Footprint(reads=())) as work:
         found = upgrade_tables([work.lake, *later_hops(work.lake)], dry_run=options.dry_run)
         if not found:
             raise MissingLakeError(SNAPSHOTS.name, f"lake {work.lake.root}")

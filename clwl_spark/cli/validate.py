@@ -11,7 +11,7 @@ from clwl_spark.checks.quality.validate import ValidateOptions, validate_outcome
 from clwl_spark.cli.commands.validate import ValidateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Work, Writes, at_work
+from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.cli.written import write_whole
 from clwl_spark.errors import UsageError
 from clwl_spark.tables import (
@@ -29,10 +29,9 @@ def run(common: Common, options: ValidateWords) -> int:
     """Judge, tell, and return the exit code."""
     _check(options)
     heads = () if options.outcomes or options.observed else (SNAPSHOTS.name,)
-    writes = Writes((GATE_RESULTS.name, GATE_FAILURES.name, *heads), scans_messages=bool(heads))
-    with at_work(
-        "validate", common, needs=SNAPSHOTS.name, reads=_read(options), writes=writes
-    ) as work:
+    written = (GATE_RESULTS.name, GATE_FAILURES.name, *heads)
+    uses = Footprint(_read(options), written, scans_messages=bool(heads))
+    with at_work("validate", common, needs=SNAPSHOTS.name, uses=uses) as work:
         with work.screen.progress("validating") as tell:
             tell("gates", 0, 1)
             report = _judged(work, options)

@@ -14,6 +14,7 @@ from clwl_spark.cli.work import (
     ROUTED,
     TOPOLOGY_TABLES,
     WITH_MESSAGES,
+    Footprint,
     Work,
     asked_snapshot,
     at_work,
@@ -56,7 +57,9 @@ def run(common: Common, options: WhatIfWords) -> int:
     _check(options)
     changes = [understood(words) for words in options.change]
     own = {"exit": options.exit}
-    with at_work("what-if", common, own, needs=SNAPSHOTS.name, reads=_read(options)) as work:
+    with at_work(
+        "what-if", common, own, needs=SNAPSHOTS.name, uses=Footprint(_read(options))
+    ) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         if options.sweep:
             _sweep(work, options, snapshot_id)

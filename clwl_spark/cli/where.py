@@ -11,7 +11,7 @@ from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.where import WhereWords
 from clwl_spark.cli.moments import Moment, micros_if, micros_of
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import ROUTED, at_work
+from clwl_spark.cli.work import ROUTED, Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
@@ -23,7 +23,7 @@ from clwl_spark.tables.moments import micros
 def run(common: Common, options: WhereWords) -> int:
     """Tell where the message is, and return the exit code."""
     wanted = wanted_of(options.message, options.qmgr, options.at, options.since, options.backlog)
-    with at_work("where", common, needs=schemas.SNAPSHOTS.name, reads=ROUTED) as work:
+    with at_work("where", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(ROUTED)) as work:
         found = where_is(work.lake, wanted, semantics_of(work.lake).edition)
         work.screen.document(found)
         work.screen.show(*(_message(x) for x in found))

@@ -2,7 +2,7 @@
 
 import shlex
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -103,18 +103,20 @@ class Work:
 
 
 @dataclass(frozen=True, slots=True)
-class Writes:
-    """What a command may write, which has a say in its engine.
+class Footprint:
+    """What a command reads and may write, which has a say in its engine.
 
     Attributes:
-        tables: their names.
+        reads: names of the tables whose rows it reads.
+        writes: names of those that it may write.
         routes: Spark's settings for routing the lake's messages, which Spark alone may have to
             do, where a session is started for it; the settings win. None = it routes none.
         is_much: many rows may come that no table has yet: of files, made up, or put later.
         scans_messages: it sums up all of `messages` first, which any engine can, however many.
     """
 
-    tables: Sequence[str] = ()
+    reads: Collection[str] = TOPOLOGY_TABLES
+    writes: Sequence[str] = ()
     routes: Mapping[str, str] | None = None
     is_much: bool = False
     scans_messages: bool = False
@@ -154,8 +156,7 @@ def at_work(
     options: Mapping[str, str | None] | None = None,
     *,
     needs: str | None = None,
-    reads: Iterable[str] | None = TOPOLOGY_TABLES,
-    writes: Writes | None = None,
+    uses: Footprint | None = None,
 ) -> Iterator[Work]:
     """Give a command its settings, screen and lake, and end the session if it was started here.
 
@@ -165,8 +166,7 @@ def at_work(
         options: settings that the command's own options give; None = not given.
         needs: a table without which the command has nothing to do; None = it makes what it
             needs, a catalog's schema among it.
-        reads: names of the tables whose rows it reads; None = nobody knows how many come.
-        writes: what it may write; None = nothing.
+        uses: what it reads and may write; None = it reads the topology.
 
     Raises:
         SettingsError: a setting is unknown or unusable.
@@ -178,16 +178,16 @@ def at_work(
     """
     settings = settings_of(common, options)
     check_place(settings, needs)
-    writes = writes or Writes()
-    waiting = waiting_messages(settings) if writes.routes is not None else Waiting()
-    choice = choose_engine(settings, reads, waiting.only_spark, writes.tables)
+    uses = uses or Footprint()
+    waiting = waiting_messages(settings) if uses.routes is not None else Waiting()
+    choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes)
     is_embedded = choice.engine is Engine.EMBEDDED
     if is_embedded and waiting.is_for_workers:
         start_soon()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(screen_of(common, settings, command), engine=str(choice.engine))
         _tell(choice)
-        suited = _suited(_with_traffic(choice, settings, reads, writes), needs, reads, writes)
+        suited = _suited(_with_traffic(choice, settings, uses), needs, uses)
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,
@@ -195,7 +195,7 @@ def at_work(
             with (
                 releasing(),
                 refusals_named(command) if is_embedded else nullcontext(),
-                _ready_lake(session, settings, command, needs, reads) as lake,
+                _ready_lake(session, settings, command, needs, uses.reads) as lake,
             ):
                 yield Work(settings, screen, lake)
             screen.show(Text(f"engine: {choice.engine}", "dim"))
@@ -207,7 +207,7 @@ def _ready_lake(
     settings: Settings,
     command: str,
     needs: str | None,
-    reads: Iterable[str] | None,
+    reads: Collection[str],
 ) -> Iterator[Lake]:
     """The lake, whose schema is there; what becomes of its tables within is told as lineage."""
     if settings.catalog:
@@ -216,7 +216,7 @@ def _ready_lake(
     if not settings.lineage:
         yield lake
         return
-    with lineage_of(command, lake, (*(reads or ()), *([needs] if needs else ()))):
+    with lineage_of(command, lake, (*reads, *([needs] if needs else ()))):
         yield lake
 
 
@@ -229,38 +229,34 @@ def _tell(choice: EngineChoice) -> None:
         logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
 
 
-def _with_traffic(
-    choice: EngineChoice, settings: Settings, reads: Iterable[str] | None, writes: Writes
-) -> EngineChoice:
+def _with_traffic(choice: EngineChoice, settings: Settings, uses: Footprint) -> EngineChoice:
     """With all rows counted that Spark may meet.
 
     Routing, upkeep and scans go through traffic in parts, so their `reads` does not name it.
     """
-    meets_traffic = not reads or writes.routes is not None or writes.scans_messages
+    meets_traffic = not uses.reads or uses.routes is not None or uses.scans_messages
     if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
         return choice
     return replace(choice, rows=rows_in(settings, ROUTED))
 
 
-def _suited(
-    choice: EngineChoice, needs: str | None, reads: Iterable[str] | None, writes: Writes
-) -> Mapping[str, str]:
+def _suited(choice: EngineChoice, needs: str | None, uses: Footprint) -> Mapping[str, str]:
     """Spark's settings that suit a command's work, for a session that is started for it.
 
     Nobody has counted the rows in a catalog or a store. But a question about snapshots alone is
     mostly planning there as well; it keeps the memory and the generated code that many rows need.
     """
-    if reads_little(choice) and not writes.is_much:
+    if reads_little(choice) and not uses.is_much:
         return SMALL_WORK
-    if _sums_up_outcomes(choice, needs, writes):
+    if _sums_up_outcomes(choice, needs, uses):
         return ROWS_BEYOND_JAVA
-    is_of_snapshots = needs == SNAPSHOTS.name and reads and _OF_SNAPSHOTS.issuperset(reads)
-    return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else writes.routes or {}
+    is_of_snapshots = needs == SNAPSHOTS.name and uses.reads and {*uses.reads} <= _OF_SNAPSHOTS
+    return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else uses.routes or {}
 
 
-def _sums_up_outcomes(choice: EngineChoice, needs: str | None, writes: Writes) -> bool:
+def _sums_up_outcomes(choice: EngineChoice, needs: str | None, uses: Footprint) -> bool:
     """Whether it is a question about so few outcomes that planning takes longer than reading."""
-    is_question = needs == OUTCOMES.name and not writes.tables
+    is_question = needs == OUTCOMES.name and not uses.writes
     return is_question and choice.rows is not None and choice.rows <= _SOON_SUMMED
 
 

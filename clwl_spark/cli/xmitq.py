@@ -10,7 +10,7 @@ from clwl_spark.cli.commands.xmitq import XmitqWords
 from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, TOPOLOGY_TABLES, Work, Writes, at_work
+from clwl_spark.cli.work import ROUTED, Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.defined import UnknownQueueManagerError
@@ -27,9 +27,8 @@ from clwl_spark.tables.moments import micros
 def run(common: Common, options: XmitqWords) -> int:
     """Show the channels, or play the switch of one, and return the exit code."""
     _check(options)
-    writes = None if options.start_at is None else Writes([x.name for x in WRITTEN])
-    reads = TOPOLOGY_TABLES if options.start_at is None else ROUTED
-    with at_work("xmitq", common, needs=schemas.SNAPSHOTS.name, reads=reads, writes=writes) as work:
+    uses = None if options.start_at is None else Footprint(ROUTED, [x.name for x in WRITTEN])
+    with at_work("xmitq", common, needs=schemas.SNAPSHOTS.name, uses=uses) as work:
         snapshot_id = chosen_snapshot(work.lake, options.snapshot)
         found = associations(work.lake, options.qmgr, snapshot_id)
         if options.channel is not None:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from clwl_spark.present.printable import printable
 from clwl_spark.present.report.words import percent
 from clwl_spark.studies.conform.model import Conformity, Disagreement
-from clwl_spark.studies.conform.wording import end, summary
+from clwl_spark.studies.conform.wording import end, narrowed, summary
 from clwl_spark.tables import columns as c
 
 _SHOWN: Final = 200
@@ -77,8 +77,10 @@ def _article(one: Disagreement, level: int) -> str:
     """A first disagreement, with all that bears on it."""
     when = f", put {one.put_time}" if one.put_time else ""
     settle = f'<p class="dim">What would settle it: {_text(one.settle)}</p>' if one.settle else ""
+    fewer = f"<p>{_text(said)}.</p>" if (said := narrowed(one)) else ""
     more = [
         ("Hypotheses that were tried", one.hypotheses),
+        ("Channels that were tried", one.suspects or ()),
         ("The least start that fits", one.start),
         ("What each rule saw", one.candidates),
         ("Channel statuses in force", one.statuses),
@@ -90,7 +92,7 @@ def _article(one: Disagreement, level: int) -> str:
         f"{_text(f'{one.qmgr}:{one.put_seq}{when} to {one.object_name}')}</h{level}>"
         f'<p class="said">{_text(one.cause or "not looked into")}</p>'
         f"<p>Foretold {_text(end(one.predicted))}, seen {_text(end(one.seen))}.</p>"
-        f"<p>{_text(one.why)}</p>{settle}"
+        f"<p>{_text(one.why)}</p>{fewer}{settle}"
         + "".join(
             f"<details><summary>{_text(title)}</summary>{_table(rows)}</details>"
             for title, rows in more

@@ -5,7 +5,7 @@ import pytest
 from deltalake import write_deltalake
 
 from clwl_spark.cli import main, work
-from clwl_spark.cli.work import ROUTED, TOPOLOGY_TABLES, Writes, _suited
+from clwl_spark.cli.work import ROUTED, TOPOLOGY_TABLES, Footprint, _suited
 from clwl_spark.delta import sessions
 from clwl_spark.delta.sessions import Engine, EngineChoice
 from clwl_spark.errors import UsageError
@@ -26,7 +26,7 @@ CASES = {
 
 @pytest.mark.parametrize(("rows", "needs", "reads", "wanted"), CASES.values(), ids=CASES)
 def test_java_keeps_its_second_compiler_where_many_rows_may_come(rows, needs, reads, wanted):
-    assert _suited(EngineChoice(Engine.SPARK, rows=rows), needs, reads, Writes()) == wanted
+    assert _suited(EngineChoice(Engine.SPARK, rows=rows), needs, Footprint(reads)) == wanted
 
 
 @pytest.fixture

@@ -6,6 +6,8 @@ from small_worlds import message, qmgr, queue, rcvr, sender, tables
 from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
+from clwl_spark.cli.conform import _disagreement
+from clwl_spark.present.conformity import page
 from clwl_spark.studies.conform import find, suspects
 from clwl_spark.studies.conform.match import Wanted
 
@@ -47,3 +49,23 @@ def test_the_cause_is_found_among_them(spark, tmp_path, monkeypatch, truth, why)
     found = find.conform(lake, Wanted()).first_disagreements
     assert [(x.qmgr, x.fits, why in x.why) for x in found] == [(x, 180, True) for x in APPS]
     assert parts == [[{"SRV6", "SRV7", "SRV8"}]] * 2
+
+
+@pytest.mark.parametrize(
+    ("pairs", "tried", "said"),
+    [(1_000, None, ""), (40, 3, "could have taken"), (18, 2, "not of 1 of these 3")],
+)
+def test_the_answer_says_what_was_left_out(spark, tmp_path, monkeypatch, pairs, tried, said):
+    puts = [message("APP1", f"Q{x % 3}", x) for x in range(1, 31)]
+    lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
+    put_rows(lake, "observed_routes", ways(world("STOPPED"), puts))
+    monkeypatch.setattr(suspects, "_MOST_PAIRS", pairs)
+    monkeypatch.setattr(suspects, "_FEWEST", 1)
+    found = find.conform(lake, Wanted())
+    (one,) = found.first_disagreements
+    named = one.to_json()["suspects"]
+    assert (named and len(named)) == tried
+    for text in (page(found), " ".join(x.plain for x in _disagreement(one))):
+        assert ("too many channels" in text) is bool(said)
+        assert ("the cause may be there" in text) is (tried == 2)
+        assert said in text

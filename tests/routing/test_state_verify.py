@@ -107,7 +107,10 @@ def test_parts_of_the_outcomes_come_to_what_all_come_to(lake: Lake, *, is_compac
     whole = verify(lake)
     assert whole.differences
     assert whole.bindings
-    assert verify(lake, at_once=whole.outcomes // 4) == whole
+    heard: list[tuple[str, int, int]] = []
+    assert verify(lake, lambda *x: heard.append(x), whole.outcomes // 4) == whole
+    done, senders = [x[1] for x in heard], lake.read("outcomes").select("qmgr").distinct().count()
+    assert 0 == done[0] < done[1] < done[-1] == heard[0][2] == senders
 
 
 def test_a_part_has_few_outcomes_or_those_of_one_queue_manager(lake: Lake) -> None:

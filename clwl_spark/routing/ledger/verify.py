@@ -9,6 +9,7 @@ from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.logs import OnProgress, tell_nobody
 from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.routing.hops.lakes import hop_of, later_hops
 from clwl_spark.routing.ledger.imported import imported_before, imported_semantics
@@ -75,28 +76,29 @@ class Verdict:
         return asdict(self)
 
 
-def verify(lake: Lake, at_once: int = _AT_ONCE) -> Verdict:
+def verify(lake: Lake, tell: OnProgress = tell_nobody, at_once: int = _AT_ONCE) -> Verdict:
     """Replay the outcomes, and compare what they lead to with the memory.
 
     What later hops differ in is told with the number of the hop; the counts are the first one's.
 
     Args:
         lake: in folders of this machine.
+        tell: hears how many queue managers are replayed, of each hop.
         at_once: outcomes that are in memory together, unless one queue manager has more.
 
     Raises:
         EngineError: the lake is elsewhere, or its tables need Spark.
         LakeStateError: a run is in hand, or tables are not of one moment.
     """
-    verdict = _of_hop(lake, "clwl route", at_once)
+    verdict = _of_hop(lake, "clwl route", tell, at_once)
     for here in later_hops(lake):
-        found, hop = _of_hop(here, "clwl route with --hops", at_once), f"hop {hop_of(here)}"
+        found, hop = _of_hop(here, "clwl route with --hops", tell, at_once), f"hop {hop_of(here)}"
         verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in found.differences]
         verdict.untold |= {f"{x} ({hop})": why for x, why in found.untold.items()}
     return verdict
 
 
-def _of_hop(lake: Lake, command: str, at_once: int) -> Verdict:
+def _of_hop(lake: Lake, command: str, tell: OnProgress, at_once: int) -> Verdict:
     """As `verify`, of the lake as one hop sees it, which a command routes."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
@@ -116,7 +118,7 @@ def _of_hop(lake: Lake, command: str, at_once: int) -> Verdict:
     application = after(last).once(OUTCOMES.name).application
     parts = OutcomeParts(lake, application, {x[BATCH] for x in runs})
     replay = _Replay(lake, known, before, *_batches(lake, runs))
-    for qmgrs in parts.senders(at_once):
+    for qmgrs in _telling(parts.senders(at_once), f"queue managers of hop {hop_of(lake)}", tell):
         replay.add(qmgrs, parts.of(qmgrs), verdict)
     found = replay.found
     if any(x["memory_version"] is None for x in runs):
@@ -126,6 +128,15 @@ def _of_hop(lake: Lake, command: str, at_once: int) -> Verdict:
     verdict.differences += replay.astray
     verdict.differences.sort(key=lambda x: x.qmgr)
     return verdict
+
+
+def _telling(parts: Sequence[list[str]], stage: str, tell: OnProgress) -> Iterator[list[str]]:
+    done, total = 0, sum(map(len, parts))
+    for part in parts:
+        tell(stage, done, total)
+        yield part
+        done += len(part)
+    tell(stage, done, total)
 
 
 @dataclass

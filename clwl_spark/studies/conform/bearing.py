@@ -59,7 +59,13 @@ def explained(told: Disagreement, sender: Sender, tried: Sequence[Hypothesis]) -
         history=_history(sender, message, best),
         candidates=_judged(rows, sender),
         start=_start(sender, best.trial.start) if best.cause == Cause.HISTORY_BEFORE_TRACE else (),
+        suspects=_suspects(sender),
     )
+
+
+def _suspects(sender: Sender) -> list[Document] | None:
+    keys = sender.evidence.suspects
+    return None if keys is None else [{c.DEST_QMGR: x, c.CHANNEL: y} for x, y in sorted(keys)]
 
 
 def _hypothesis(x: Hypothesis) -> Document:

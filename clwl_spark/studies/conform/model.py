@@ -31,6 +31,8 @@ class Disagreement:
         history: what the queue manager remembers before it: number and factor by channel.
         candidates: what each rule saw.
         start: counters that the history began with, by that hypothesis.
+        suspects: dest_qmgr and channel of those whose statuses, attributes and weights were tried,
+            where there are too many for all; None = none was left out.
     """
 
     qmgr: str
@@ -51,6 +53,7 @@ class Disagreement:
     history: Sequence[Row] = ()
     candidates: Sequence[Row] = ()
     start: Sequence[Row] = ()
+    suspects: Sequence[Row] | None = None
 
     def to_json(self) -> Document:
         """An element of `first_disagreements`."""

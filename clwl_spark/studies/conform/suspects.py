@@ -33,7 +33,8 @@ def with_suspects(x: Evidence, first: int) -> Evidence:
     rows.sort(key=lambda y: (seen.isdisjoint(y[z] for z in _CHANNEL), bool(y[c.ELIMINATED_BY])))
     channels = dict.fromkeys((y[c.DEST_QMGR], y[c.CHANNEL]) for y in rows)
     room = max(_MOST_PAIRS // x.candidates.num_rows, _FEWEST)
-    return replace(x, suspects=frozenset([*channels][:room]))
+    fewer = replace(x, suspects=frozenset([*channels][:room]))
+    return fewer if _pairs(fewer) < _pairs(x) else x
 
 
 def in_parts(evidence: Sequence[Evidence]) -> Iterator[list[Evidence]]:

@@ -69,6 +69,20 @@ def lacking(told: Disagreement) -> str:
     )
 
 
+def narrowed(told: Disagreement) -> str:
+    """That some channels were not looked into; blank = all were."""
+    if told.suspects is None:
+        return ""
+    own = len(told.statuses)
+    tried = {(x[c.DEST_QMGR], x[c.CHANNEL]) for x in told.suspects}
+    left = sum((x[c.DEST_QMGR], x[c.CHANNEL]) not in tried for x in told.statuses)
+    but = f", and not of {left:,} of these {own:,}: the cause may be there" if left else ""
+    return (
+        f"{told.qmgr} has too many channels to try all: other statuses, attributes and weights "
+        f"were tried only of those that this message could have taken{but}"
+    )
+
+
 def summary(found: Conformity) -> str:
     """What it comes to, in one sentence."""
     if not found.seen:
