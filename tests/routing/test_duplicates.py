@@ -26,6 +26,8 @@ from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.routing.engines import arrow
+from clwl_spark.routing.intake import blocks
 from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.run import RouteOptions, RunSummary, route
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS, TABLES
@@ -386,3 +388,30 @@ def test_gates_tell_duplicates_from_messages_that_are_there_twice(
     }
     _route(lake, _message(3), duplicates="keep")
     assert account(lake).figures["repeated"] == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "looked_up"),
+    [
+        ({}, [2, 4]),
+        ({"duplicates": Duplicates.REJECT}, []),
+        ({"message_exit": f"{__name__}:leave"}, []),
+    ],
+)
+def test_a_file_is_read_again_only_for_equal_put_seqs_and_once_for_all_its_blocks(
+    spark, tmp_path, monkeypatch, options, looked_up
+):
+    lake, asked, read = _lake(spark, tmp_path), [], arrow.split_rows
+    first = [*map(_message, range(1, 40)), _message(3, b"L")]
+    for rows in (first, [_message(17, b"L"), _message(33, b"N"), _message(40)]):
+        lake.append("messages", pa.Table.from_pylist(rows, lake.arrow_schema("messages")))
+    monkeypatch.setattr(blocks, "BLOCK_ROWS", 5)
+    monkeypatch.setattr(arrow, "split_rows", lambda *x: asked.append(len(x[2])) or read(*x))
+    route(lake, RouteOptions(engine="embedded", **options))
+    assert sorted(asked) == looked_up
+    ways = lake.read("outcomes").orderBy("put_seq", "message_id").toArrow()["dest_qmgr"]
+    assert "".join(ways.to_pylist()) == "BCD" * 14 + "B"
+
+
+def leave(_destinations: pa.Table) -> None:
+    """A message exit that changes nothing."""

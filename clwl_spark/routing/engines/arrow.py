@@ -85,6 +85,7 @@ def _pack_splits(
     pins: Sequence[Pin],
     buckets: int,
     rows_per_byte: float,
+    carried: Sequence[str],
     batches: Iterator[pa.RecordBatch],
 ) -> Iterator[pa.RecordBatch]:
     """The messages of a task's splits, in blocks; a split's rejected ones come after the others."""
@@ -92,9 +93,9 @@ def _pack_splits(
     met: set[str] = set()
     for split in found_splits(batches, folder):
         set_aside: list[pa.Table] = []
-        for table in gathered(keys_of(split, requests), buckets):
+        for table in gathered(keys_of(split, requests, carried), buckets):
             routable, rejected = apart(table)
-            blocks = message_blocks(routable, buckets, met, [SPLIT_ROW], split.name)
+            blocks = message_blocks(routable, buckets, met, [SPLIT_ROW, *carried], split.name)
             yield from block_rows([*blocks], rows_per_byte)
             if rejected.num_rows:
                 set_aside.append(rejected.select([SPLIT_ROW, REJECT]))
@@ -105,9 +106,11 @@ def _pack_splits(
             yield from block_rows([reject_block("", x) for x in parts], rows_per_byte)
 
 
-def _passed(split: str, payload: bytes, names: Sequence[str]) -> pa.Table:
-    """Columns of the messages of a block that says which rows of a split it has."""
-    rows = from_ipc(payload)[SPLIT_ROW].to_numpy()
+def _passed(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
+    """Columns of some messages of a split: as their blocks carry them, else from the file."""
+    if {*names} <= {*payload.column_names}:
+        return payload.select([*names])
+    rows = payload[SPLIT_ROW].to_numpy()
     return split_rows(Split.named(split), MESSAGES.arrow(names), rows)
 
 
@@ -184,10 +187,11 @@ class ArrowEngine:
         run: Run,
         rows_per_byte: float,
         set_aside: DataFrame | None = None,  # noqa: ARG002
-        carried: Sequence[str] = (),  # noqa: ARG002
+        carried: Sequence[str] = (),
     ) -> DataFrame:
         """As SparkEngine; the blocks say which rows of their split they have."""
-        packed = _for_executors(_pack_splits, self.messages, run.pins, run.buckets, rows_per_byte)
+        how = (run.pins, run.buckets, rows_per_byte, carried)
+        packed = _for_executors(_pack_splits, self.messages, *how)
         return messages.select(*split_columns()).mapInArrow(packed, BLOCK_SCHEMA)
 
     def write_outcomes(

@@ -41,6 +41,7 @@ from clwl_spark.routing.engines.tasks import (
     write,
 )
 from clwl_spark.routing.engines.workers import Workers
+from clwl_spark.routing.intake.blocks import carried_for
 from clwl_spark.routing.intake.duplicates import by_qmgr
 from clwl_spark.routing.intake.pending_messages import Pending, pending_messages
 from clwl_spark.routing.intake.routed_before import routed_before
@@ -225,16 +226,11 @@ class _Batch:
 
     def _pack_tasks(self, pending: Pending) -> list[PackTask]:
         """What puts the messages into blocks."""
-        packing, skipped = uuid.uuid4().hex, self.lake.left_out
+        run = self.run
+        how = (uuid.uuid4().hex, run.pins, self._buckets(pending.rows), self.lake.left_out)
+        carried = carried_for(self.options.message_exit, rejects_duplicates=run.rejects_duplicates)
         return [
-            PackTask(
-                splits,
-                packing,
-                self.run.pins,
-                self._buckets(pending.rows),
-                skipped,
-                self._file(f"pack-{at}"),
-            )
+            PackTask(splits, *how, self._file(f"pack-{at}"), carried)
             for at, splits in enumerate(grouped(pending.splits, self._rows_a_task(pending.rows)))
         ]
 

@@ -70,7 +70,7 @@ class SparkEngine:
             run: whose snapshots and buckets they are.
             rows_per_byte: as for `empty_rows`.
             set_aside: keys (`duplicates.KEY`) of which some message is a duplicate.
-            carried: columns that the choice asks for beside keys and message ids.
+            carried: columns that the choice asks for beside the keys.
         """
         packed = partial(_packed, run.buckets, rows_per_byte)
         found = for_blocks(messages, run.pins, set_aside, carried)

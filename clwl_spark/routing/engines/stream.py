@@ -32,8 +32,8 @@ from clwl_spark.routing.intake.blocks import (
     MESSAGES,
     PAYLOAD,
     SPLIT,
-    TOLD_TO_EXIT,
     BlockForm,
+    carried_for,
     empty_rows,
 )
 from clwl_spark.routing.intake.duplicate_notes import TOLD
@@ -112,7 +112,7 @@ def routed_blocks(
         arrow_rows / (bounds.memory_mib * 2**20 * share)
         for share in (_TAKEN_AT_ONCE, _SENT_AT_ONCE)
     )
-    carried = TOLD_TO_EXIT if bounds.message_exit else ()
+    carried = carried_for(bounds.message_exit, rejects_duplicates=bounds.rejects_duplicates)
     blocks = engine.blocks(messages, run, taken, set_aside, carried)
     with_facts = blocks.join(F.broadcast(facts), c.QMGR, "left")
     told = [TOLD] if bounds.rejects_duplicates else []

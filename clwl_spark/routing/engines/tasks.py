@@ -96,6 +96,7 @@ class PackTask:
         buckets: that queue managers are in.
         skipped: queue managers whose messages are left out.
         file: where blocks wait; no other task has it.
+        carried: columns that blocks take along (`blocks.carried_for`).
     """
 
     splits: tuple[Split, ...]
@@ -104,6 +105,7 @@ class PackTask:
     buckets: int
     skipped: frozenset[str]
     file: str
+    carried: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -156,12 +158,13 @@ def pack(task: PackTask) -> Packed:
     packed = Packed()
     known = _met_in(task.packing, task.pins)
     met: set[str] = set()
+    payload = [SPLIT_ROW, *task.carried]
     with Path(task.file).open("wb") as file:
         for split in task.splits:
-            for table in gathered(_keys_without(split, known.requests, task.skipped), task.buckets):
+            for table in gathered(_keys(split, known.requests, task), task.buckets):
                 routable, rejected = apart(table)
                 packed.requests += known.new(pc.unique(routable[c.PLAN_ID]).to_numpy())
-                rows = message_blocks(routable, task.buckets, met, [SPLIT_ROW], split.name)
+                rows = message_blocks(routable, task.buckets, met, payload, split.name)
                 packed.blocks += (
                     _waiting(x, file, task.file) for x in rows if x[KIND] == KIND_MESSAGES
                 )
@@ -178,11 +181,11 @@ def _waiting(block: Mapping[str, Any], file: BufferedWriter, name: str) -> Waiti
     return WaitingBlock(block[BUCKET], block[SPLIT], block[MESSAGES], stored)
 
 
-def _keys_without(split: Split, requests: Requests, skipped: frozenset[str]) -> Iterator[pa.Table]:
-    """`keys_of` without the messages of some queue managers."""
-    names = pa.array(sorted(skipped), pa.string())
-    for table in keys_of(split, requests):
-        if skipped:
+def _keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
+    """`keys_of` without the messages of the queue managers that are skipped."""
+    names = pa.array(sorted(task.skipped), pa.string())
+    for table in keys_of(split, requests, task.carried):
+        if task.skipped:
             is_in = pc.is_in(table[c.QMGR].cast(pa.string()), names)
             yield table.filter(pc.invert(is_in))
         else:

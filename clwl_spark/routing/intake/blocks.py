@@ -80,9 +80,19 @@ TOLD_TO_EXIT: Final = (c.LOGICAL_ORDER, c.VIA, c.PERSISTENT, c.MSG_LENGTH, c.SCO
 """Columns of messages that nothing but a message exit asks for."""
 
 
-def passed_in_payload(_split: str, payload: bytes, names: Sequence[str]) -> pa.Table:
-    """Columns of a block's messages, where it carries them."""
-    return from_ipc(payload).select([*names])
+def carried_for(message_exit: str, *, rejects_duplicates: bool) -> tuple[str, ...]:
+    """The columns that routing will ask for beside the keys, which blocks therefore take along.
+
+    Looked up when they are asked for, they would be read from every file for every bucket.
+    """
+    if message_exit:
+        return (c.MESSAGE_ID, *TOLD_TO_EXIT)
+    return (c.MESSAGE_ID,) if rejects_duplicates else ()
+
+
+def passed_in_payload(_split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
+    """Columns of messages whose blocks carry them."""
+    return payload.select([*names])
 
 
 def documents_in_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
@@ -100,13 +110,13 @@ class BlockForm:
 
     Attributes:
         told: the columns that it wants to hear of each outcome; none = all.
-        passed: finds columns of a block's messages by its split and payload.
+        passed: finds columns of messages by their split and their rows of payloads.
         set_aside: what says of rows of a block that they are set aside, by its payload; None =
             what is needed for it was not sent along.
     """
 
     told: tuple[str, ...] = ()
-    passed: Callable[[str, bytes, Sequence[str]], pa.Table] = passed_in_payload
+    passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = passed_in_payload
     set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = documents_in_payload
 
 
@@ -319,8 +329,7 @@ def order_within(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray[np.
     return order[np.argsort(few[order], kind="stable")] if few.any() else order
 
 
-def message_order(message_ids: pa.ChunkedArray) -> NDArray[np.int64]:
+def message_order(message_ids: pa.Array | pa.ChunkedArray) -> NDArray[np.int64]:
     """The rank of each message id by its bytes, none first (SEMANTICS P25)."""
-    ids = [x or b"" for x in message_ids.to_pylist()]
-    rank = {value: at for at, value in enumerate(sorted(set(ids)))}
-    return np.array([rank[x] for x in ids], dtype=np.int64)
+    ranks = pc.rank(message_ids.fill_null(b""), tiebreaker="dense")
+    return np.array(ranks, dtype=np.int64)

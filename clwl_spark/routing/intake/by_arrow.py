@@ -3,7 +3,7 @@
 Source: SEMANTICS S1, P1; `intake` has the same in Spark's words.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import numpy as np
@@ -29,7 +29,7 @@ SPLIT_ROW: Final = "split_row"
 _WORDS: Final = (*ASKED, c.BIND)
 _REQUEST_NAMES: Final = (*_WORDS, c.PUT_SEQ, c.PUT_TIME)
 _REQUEST_COLUMNS: Final = MESSAGES.arrow(_REQUEST_NAMES)
-_KEY_COLUMNS: Final = MESSAGES.arrow((*_REQUEST_NAMES, c.OPEN_ID, c.GROUP_ID))
+_KEY_NAMES: Final = (*_REQUEST_NAMES, c.OPEN_ID, c.GROUP_ID)
 _MESSAGE_COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
 _UNKNOWN_BIND: Final = -1
 _ROW_RULES: Final = tuple(
@@ -41,14 +41,15 @@ _ROW_RULES: Final = tuple(
 _REASONS: Final = pa.array([None, *(x.value for x in ERRORS)], pa.string())
 
 
-def keys_of(split: Split, requests: Requests) -> Iterator[pa.Table]:
+def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> Iterator[pa.Table]:
     """What the choice needs of a split's messages.
 
     Grain: one row per message, in the order of the file, some GATHERED_ROWS at a time: (qmgr,
-    put_seq, put_time in microseconds, plan_id, bind, open_id, group_id, split_row, reject).
+    put_seq, put_time in microseconds, plan_id, bind, open_id, group_id, split_row, reject), and the
+    columns `carried`.
     """
-    first = 0
-    for batch, unread in read_judged(split, _KEY_COLUMNS, GATHERED_ROWS, _WORDS):
+    first, columns = 0, MESSAGES.arrow([*dict.fromkeys((*_KEY_NAMES, *carried))])
+    for batch, unread in read_judged(split, columns, GATHERED_ROWS, _WORDS):
         asked, of_row, errors = _judged(batch, unread, requests)
         plan_ids = requests.plan_ids[asked]
         yield pa.table(
@@ -62,6 +63,7 @@ def keys_of(split: Split, requests: Requests) -> Iterator[pa.Table]:
                 c.GROUP_ID: batch[c.GROUP_ID],
                 SPLIT_ROW: np.arange(first, first + batch.num_rows, dtype=np.int32),
                 REJECT: _REASONS.take(pa.array(errors)),
+                **{x: batch[x].cast(columns.field(x).type) for x in carried},
             }
         )
         first += batch.num_rows

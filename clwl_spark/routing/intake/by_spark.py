@@ -70,7 +70,7 @@ def for_blocks(
         pins: as for `with_requests`.
         set_aside: distinct keys (`duplicates.KEY`) of which some message is a duplicate: messages
             of theirs that can be routed get the DOCUMENT that one has which is set aside.
-        carried: columns that are taken along as they are.
+        carried: columns that are taken along as they are; message_id is in any case.
 
     Grain: one row per message, before and after.
     """
@@ -86,7 +86,7 @@ def for_blocks(
         document = F.to_json(F.struct(*fields, error), JSON_OPTIONS)
         documents = [F.when(is_one & F.col(c.ERROR).isNull(), document).alias(DOCUMENT)]
     codes = (F.when(F.col(c.BIND) == word, code) for word, code in BIND_CODES.items())
-    bind = F.coalesce(*codes)
+    bind, along = F.coalesce(*codes), dict.fromkeys((c.MESSAGE_ID, *carried))
     return found.select(
         F.make_valid_utf8(c.QMGR).alias(c.QMGR),
         c.PUT_SEQ,
@@ -95,10 +95,9 @@ def for_blocks(
         bind.cast("tinyint").alias(c.BIND),
         c.OPEN_ID,
         c.GROUP_ID,
-        c.MESSAGE_ID,
         F.when(F.col(c.ERROR).isNotNull(), reject).alias(REJECT),
         *documents,
-        *(F.col(f"given_{x}" if x in _ALTERED else x).alias(x) for x in carried),
+        *(F.col(f"given_{x}" if x in _ALTERED else x).alias(x) for x in along),
     )
 
 

@@ -23,7 +23,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, from_ipc, to_ipc
 from clwl_spark.routing.output.routed import KIND_ASKED, RoutedBlock
-from clwl_spark.routing.state.window import Payloads, Window
+from clwl_spark.routing.state.window import Payloads, Window, beside_equal
 from clwl_spark.tables import columns as c
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
@@ -104,7 +104,7 @@ class Duplicates:
         if not self._is_rejecting:
             return window
         late = window.put_seq <= self._highest[window.sender]
-        suspects = late | _beside_equal(window)
+        suspects = late | beside_equal(window)
         if not suspects.any():
             return window
         at = np.flatnonzero(suspects)
@@ -170,15 +170,6 @@ def _keys(sender: int, keys: pa.Table) -> pa.Table:
     """Keys of a queue manager, with its place."""
     of = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
     return pa.Table.from_arrays([of, *keys.columns], schema=_ROUTED)
-
-
-def _beside_equal(window: Window) -> NDArray[np.bool_]:
-    """(messages,) whether the one before or behind it has its put_seq."""
-    equal = (window.put_seq[1:] == window.put_seq[:-1]) & (window.sender[1:] == window.sender[:-1])
-    beside = np.zeros(len(window.put_seq), dtype=np.bool_)
-    beside[1:] |= equal
-    beside[:-1] |= equal
-    return beside
 
 
 def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:

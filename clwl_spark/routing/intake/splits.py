@@ -147,6 +147,8 @@ def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.T
         taken = batch.cast(without_views(batch.schema)).take(pa.array(wanted[low:high] - first))
         found.append(_typed(taken, schema)[0])
         first += batch.num_rows
+        if high == len(wanted):
+            break
     back = np.empty(len(order), dtype=np.int64)
     back[order] = np.arange(len(order))
     return pa.Table.from_batches(found, schema).take(pa.array(back))

@@ -3,6 +3,7 @@
 Source: SEMANTICS C2, P25.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Final
@@ -12,7 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.routing.intake.blocks import BlockForm, message_order, order_within
+from clwl_spark.routing.intake.blocks import BlockForm, from_ipc, message_order, order_within
 from clwl_spark.routing.state.spool import Slice, Spool
 from clwl_spark.tables import columns as c
 
@@ -79,10 +80,6 @@ class Payloads:
     spool: Spool
     form: BlockForm
 
-    def ids(self, block: int) -> pa.Array:
-        """The message ids of a block."""
-        return self._passed(block, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
-
     def ids_of(self, window: Window) -> pa.Array:
         """(messages,) the message ids of a window; none and an empty one are the same (P25)."""
         return self.passed_of(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
@@ -91,20 +88,22 @@ class Payloads:
         """(messages) columns of a window's messages; a message id that is null is an empty one."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
-        found = [
-            self._passed(int(window.block[x[0]]), names).take(pa.array(window.row[x]))
-            for x in np.split(order, starts[1:])
-        ]
+        by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
+        for places in np.split(order, starts[1:]):
+            by_split[self.spool.blocks[window.block[places[0]]].split].append(places)
+        found = [self.form.passed(x, self._rows(window, y), names) for x, y in by_split.items()]
         back = np.empty(len(order), dtype=np.int64)
-        back[order] = np.arange(len(order))
+        back[np.concatenate([y for x in by_split.values() for y in x])] = np.arange(len(order))
         table = pa.concat_tables(found).take(pa.array(back))
         at = table.schema.get_field_index(c.MESSAGE_ID)
         return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
 
-    def _passed(self, block: int, names: Sequence[str]) -> pa.Table:
-        """(messages) columns of a block's messages."""
-        where = self.spool.blocks[block]
-        return self.form.passed(where.split, self.spool.payload(block), names)
+    def _rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
+        """What payloads have of the messages at some places of a window."""
+        return pa.concat_tables(
+            from_ipc(self.spool.payload(int(window.block[x[0]]))).take(pa.array(window.row[x]))
+            for x in by_block
+        )
 
     def rows_of(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
         """What says which rows of a block are set aside; None = the block cannot say it yet."""
@@ -127,20 +126,27 @@ def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Win
     ordered = window.taken(order)
     if is_ascending(ordered):
         return ordered
-    keys = [x.keys for x in slices]
-    ids = pa.chunked_array(
-        [payloads.ids(x.block).slice(x.start, x.keys.num_rows) for x in slices], pa.binary()
-    )
+    is_tied = beside_equal(ordered)
+    at, keys = order[is_tied], [x.keys for x in slices]
+    tied = window.taken(at)
     groups = pa.chunked_array([pc.cast(x[c.GROUP_ID].combine_chunks(), pa.binary()) for x in keys])
-    last = (
-        message_order(groups),
-        _numbers(keys, c.OPEN_ID),
-        _numbers(keys, c.BIND),
-        _numbers(keys, c.PLAN_ID),
-        window.put_time,
-        message_order(ids),
+    last: tuple[NDArray[np.int64], ...] = (
+        message_order(groups.take(pa.array(at))),
+        *(_numbers(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
+        tied.put_time,
+        message_order(payloads.ids_of(tied)),
     )
-    return window.taken(np.lexsort((*last, window.put_seq, window.sender)))
+    order[is_tied] = at[np.lexsort((*last, tied.put_seq, tied.sender))]
+    return window.taken(order)
+
+
+def beside_equal(window: Window) -> NDArray[np.bool_]:
+    """(messages,) whether the one before or behind it has its queue manager and put_seq."""
+    equal = (window.put_seq[1:] == window.put_seq[:-1]) & (window.sender[1:] == window.sender[:-1])
+    beside = np.zeros(len(window.put_seq), dtype=np.bool_)
+    beside[1:] |= equal
+    beside[:-1] |= equal
+    return beside
 
 
 def is_ascending(window: Window) -> bool:
