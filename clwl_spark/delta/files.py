@@ -26,7 +26,7 @@ from clwl_spark.delta.protocol import (
     unread_features,
 )
 from clwl_spark.delta.used import note_read
-from clwl_spark.storage.files import files_in, first_missing, read_text
+from clwl_spark.storage.files import files_in, first_missing, parquet_file, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 
 _FEW_COMMITS: Final = 100
@@ -227,7 +227,18 @@ def _active_files(folder: str, table: DeltaTable) -> list[tuple[str, int]] | Non
     known = add_actions(table)
     files = [joined(folder, x) for x in known["path"].to_pylist()]
     rows = known["num_records"].to_pylist()
-    return None if None in rows else sorted(zip(files, rows, strict=True))
+    try:
+        return sorted(map(_counted, files, rows))
+    except (OSError, pa.ArrowException):
+        return None
+
+
+def _counted(file: str, rows: int | None) -> tuple[str, int]:
+    """A file with its rows; it is asked itself where its writer has kept no statistics."""
+    if rows is not None:
+        return file, rows
+    with parquet_file(file) as found:
+        return file, found.metadata.num_rows
 
 
 def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
@@ -312,16 +323,14 @@ def _added(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str
     """The files that a commit brought.
 
     Raises:
-        KeyError, ValueError: it does not say how many rows a file has.
+        OSError, ValueError: how many rows a file has cannot be told.
     """
     for added in (x["add"] for x in actions if "add" in x):
         if added["dataChange"]:
             if added.get("deletionVector") or is_uri(added["path"]):
                 raise ValueError(added["path"])
-            yield (
-                joined(folder, unquote(added["path"])),
-                json.loads(added["stats"])["numRecords"],
-            )
+            rows = json.loads(added.get("stats") or "{}").get("numRecords")
+            yield _counted(joined(folder, unquote(added["path"])), rows)
 
 
 def newest_version(folder: str) -> int | None:

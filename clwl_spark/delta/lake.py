@@ -178,7 +178,7 @@ class Lake(LakeReader):
     def append(
         self,
         table: str,
-        rows: DataFrame | pa.Table,
+        rows: DataFrame | pa.Table | Dataset,
         transaction: Transaction | None = None,
         most: int | None = None,
     ) -> None:
@@ -332,8 +332,9 @@ class Lake(LakeReader):
         columns = [x.cast(y) for x, y in zip(rows.columns, types, strict=True)]
         return pa.table(columns, names=rows.column_names)
 
-    def _as_frame(self, table: str, rows: DataFrame | pa.Table) -> DataFrame:
+    def _as_frame(self, table: str, rows: DataFrame | pa.Table | Dataset) -> DataFrame:
         """Rows as a frame."""
+        rows = rows.to_table() if isinstance(rows, Dataset) else rows
         if isinstance(rows, pa.Table):
             return frame_from_arrow(self.spark, rows, TABLES[table].schema)
         return rows

@@ -52,10 +52,15 @@ def append_rows(
 
     def append(found: DeltaTable, options: CommitOptions) -> None:
         if _count(rows):
-            given = rows if isinstance(rows, pa.Table) else rows.scanner().to_reader()
+            given = rows if isinstance(rows, pa.Table) else _in_turn(rows)
             write_deltalake(found, given, mode="append", **options)
 
     return _changed(folder, table, append, once)
+
+
+def _in_turn(rows: Dataset) -> pa.RecordBatchReader:
+    """Rows as they are taken: with threads, a scan reads gigabytes ahead of a slower writer."""
+    return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
 
 
 def _count(rows: pa.Table | Dataset) -> int:

@@ -271,9 +271,7 @@ def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
 
 
 def _engine_of(call: _Call, run: Run) -> Engine:
-    """Arrow takes files whole, so rows that are told by key go through Spark."""
-    wanted = SparkEngine.name if run.is_by_key else call.options.engine
-    return engine_for(call.lake, wanted, call.options.state_partitions)
+    return engine_for(call.lake, call.options.engine, call.options.state_partitions, run)
 
 
 def _added(one: RunSummary, other: RunSummary) -> RunSummary:

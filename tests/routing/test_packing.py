@@ -1,12 +1,14 @@
 """What tasks of a packing say of the requests of their messages; no Spark."""
 
+import pickle
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from clwl_spark.routing.engines.gathered import distinct_requests
+from clwl_spark.routing.engines.gathered import distinct_requests, rejected_of
 from clwl_spark.routing.engines.tasks import PackTask, pack
 from clwl_spark.routing.intake.splits import Split, spark_hash
 from clwl_spark.snapshots.catalog import Pin
@@ -51,3 +53,12 @@ def test_all_that_was_said_is_known_by_its_id(tmp_path: Path) -> None:
     found = distinct_requests(pack(x) for x in tasks)
     assert [x.qmgr for x in found.values()] in (["A", "B"], ["B", "A"])
     assert [*found] == sorted(spark_hash(x) for x in found.values())
+
+
+def test_rejected_messages_wait_on_disk_until_they_are_written(tmp_path: Path) -> None:
+    packed = pack(task(tmp_path, "6", ("A", "Q1"), *[("A", None)] * 5_000))
+    assert len(pickle.dumps(packed)) < 5_000
+    at = datetime(2026, 1, 1, tzinfo=UTC)
+    rows = rejected_of([packed], [], at, str(tmp_path / "rejected")).to_table()
+    assert rows["put_seq"].to_pylist() == [*range(1, 5_001)]
+    assert rows["rejected_at"].unique().to_pylist() == [at]

@@ -1,5 +1,6 @@
 """Which rows of `messages` a batch takes, told from the log and the files alone; nothing routes."""
 
+import json
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,6 +14,7 @@ from lakes import lake_with
 from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
+from clwl_spark.routing.engines import choose
 from clwl_spark.routing.intake import unrouted
 from clwl_spark.routing.intake.message_files import unreadable_messages
 from clwl_spark.routing.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
@@ -226,3 +228,28 @@ def test_a_far_time_as_spark_writes_it_stays_what_it_is_among_rewritten_rows(lak
     (split,) = pending_messages(lake, run, Path(lake.root)).splits
     (read,) = read_split(split, MESSAGES.arrow(["put_time"]), 100)
     assert read.to_pylist() == [{"put_time": far}]
+
+
+def test_on_spark_a_batch_of_many_small_files_goes_through_its_rows(lake, run, monkeypatch):
+    monkeypatch.setattr(choose, "_MANY_FILES", 3)
+    monkeypatch.setattr(choose, "_SMALL_FILE", 3)
+    write(lake, "messages", THREE)
+    write(lake, "messages", FOUR)
+    assert [choose.wanted_for(lake, x, "auto") for x in (FIRST_RUN, run)] == ["spark", "auto"]
+    write(lake, "messages", FOUR)
+    assert [choose.wanted_for(lake, run, x) for x in ("auto", "arrow")] == ["spark", "arrow"]
+    write(lake, "messages", *[FOUR] * 20)
+    assert choose.wanted_for(lake, run, "auto") == "auto"
+
+
+@pytest.mark.parametrize("said", [{}, {"stats": None}, {"stats": "{}"}])
+def test_files_count_their_rows_themselves_where_a_producer_keeps_no_statistics(lake, run, said):
+    write(lake, "messages", THREE, FOUR)
+    commit = max(Path(lake.path("messages"), "_delta_log").glob("*.json"))
+    actions = [json.loads(x) for x in commit.read_text().splitlines()]
+    for added in (x["add"] for x in actions if "add" in x):
+        del added["stats"]
+        added.update(said)
+    commit.write_text("\n".join(map(json.dumps, actions)))
+    assert pending(lake, run) == [THREE, FOUR]
+    assert sorted(pending(lake, FIRST_RUN)) == [ONE, TWO, THREE, FOUR]

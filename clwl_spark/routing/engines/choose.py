@@ -8,19 +8,24 @@ run.
 from typing import Final
 
 from clwl_spark.delta.commits import unreadable, unwritable
+from clwl_spark.delta.files import active_files, new_files
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, UsageError
 from clwl_spark.routing.engines.arrow import ArrowEngine
 from clwl_spark.routing.engines.fitness import IN_CHECKPOINT, unfit_here
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.intake.new_messages import has_lost_its_end, needs_keys
-from clwl_spark.routing.ledger.run_record import Run
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run
+from clwl_spark.routing.ledger.source_offsets import newest
 from clwl_spark.storage.places import absolute, is_store
 from clwl_spark.tables import MESSAGES, OUTCOMES
 
 AUTO: Final = "auto"
 EMBEDDED: Final = "embedded"
 _FAR: Final = "its tables are not in folders of this machine"
+_MANY_FILES: Final = 50
+_SMALL_FILE: Final = 20_000
+"""Rows, on average: docs/performance.md, "Batches of other shapes"."""
 Engine = SparkEngine | ArrowEngine
 
 
@@ -55,17 +60,44 @@ def _is_beyond_streams(lake: Lake, run: Run) -> bool:
     return is_beyond and not unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 
-def engine_for(lake: Lake, wanted: str, partitions: int) -> Engine:
+def wanted_for(lake: Lake, run: Run, wanted: str) -> str:
+    """Which of Spark's engines a batch asks for, where a user asks for `wanted`.
+
+    Arrow takes files whole, so rows that are told by key go through Spark. And it makes blocks
+    and a file of outcomes for each, where Spark's tasks put the rows of small ones together.
+    """
+    if run.is_by_key:
+        return SparkEngine.name
+    rows = _rows_of_files(lake, run) if wanted == AUTO and lake.is_here else []
+    are_small = len(rows) >= _MANY_FILES and sum(rows) < _SMALL_FILE * len(rows)
+    return SparkEngine.name if are_small else wanted
+
+
+def _rows_of_files(lake: Lake, run: Run) -> list[int]:
+    """Of the files that were appended for a batch; none where the log does not tell."""
+    folder, upto = lake.path(MESSAGES.name), run.upto or newest(lake)
+    taken = NOTHING if run.taken is None else run.taken.version
+    if upto is None or taken == UNKNOWN:
+        return []
+    if taken == NOTHING:
+        return [x for _, x in active_files(folder, upto.version) or ()]
+    found = new_files(folder, taken, upto.version)
+    return [] if found is None else [x for _, x in found.appended]
+
+
+def engine_for(lake: Lake, wanted: str, partitions: int, run: Run | None = None) -> Engine:
     """The engine that fits the lake's tables.
 
     Args:
         lake: which has `outcomes` already.
         wanted: "spark", "arrow", or "auto" = "arrow" where the tables allow it.
         partitions: in which Spark writes outcomes.
+        run: whose batch it has to fit, too.
 
     Raises:
         UsageError: "arrow" was asked for, and a table does not allow it.
     """
+    wanted = wanted if run is None else wanted_for(lake, run, wanted)
     if wanted == SparkEngine.name:
         return SparkEngine(partitions)
     messages, outcomes = (absolute(lake.path(x.name)) for x in (MESSAGES, OUTCOMES))

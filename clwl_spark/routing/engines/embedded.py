@@ -26,8 +26,9 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions, binding_rules
 from clwl_spark.routing.engines.counts import counted
 from clwl_spark.routing.engines.fitness import HERE_ROWS
-from clwl_spark.routing.engines.gathered import distinct_requests, duplicates_of, memories_of
+from clwl_spark.routing.engines.gathered import distinct_requests, memories_of, rejected_of
 from clwl_spark.routing.engines.portions import bucket_tasks, grouped, spread
+from clwl_spark.routing.engines.small_files import put_together
 from clwl_spark.routing.engines.tasks import (
     BucketTask,
     Packed,
@@ -101,6 +102,7 @@ class EmbeddedEngine:
             write_again(lake, run)
         else:
             claim(lake, run)
+        pending = put_together(pending, self.workers)
         return _Batch(self, lake, run, options, started).route(pending, ladder, tell)
 
     def route_again(
@@ -119,7 +121,7 @@ class EmbeddedEngine:
             LakeStateError: which messages were routed, or the memory, is not known any more.
             WorkerLostError: a worker was ended from outside.
         """
-        pending = self._pending(lake, run)
+        pending = put_together(self._pending(lake, run), self.workers)
         batch = _Batch(self, lake, run, options, time.time())
         packed, routed = batch.routed(pending, ladder, tell)
         return RoutedAgain(batch, pending, packed, routed)
@@ -207,7 +209,9 @@ class _Batch:
         files = self._write(pending, routed)
         if files:
             self.lake.add_files(OUTCOMES.name, files, self.run.once(OUTCOMES.name))
-        self._reject([x for one in packed for x in one.rejected] + duplicates_of(routed))
+        if any(x.rejected for x in packed) or any(x.duplicates for x in routed):
+            rows = rejected_of(packed, routed, self.run.started_at, self._file("rejected"))
+            self.lake.append(REJECTED_MESSAGES.name, rows, self.run.once(REJECTED_MESSAGES.name))
 
     def remember(self, routed: Sequence[Routed]) -> None:
         """Write the history and the memories."""
@@ -309,19 +313,10 @@ class _Batch:
         ]
         return [*self.engine.workers.do(write, tasks, here=self._is_small(pending.rows))]
 
-    def _reject(self, rejected: Sequence[pa.Table]) -> None:
-        if not rejected:
-            return
-        wanted = self.lake.arrow_schema(REJECTED_MESSAGES.name)
-        rows = pa.concat_tables(rejected)
-        at = pa.repeat(pa.scalar(self.run.started_at, pa.timestamp("us", "UTC")), rows.num_rows)
-        rows = rows.append_column(c.REJECTED_AT, at).select(wanted.names).cast(wanted)
-        self.lake.append(REJECTED_MESSAGES.name, rows, self.run.once(REJECTED_MESSAGES.name))
-
     def summary(self, packed: Sequence[Packed], routed: Sequence[Routed]) -> RunSummary:
         """What the batch comes to, as far as it is known by now."""
         peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
-        unfit = sum(x.num_rows for one in packed for x in one.rejected)
+        unfit = sum(x.messages for one in packed for x in one.rejected)
         duplicates = (x for one in routed for x in one.duplicates.values())
         rejected = unfit + sum(x.num_rows for found in duplicates for x in found)
         messages = sum(x.messages for one in packed for x in one.blocks)

@@ -1,18 +1,24 @@
 """What the parts of a batch come to together, wherever they were packed and routed."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+from itertools import chain
 
 import pyarrow as pa
+from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.algorithm.request import Request
 from clwl_spark.routing.engines.tasks import (
     Packed,
     Routed,
 )
+from clwl_spark.routing.intake.blocks import BLOCK_ROWS, PAYLOAD, from_ipc
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, duplicate_rows
 from clwl_spark.routing.intake.splits import Split
 from clwl_spark.routing.plans.plan_maker import by_plan_id
+from clwl_spark.tables import REJECTED_MESSAGES
+from clwl_spark.tables import columns as c
 
 
 def memories_of(routed: Iterable[Routed]) -> dict[str, bytes]:
@@ -20,16 +26,28 @@ def memories_of(routed: Iterable[Routed]) -> dict[str, bytes]:
     return {qmgr: memory for one in routed for qmgr, memory in one.memories.items()}
 
 
-def duplicates_of(routed: Iterable[Routed]) -> list[pa.Table]:
+def rejected_of(
+    packed: Iterable[Packed], routed: Iterable[Routed], at: datetime, file: str
+) -> Dataset:
+    """Rows of `rejected_messages`, in a temporary file: they may be all of a batch."""
+    wanted = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
+    moment = pa.scalar(at, pa.timestamp("us", "UTC"))
+    unfit = (from_ipc(x.stored.read()[PAYLOAD]) for one in packed for x in one.rejected)
+    with pa.ipc.new_file(file, wanted, options=pa.ipc.IpcWriteOptions(compression="lz4")) as writer:
+        for rows in chain(unfit, _duplicates_of(routed)):
+            dated = rows.append_column(c.REJECTED_AT, pa.repeat(moment, rows.num_rows))
+            writer.write_table(dated.select(wanted.names).cast(wanted), BLOCK_ROWS)
+    return dataset(file, format="ipc")
+
+
+def _duplicates_of(routed: Iterable[Routed]) -> Iterator[pa.Table]:
     """(duplicates,) The messages that are set aside because they were routed before, by split."""
     rows: dict[str, list[pa.Table]] = defaultdict(list)
     for one in routed:
         for split, found in one.duplicates.items():
             rows[split] += found
-    return [
-        duplicate_rows(Split.named(split), pa.concat_tables(found)[SPLIT_ROW])
-        for split, found in sorted(rows.items())
-    ]
+    for split, found in sorted(rows.items()):
+        yield duplicate_rows(Split.named(split), pa.concat_tables(found)[SPLIT_ROW])
 
 
 def distinct_requests(packed: Iterable[Packed]) -> dict[int, Request]:

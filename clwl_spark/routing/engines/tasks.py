@@ -34,6 +34,7 @@ from clwl_spark.routing.intake.blocks import (
     from_ipc,
     gathered,
     message_blocks,
+    reject_block,
 )
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, keys_of, rejected_rows
 from clwl_spark.routing.intake.requests import NO_ERROR, Requests
@@ -115,13 +116,13 @@ class Packed:
     Attributes:
         blocks: of the messages that can be routed.
         requests: with their plan_ids, those that the process has not met in this packing before.
-        rejected: (rejected,) messages with the reason, by table; few or in memory all the same.
+        rejected: blocks of the others, whose payloads have them with the reason.
         peak_mib: of the process.
     """
 
     blocks: list[WaitingBlock] = field(default_factory=list)
     requests: list[tuple[int, Request]] = field(default_factory=list)
-    rejected: list[pa.Table] = field(default_factory=list)
+    rejected: list[WaitingBlock] = field(default_factory=list)
     peak_mib: float = 0.0
 
 
@@ -170,7 +171,8 @@ def pack(task: PackTask) -> Packed:
                 )
                 if rejected.num_rows:
                     rows_of = rejected[SPLIT_ROW].to_numpy()
-                    packed.rejected.append(rejected_rows(split, rows_of, rejected[REJECT]))
+                    block = reject_block("", rejected_rows(split, rows_of, rejected[REJECT]))
+                    packed.rejected.append(_waiting(block, file, task.file))
     packed.peak_mib = peak_mib()
     return packed
 

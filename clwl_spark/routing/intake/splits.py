@@ -133,7 +133,7 @@ def read_judged(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[tuple[pa.RecordBatch, Judged]]:
     """As `read_split`, with the cells that cannot be read: they are null, or have U+FFFD."""
-    for batch in _as_written(split, schema, batch_rows, dictionaries):
+    for batch in as_written(split, schema, batch_rows, dictionaries):
         yield _typed(batch, schema, dictionaries)
 
 
@@ -142,7 +142,7 @@ def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.T
     order = np.argsort(rows, kind="stable")
     wanted = rows[order]
     found, first = [], 0
-    for batch in _as_written(split, schema, _BATCH_ROWS):
+    for batch in as_written(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(wanted, [first, first + batch.num_rows])
         taken = batch.cast(without_views(batch.schema)).take(pa.array(wanted[low:high] - first))
         found.append(_typed(taken, schema)[0])
@@ -214,7 +214,7 @@ def middle_of(group: Any) -> int:  # noqa: ANN401  (not exported)
     return int(min(starts) + sum(x.total_compressed_size for x in columns) // 2)
 
 
-def _as_written(
+def as_written(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
     """The rows of a split, with those of the schema's columns that the file has."""

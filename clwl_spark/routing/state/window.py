@@ -130,13 +130,15 @@ def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Win
     at, keys = order[is_tied], [x.keys for x in slices]
     tied = window.taken(at)
     groups = pa.chunked_array([pc.cast(x[c.GROUP_ID].combine_chunks(), pa.binary()) for x in keys])
-    last: tuple[NDArray[np.int64], ...] = (
+    by = [
         message_order(groups.take(pa.array(at))),
         *(_numbers(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
         tied.put_time,
         message_order(payloads.ids_of(tied)),
-    )
-    order[is_tied] = at[np.lexsort((*last, tied.put_seq, tied.sender))]
+        tied.put_seq,
+        tied.sender.astype(np.int64),
+    ]
+    order[is_tied] = at[np.lexsort(by)]
     return window.taken(order)
 
 
