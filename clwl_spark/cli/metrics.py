@@ -19,7 +19,7 @@ from clwl_spark.present.metrics.reading import Figures, read_figures
 from clwl_spark.storage.secrets import without_secrets
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 
-_READ: Final = (RUNS.name, GATE_RESULTS.name)
+_USES: Final = Footprint((RUNS.name, GATE_RESULTS.name), scans_messages=True)
 _App = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 _PORTS: Final = range(1, 65_536)
 
@@ -31,7 +31,7 @@ def run(common: Common, options: MetricsWords) -> int:
         raise UsageError("--serve answers Prometheus: leave --out and --format out")
     # Standard output is Prometheus' alone: no line on the engine.
     alone = replace(common, quiet=True)
-    with at_work("metrics", alone, needs=MESSAGES.name, uses=Footprint(_READ)) as work:
+    with at_work("metrics", alone, needs=MESSAGES.name, uses=_USES) as work:
         if address is not None:
             _serve(work, *address)
             return 0

@@ -180,7 +180,8 @@ def at_work(
     check_place(settings, needs)
     uses = uses or Footprint()
     waiting = waiting_messages(settings) if uses.routes is not None else Waiting()
-    choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes)
+    scans = [MESSAGES.name] if uses.scans_messages else []
+    choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes, scans)
     is_embedded = choice.engine is Engine.EMBEDDED
     if is_embedded and waiting.is_for_workers:
         start_soon()

@@ -26,7 +26,7 @@ from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.opening import delta_table, has_log
 from clwl_spark.storage import access
 from clwl_spark.storage.files import fingerprint, is_file
-from clwl_spark.storage.places import is_plain_uri, is_store, joined
+from clwl_spark.storage.places import is_plain_uri, is_store, is_uri, joined, name_of
 
 Fact = TypeVar("Fact")
 
@@ -189,6 +189,19 @@ def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTab
 def add_actions(table: DeltaTable) -> pa.Table:
     """A table's data files. Grain: one row a file: path, num_records, `max.<column>` and so on."""
     return pa.table(table.get_add_actions(flatten=True))
+
+
+def files_elsewhere(folder: str) -> str:
+    """That a table has files outside its folder, which only Spark reads; '' = it has none."""
+    table = opened(folder)
+    if table is None or not _has_absolute_paths(table):
+        return ""
+    return f"table '{name_of(folder)}' has files of another folder, as a shallow clone has"
+
+
+@once_a_version
+def _has_absolute_paths(table: DeltaTable) -> bool:
+    return any(is_uri(x) or x.startswith("/") for x in add_actions(table)["path"].to_pylist())
 
 
 def types_of(found: DeltaTable) -> dict[str, str]:

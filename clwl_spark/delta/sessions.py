@@ -12,7 +12,14 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.opening import has_log
-from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, unread_features
+from clwl_spark.delta.protocol import (
+    add_actions,
+    files_elsewhere,
+    is_odd_place,
+    odd_place,
+    opened,
+    unread_features,
+)
 from clwl_spark.delta.writes import takes_spark
 from clwl_spark.errors import EngineError
 from clwl_spark.settings import Settings
@@ -80,6 +87,7 @@ def choose_engine(
     tables: Iterable[str] | None,
     only_spark: str = "",
     writes: Iterable[str] = (),
+    scans: Iterable[str] = (),
 ) -> EngineChoice:
     """The engine for work on a lake.
 
@@ -89,6 +97,7 @@ def choose_engine(
         only_spark: why Apache Spark alone can do the work; '' = it need not.
         writes: names of the tables that the work may write. Whoever asks for `embedded` is not
             refused for one that it turns out to leave alone.
+        scans: in the same way, of those that it may pass over, however many rows they have.
 
     Raises:
         EngineError: `embedded` is asked for and cannot do it.
@@ -102,7 +111,8 @@ def choose_engine(
         return EngineChoice(Engine.SPARK, "a session is given")
     embedded = _embedded(settings, tables, only_spark)
     if not embedded.why and asked != _EMBEDDED:
-        embedded = replace(embedded, why=_unwritten(settings, writes))
+        why = _unwritten(settings, writes) or _seen(settings, scans).reason
+        embedded = replace(embedded, why=why)
     if not embedded.why:
         return embedded
     if asked == _EMBEDDED:
@@ -220,4 +230,4 @@ def _seen_table(folder: str) -> _Seen:
     if lacks := unread_features(table):
         return _Seen(reason=f"table '{name_of(folder)}' needs a reader with {', '.join(lacks)}")
     counted = add_actions(table)["num_records"].to_pylist()
-    return _Seen(sum(x or 0 for x in counted))
+    return _Seen(sum(x or 0 for x in counted), files_elsewhere(folder))

@@ -2,7 +2,7 @@
 
 import pyarrow as pa
 import pytest
-from deltalake import write_deltalake
+from deltalake import DeltaTable, TableFeatures, write_deltalake
 
 from clwl_spark.cli import main, work
 from clwl_spark.cli.work import ROUTED, TOPOLOGY_TABLES, Footprint, _suited
@@ -88,6 +88,26 @@ def test_only_a_table_that_is_read_makes_a_question_need_spark(tmp_path, capsys,
     main([*words.split(), "--lake", str(tmp_path), *few])
     said = "10 rows are to be read" if table in TRAFFIC_READ[words] else "no further"
     assert said in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("suited")
+@pytest.mark.parametrize("command", ["lint", "validate", "metrics"])
+def test_messages_that_only_spark_reads_lead_to_spark(tmp_path, capsys, command):
+    write_deltalake(tmp_path / "messages", pa.table({"put_seq": range(10)}))
+    words = [command, "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"]
+    chosen = []
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sessions, "is_given", lambda: False)
+        patch.setattr(work, "_tell", chosen.append)
+        main(words)
+        table = DeltaTable(tmp_path / "messages")
+        table.alter.add_feature(
+            TableFeatures.DeletionVectors, allow_protocol_versions_increase=True
+        )
+        main(words)
+    assert [x.engine for x in chosen] == [Engine.EMBEDDED, Engine.SPARK]
+    assert "deletionVectors" in chosen[1].why
+    assert capsys.readouterr().err.count("no further") == 2
 
 
 def test_nobody_knows_how_many_messages_follow(tmp_path, suited):

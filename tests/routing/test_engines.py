@@ -17,11 +17,14 @@ from pyspark.sql import functions as F
 from random_clusters import random_case
 from worlds import World, put_rows
 
+from clwl_spark.delta import sessions
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.engines.choose import engine_for
+from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.intake import pending_requests as asked
 from clwl_spark.routing.run import WRITTEN, RouteOptions, RunSummary, route
+from clwl_spark.settings import read_settings
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS
 
 pytestmark = pytest.mark.spark
@@ -182,6 +185,11 @@ def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path
     for name in ("messages", *TABLES):
         spark.sql(f"CREATE TABLE {clone.sql_name(name)} SHALLOW CLONE {lake.sql_name(name)}")
     share_plans(lake, clone)
+    for one in (lake, clone):
+        settings = read_settings(None, [], {"lake": one.root})
+        asking = sessions._embedded(settings, ["queues"], "").why
+        routing = unfit_here(one.path("messages"), one.path("outcomes"))
+        assert ["shallow clone" in x for x in (asking, routing)] == [one is clone] * 2
     summary = _routed(clone)
     assert (summary.engine, summary.outcomes) == ("spark", 10)
     put_rows(clone, "messages", _messages(4, 11))

@@ -10,7 +10,14 @@ import pyarrow.compute as pc
 
 from clwl_spark.delta.commits import unreadable, unwritable
 from clwl_spark.delta.files import greatest_rows, is_absent
-from clwl_spark.delta.protocol import add_actions, is_odd_place, odd_place, opened, rows_of
+from clwl_spark.delta.protocol import (
+    add_actions,
+    files_elsewhere,
+    is_odd_place,
+    odd_place,
+    opened,
+    rows_of,
+)
 from clwl_spark.delta.sessions import is_left_to_spark
 from clwl_spark.routing.ledger.runs import DONE, RUNNING
 from clwl_spark.settings import Settings
@@ -86,6 +93,5 @@ def unfit_here(messages: str, outcomes: str) -> str:
     """Why this process cannot read messages from one folder, or write outcomes to another."""
     if is_odd_place(messages):
         return odd_place(messages)
-    return unreadable(messages, MESSAGES) or (
-        "" if is_absent(outcomes) else unwritable(outcomes, OUTCOMES)
-    )
+    why = unreadable(messages, MESSAGES) or files_elsewhere(messages)
+    return why or ("" if is_absent(outcomes) else unwritable(outcomes, OUTCOMES))
