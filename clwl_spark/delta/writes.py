@@ -11,6 +11,7 @@ import json
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
+from typing import Final
 
 import pyarrow as pa
 from deltalake import DeltaTable, QueryBuilder, Schema, write_deltalake
@@ -30,6 +31,9 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.errors import InputError
 from clwl_spark.tables import Table
+
+_READ_AHEAD: Final = 2_000_000
+"""Rows that may all be in memory before the first is written."""
 
 
 def append_rows(
@@ -51,15 +55,17 @@ def append_rows(
     """
 
     def append(found: DeltaTable, options: CommitOptions) -> None:
-        if _count(rows):
-            given = rows if isinstance(rows, pa.Table) else _in_turn(rows)
+        if count := _count(rows):
+            given = rows if isinstance(rows, pa.Table) else _scanned(rows, count)
             write_deltalake(found, given, mode="append", **options)
 
     return _changed(folder, table, append, once)
 
 
-def _in_turn(rows: Dataset) -> pa.RecordBatchReader:
-    """Rows as they are taken: with threads, a scan reads gigabytes ahead of a slower writer."""
+def _scanned(rows: Dataset, count: int) -> pa.RecordBatchReader:
+    """So many rows. A scan with threads is faster, but reads gigabytes ahead of a writer."""
+    if count <= _READ_AHEAD:
+        return rows.scanner().to_reader()
     return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
 
 
