@@ -16,11 +16,13 @@ from clwl_spark.routing.ledger.run_record import Run
 def grouped(splits: Iterable[Split], rows: int) -> Iterator[tuple[Split, ...]]:
     """Splits that follow one another, put together up to so many rows, or alone."""
     group: list[Split] = []
+    held = 0
     for split in splits:
-        if group and sum(x.rows for x in group) + split.rows > rows:
+        if group and held + split.rows > rows:
             yield tuple(group)
-            group = []
+            group, held = [], 0
         group.append(split)
+        held += split.rows
     if group:
         yield tuple(group)
 

@@ -7,7 +7,6 @@ anew, as by OPTIMIZE, hold no new rows.
 import hashlib
 import json
 from collections.abc import Iterable, Iterator
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
@@ -17,7 +16,7 @@ from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import Fragment
 
-from clwl_spark.delta.protocol import SPARKS_TIMES
+from clwl_spark.delta.protocol import rows_of
 from clwl_spark.studies.load.files import Found, UnreadableFileError
 from clwl_spark.studies.load.known import Known, Part
 from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
@@ -82,23 +81,20 @@ def _content(table: DeltaTable, size: int) -> str:
 def _rows(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
     """The rows of a table; where versions before these are loaded, those appended since."""
     schema = pa.schema(table.schema().to_arrow())
-    files = _files(table, folder, versions, schema)
+    files = _files(table, folder, versions)
     batches = (y for x in files for y in x.to_batches(schema, batch_readahead=1))
     return spooled(schema, map(pa.table, batches))
 
 
-def _files(
-    table: DeltaTable, folder: Path, versions: range, schema: pa.Schema
-) -> Iterator[Fragment]:
+def _files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fragment]:
     """The files that have these rows; they know the values of their partitions."""
-    dataset = partial(table.to_pyarrow_dataset, schema=schema, parquet_read_options=SPARKS_TIMES)
     if versions.start == 0:
-        yield from dataset().get_fragments()
+        yield from rows_of(table).get_fragments()
         return
     for version in versions:
         if added := set(_appended(folder, version)):
             table.load_as_version(version)
-            yield from (x for x in dataset().get_fragments() if _is_one(x.path, added))
+            yield from (x for x in rows_of(table).get_fragments() if _is_one(x.path, added))
 
 
 def _appended(folder: Path, version: int) -> Iterator[str]:
