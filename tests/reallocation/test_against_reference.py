@@ -18,7 +18,7 @@ from random_events import random_stops, with_who_waits
 from reference_reallocation import Reallocating
 from reference_waiting import Stop
 from seed import SEED
-from small_worlds import at, message, qmgr, queue, rcvr, tables
+from small_worlds import at, message, messages, qmgr, queue, rcvr, tables
 from worlds import World, random_cases
 
 from clwl_spark.algorithm.semantics import Semantics
@@ -30,7 +30,8 @@ from clwl_spark.studies.reallocate.waiting import waiting_outcomes
 from clwl_spark.tables.moments import micros
 
 CASES = int(os.environ.get("CLWL_CASES", "80"))
-CLOSING = "SHUT."
+CLOSING, MOVING = "SHUT.", "MOVE."
+"""Of the cases made by hand, for outcomes that a draw may lack."""
 COMPARED = (
     "at", "message_id", "put_seq", "qmgr", "from_channel", "to_channel", "from_xmitq", "to_xmitq",
     "outcome", "deciding_rule", "ineligible_reason",
@@ -42,7 +43,7 @@ class Chain:
 
     def __init__(self, spark: SparkSession, folder: Path, wanted: Semantics, cases: int) -> None:
         algorithm, edition = wanted.algorithm.value, wanted.edition.value
-        worlds = [*random_cases(SEED, cases, edition), closing_case()]
+        worlds = [*random_cases(SEED, cases, edition), closing_case(), moving_case()]
         self.wanted = wanted
         self.world = World.made(spark, folder, worlds, algorithm, edition)
         self.references = [
@@ -68,12 +69,13 @@ class Chain:
             stops += found
         return stops
 
-    def closing(self) -> Stop:
-        """A stop after which what waits in `closing_case` has nowhere to go."""
-        sender = f"{CLOSING}A"
+    def stop_in(self, prefix: str) -> Stop:
+        """The stop of A's channel to B in a case made by hand, under the last snapshot."""
+        sender = f"{prefix}A"
         at = max(START + timedelta(hours=20), self.last.get(sender, START))
         self.last[sender] = at
-        return Stop(sender, f"TO.{CLOSING}B", "STOPPED", at, backlog=1)
+        backlog = None if self.wanted.edition is Edition.FIRST else 1  # it knows of no backlog
+        return Stop(sender, f"TO.{prefix}B", "STOPPED", at, backlog=backlog)
 
     def run(self, stops: list[Stop]) -> Any:
         ordered = sorted(stops, key=in_order)
@@ -130,6 +132,17 @@ def closing_case() -> Case:
     return Case(CLOSING, rows, [[put]])
 
 
+def moving_case() -> Case:
+    """A queue on two queue managers, and a message for each: one has somewhere else to go."""
+    sender, *owners = (f"{MOVING}{x}" for x in "ABC")
+    there = [qmgr(sender), *(rcvr(x, cluster=f"{MOVING}K") for x in (sender, *owners))]
+    there += [queue(x, f"{MOVING}Q", f"{MOVING}K") for x in owners]
+    rows = tables(*at("S1", *there), *at("S2", *there), *at("S4", *there))
+    rows["snapshots"] = deepcopy(SNAPSHOTS)
+    puts = messages(2, sender, f"{MOVING}Q", put_time=START + timedelta(seconds=1))
+    return Case(MOVING, rows, [puts])
+
+
 def _comparable(row: dict[str, Any]) -> tuple[Any, ...]:
     values = [row[name] for name in COMPARED]
     at = values[0] if values[0].tzinfo is None else values[0].astimezone(UTC).replace(tzinfo=None)
@@ -176,7 +189,8 @@ def _compare(
     for batch in [*chain.world.batches()][:batches]:
         chain.route(batch)
         for most in events:
-            stops = [*chain.events(most), *([chain.closing()] if most > 1 else [])]
+            stops = chain.events(most)
+            stops += [chain.stop_in(x) for x in (CLOSING, MOVING) if most > 1]
             summary = chain.run(stops)
             assert len(summary.events) == len(stops), SEED
         found = chain.found()
