@@ -17,7 +17,6 @@ from contextlib import contextmanager, suppress
 from copy import copy
 from functools import cache
 from importlib import metadata
-from types import FrameType
 from typing import Annotated, Final, NoReturn
 
 import typer
@@ -64,6 +63,7 @@ from clwl_spark.cli.exit_codes import INTERRUPTED, NOBODY_READS, TERMINATED, WRO
 from clwl_spark.cli.help_screen import Command, Group
 from clwl_spark.cli.options import with_options
 from clwl_spark.errors import TaskError
+from clwl_spark.spark.signals import on_stop
 from clwl_spark.storage.secrets import without_secrets
 
 _OBJECTS_BETWEEN_COLLECTIONS: Final = 50_000
@@ -120,8 +120,11 @@ app = typer.Typer(
 )
 
 
-class _TerminatedError(BaseException):
-    """SIGTERM, raised where the main thread is, so that Spark is shut down on the way out."""
+class _StoppedError(BaseException):
+    """A signal's number, raised in the main thread, so that Spark is shut down on the way out.
+
+    It is no KeyboardInterrupt, whose stack Py4J would print.
+    """
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -177,14 +180,14 @@ def program() -> NoReturn:
 def _guarded(words: Sequence[str]) -> int:
     """Run the words; whatever goes wrong becomes a sentence and an exit code."""
     try:
-        with _ending_on_sigterm():
+        with _ending_on_signals():
             tree = _tree(_named(words[:1]).rstrip())
             return int(tree(words, prog_name="clwl", standalone_mode=False) or 0)
     except typer.TyperException as error:
         _complain(f"{error.format_message().rstrip('. ')} (see `clwl {_named(words)}--help`)")
         return WRONG_USAGE
-    except _TerminatedError:
-        return TERMINATED
+    except _StoppedError as stop:
+        return TERMINATED if signal.SIGTERM in stop.args else INTERRUPTED
     except (KeyboardInterrupt, typer.Abort):
         return INTERRUPTED
     except SystemExit as error:
@@ -271,17 +274,20 @@ def _named(words: Sequence[str]) -> str:
 
 
 @contextmanager
-def _ending_on_sigterm() -> Iterator[None]:
-    """SIGTERM ends the block like Ctrl-C does, so that Spark is shut down properly."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
+def _ending_on_signals() -> Iterator[None]:
+    """Ctrl-C and SIGTERM end the block by `_StoppedError`, whatever fails on the way out."""
+    is_in_background = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
+    come: list[int] = []
 
-    def end(_signal: int, _frame: FrameType | None) -> None:
-        raise _TerminatedError
+    def end(number: int) -> None:
+        if number == signal.SIGTERM or not is_in_background:
+            come.append(number)
+            raise _StoppedError(number)
 
-    before = signal.signal(signal.SIGTERM, end)
     try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, before)
+        with on_stop(end):
+            yield
+    except Exception as error:
+        if come:  # a scheduler ends Java too, which cannot be told to stop then
+            raise _StoppedError(come[0]) from error
+        raise

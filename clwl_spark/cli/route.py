@@ -1,6 +1,5 @@
 """`clwl route`: routes what is there, or goes on until it is told to stop."""
 
-import signal
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -25,6 +24,7 @@ from clwl_spark.routing.run import BESIDE_OUTCOMES, RouteOptions, follow, route
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA
+from clwl_spark.spark.signals import on_stop
 from clwl_spark.studies.trace.rendering import hops_table
 from clwl_spark.tables import HOP_BATCHES, HOPS, MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
 
@@ -32,7 +32,6 @@ _ROWS_TO_COMPILE_FOR: Final = 70_000_000
 """Of more messages Java's second compiler pays all the same."""
 _COUNTS: Final = ("messages", "outcomes", "rejected", "out_of_order")
 _OF_HOPS: Final = (HOPS.name, HOP_BATCHES.name)
-_STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
 _Passed = tuple[str, str | None]
 """A snapshot that is quarantined, and the one that is used instead."""
 
@@ -177,20 +176,10 @@ def _log(summary: RunSummary) -> None:
 def _stopped_by_signals() -> Iterator[threading.Event]:
     """An event that the first Ctrl-C or SIGTERM sets; the second one ends at once."""
     stopped = threading.Event()
-    if threading.current_thread() is not threading.main_thread():
-        yield stopped
-        return
-    before = {number: signal.getsignal(number) for number in _STOPPING}
 
-    def stop(number: int, _frame: object) -> None:
+    def stop(_number: int) -> None:
         stopped.set()
-        signal.signal(number, before[signal.Signals(number)])
         note("clwl: stopping after the batch in hand; once more to end at once")
 
-    for number in _STOPPING:
-        signal.signal(number, stop)
-    try:
+    with on_stop(stop, once=True):
         yield stopped
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)

@@ -12,9 +12,7 @@ import logging
 import os
 import re
 import shutil
-import signal
 import sys
-import threading
 import uuid
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -30,6 +28,7 @@ from pyspark.sql import SparkSession
 from clwl_spark.spark.machine import machine_cores, machine_memory_mib
 from clwl_spark.spark.repeating import repeating
 from clwl_spark.spark.runtime.jars import pyspark_fault
+from clwl_spark.spark.signals import uninterrupted
 from clwl_spark.spark.temporary import TemporaryFolder
 from clwl_spark.storage.access import sail_variables
 
@@ -52,7 +51,6 @@ _AGAIN: Final = 4
 _SCRATCH: Final = "clwl_scratch"
 """Attribute of an embedded session: its folder of temporary files."""
 _OF_BLOCK: Final[ContextVar[list[Path] | None]] = ContextVar("folders of a block", default=None)
-_STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
 _PLAIN: Final = re.compile(r"[\w./+=-]*", re.ASCII)
 
 
@@ -102,7 +100,7 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
     session: Any = None
     try:
         # Interrupted half-made, a client would look for its server for minutes when Python ends.
-        with _uninterrupted():
+        with uninterrupted():
             session = client.SparkSession.builder.remote(f"sc://{_LOOPBACK}:{port}").create()
         # What a lost connection would need takes longer than most queries of this process.
         session.client.disable_reattachable_execute()
@@ -128,23 +126,6 @@ def _broke_off(error: BaseException) -> bool:
     rpc_status = importlib.import_module("grpc_status.rpc_status")
     is_query = isinstance(error, Iterator)
     return isinstance(error, grpc.RpcError) and not is_query and not rpc_status.from_call(error)
-
-
-@contextmanager
-def _uninterrupted() -> Iterator[None]:
-    """Put Ctrl-C and SIGTERM off until the block's end."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    caught: list[int] = []
-    before = {x: signal.signal(x, lambda x, _: caught.append(x)) for x in _STOPPING}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
-        if caught:
-            signal.raise_signal(caught[0])
 
 
 def is_embedded(spark: SparkSession) -> bool:

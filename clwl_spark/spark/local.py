@@ -5,6 +5,7 @@ A session that somebody else made (a notebook, a cluster's job) is used as it is
 
 import atexit
 import os
+import signal
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -32,6 +33,7 @@ from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.classes import archive_options
 from clwl_spark.spark.runtime.jars import delta_jars
 from clwl_spark.spark.runtime.java import java_home
+from clwl_spark.spark.signals import uninterrupted
 from clwl_spark.spark.temporary import TemporaryFolder
 
 
@@ -95,25 +97,35 @@ def spark_session(
 
 def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:
     """Make the session of a process that spark-submit, or a Connect client, has prepared."""
-    builder = SparkSession.builder
     if "SPARK_REMOTE" in os.environ:
         # The client takes a while to import, which nobody waits for who does without it.
         from clwl_spark.spark.remote import refuse_silent_server  # noqa: PLC0415
 
         refuse_silent_server(os.environ["SPARK_REMOTE"])
-        return builder.getOrCreate()
+        return SparkSession.builder.getOrCreate()
     SparkContext._ensure_initialized()  # noqa: SLF001
     given = SparkConf()
     if given.get("spark.master", "").startswith("local"):
         os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
     wanted = {"spark.app.name": app_name, **SHARED_SETTINGS, **settings}
-    for name, value in wanted.items():
-        if not given.contains(name):
-            builder = builder.config(name, value)
+    wanted = {name: value for name, value in wanted.items() if not given.contains(name)}
     if lacking := _lend_delta():
         jars = filter(None, [given.get("spark.jars", ""), *map(str, lacking)])
-        builder = builder.config("spark.jars", ",".join(jars))
-    return builder.getOrCreate()
+        wanted["spark.jars"] = ",".join(jars)
+    return _created(wanted)
+
+
+def _created(settings: Mapping[str, str]) -> SparkSession:
+    """The session. A program that handles Ctrl-C itself keeps it; PySpark would take it over.
+
+    Its signals wait for Java, which never ends where Python has left before it answered.
+    """
+    mode = settings.get("spark.api.mode", os.environ.get("SPARK_API_MODE", "")).lower()
+    connects = mode == "connect" or "spark.remote" in settings or CONNECT_MODE in os.environ
+    if not connects and signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        with uninterrupted():
+            SparkContext.getOrCreate(SparkConf().setAll([*settings.items()]))
+    return SparkSession.builder.config(map={**settings}).getOrCreate()
 
 
 def _lend_delta() -> tuple[Path, ...]:
@@ -142,10 +154,8 @@ def _start_local(settings: Mapping[str, str], app_name: str) -> SparkSession:
     folder = TemporaryFolder("clwl-spark-")
     scratch = folder.path
     atexit.register(folder.close)
-    builder = SparkSession.builder.appName(app_name)
     kept = archive_options(cache, java)
-    for name, value in _local_settings(settings, jars, scratch, kept).items():
-        builder = builder.config(name, value)
+    wanted = {"spark.app.name": app_name, **_local_settings(settings, jars, scratch, kept)}
     with _environment(
         JAVA_HOME=str(java.path),
         SPARK_HOME=str(Path(pyspark.__file__).parent),
@@ -155,7 +165,7 @@ def _start_local(settings: Mapping[str, str], app_name: str) -> SparkSession:
         **_locale(os.environ),
     ):
         try:
-            session = builder.getOrCreate()
+            session = _created(wanted)
         except PySparkException as error:
             message = f"Spark did not start with {java.executable}: {error}; see `clwl doctor`"
             raise SetupError(message) from error

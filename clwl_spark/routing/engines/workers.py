@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager
-from multiprocessing import connection, get_context, parent_process
+from multiprocessing import connection, get_context, parent_process, resource_tracker
 from multiprocessing.forkserver import ensure_running, set_forkserver_preload
 from pathlib import Path
 from types import ModuleType
@@ -110,7 +110,13 @@ class Workers:
 def start_soon() -> None:
     """Start the process that workers are forked from, which loads what they need meanwhile."""
     set_forkserver_preload([*_PRELOADED])
-    ensure_running()
+    resource_tracker.ensure_running()  # first, since it unblocks signals
+    # It inherits this: Ctrl-C would print the stack of its imports.
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+    try:
+        ensure_running()
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 @contextmanager

@@ -1,0 +1,81 @@
+"""A terminal and a scheduler signal all of a command's processes, at any moment."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import psutil
+import pytest
+from killed_lakes import environment
+from lakes import lake_with
+from small_worlds import messages, queue, rcvr, tables
+from worlds import put_rows
+
+pytestmark = pytest.mark.fault(26)
+
+# Whoever runs the tests in the background has Ctrl-C ignored; and few messages start no workers.
+PROGRAM = """
+import signal
+signal.signal(signal.SIGINT, signal.default_int_handler)
+from clwl_spark.routing.engines import fitness
+fitness.HERE_ROWS = 0
+from clwl_spark.cli import program
+program()
+"""
+
+
+@pytest.fixture
+def lake(spark, tmp_path) -> Path:
+    rows = tables(rcvr("A"), rcvr("B"), queue("B", "Q", "K")) | {"messages": messages(9, "A", "Q")}
+    made = lake_with(spark, tmp_path, [*rows])
+    for table, own in rows.items():
+        put_rows(made, table, own)
+    return tmp_path
+
+
+def stopped(lake: Path, engine: str, number: int, is_time: Callable[[int], bool]) -> tuple:
+    """Exit code and standard error of `route`, which ends only when all of its processes have."""
+    words = [sys.executable, "-c", PROGRAM, "route", "--lake", lake, "--engine", engine, "--quiet"]
+    with subprocess.Popen(
+        words, env=environment(), stderr=subprocess.PIPE, text=True, start_new_session=True
+    ) as process:
+        try:
+            while process.poll() is None and not is_time(process.pid):
+                time.sleep(0.01)
+            time.sleep(0.2)
+            os.killpg(process.pid, number)
+            _, said = process.communicate(timeout=180)
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+    return process.returncode, said
+
+
+def has_child(word: str) -> Callable[[int], bool]:
+    def has(pid: int) -> bool:
+        with suppress(psutil.Error):
+            return any(word in " ".join(x.cmdline()) for x in psutil.Process(pid).children())
+        return False
+
+    return has
+
+
+def test_ctrl_c_while_workers_load_prints_no_stack(lake):
+    assert stopped(lake, "embedded", signal.SIGINT, has_child("forkserver")) == (130, "")
+
+
+@pytest.mark.java
+def test_ctrl_c_while_java_starts_leaves_none_behind(lake):
+    assert stopped(lake, "spark", signal.SIGINT, has_child("pyspark-shell")) == (130, "")
+
+
+@pytest.mark.java
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_while_spark_works_ends_without_a_word(lake, number):
+    ended = stopped(lake, "spark", number, lambda _: any(lake.glob("runs/*.parquet")))
+    assert ended == (128 + number, "")
