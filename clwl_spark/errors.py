@@ -139,10 +139,11 @@ class MissingColumnsError(InputError):
         """
         self.table = table
         self.missing = tuple(missing)
+        spelled = {x.lower(): f"spelled '{x}'" for x in found}
         offences = (
             f"column '{x}' is {found[x]} and must be {y}"
             if x in found
-            else f"column '{x}' ({y}) is missing"
+            else f"column '{x}' ({y}) is {spelled.get(x, 'missing')}"
             for x, y in missing.items()
         )
         cast = next((f", as by CAST({x} AS {y})" for x, y in missing.items() if x in found), "")

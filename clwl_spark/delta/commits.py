@@ -16,6 +16,7 @@ from clwl_spark.delta.protocol import (
     has_transaction,
     opened,
     opened_to_write,
+    partitions_among,
     types_of,
     unread_features,
     unwritten_features,
@@ -46,7 +47,7 @@ def unreadable(folder: str, table: Table) -> str:
         return f"{folder} is no table in a folder of this machine"
     needs = [f"needs a reader with {x}" for x in unread_features(found)]
     wrong = wrong_columns(types_of(found), table)
-    words = (*_apart(found), *_other_types(wrong), *needs)
+    words = (*_apart(partitions_among(found, table.names)), *_other_types(wrong), *needs)
     return next((f"{table.name} {x}" for x in words), "")
 
 
@@ -58,7 +59,8 @@ def unwritable(folder: str, table: Table) -> str:
     properties = found.metadata().configuration
     constraints = [f"has the constraint {x}" for x in properties if x.startswith(CONSTRAINT)]
     needs = [f"needs a writer with {x}" for x in unwritten_features(found)]
-    words = (*_apart(found), *_unlike(found, table), *constraints, *needs)
+    apart = _apart(found.metadata().partition_columns)
+    words = (*apart, *_unlike(found, table), *constraints, *needs)
     return next((f"{table.name} {x}" for x in words), "")
 
 
@@ -88,9 +90,9 @@ def commit_files(folder: str, files: Sequence[DataFile], application: str, versi
     )
 
 
-def _apart(found: DeltaTable) -> list[str]:
+def _apart(partitions: Sequence[str]) -> list[str]:
     """Whether rows have values that are not in their files."""
-    return ["is partitioned"] if found.metadata().partition_columns else []
+    return [f"is partitioned by {x}" for x in partitions]
 
 
 def mark_transaction(folder: str, application: str, version: int) -> None:

@@ -72,7 +72,7 @@ def dataset_of(
 
 
 def _readable_rows(folder: str, table: DeltaTable) -> FileSystemDataset | None:
-    if first_missing([joined(folder, name) for name in _files(table)]):
+    if first_missing(_files(folder, table)):
         return None
     try:
         return rows_of(table)
@@ -224,13 +224,18 @@ def active_files(folder: str, version: int) -> list[tuple[str, int]] | None:
 def _active_files(folder: str, table: DeltaTable) -> list[tuple[str, int]] | None:
     if "deletionVectors" in unread_features(table):
         return None
-    known = add_actions(table)
-    files = [joined(folder, x) for x in known["path"].to_pylist()]
-    rows = known["num_records"].to_pylist()
+    rows = add_actions(table)["num_records"].to_pylist()
     try:
-        return sorted(map(_counted, files, rows))
+        return sorted(map(_counted, _files(folder, table), rows))
     except (OSError, pa.ArrowException):
         return None
+
+
+def count_rows(folder: str, table: DeltaTable) -> int:
+    """The rows of a table's files; too few where one has no statistics and cannot be asked."""
+    rows = add_actions(table)["num_records"]
+    asked = _active_files(folder, table) if rows.null_count else None
+    return sum(x for _, x in asked) if asked else pc.sum(rows).as_py() or 0
 
 
 def _counted(file: str, rows: int | None) -> tuple[str, int]:
@@ -296,7 +301,17 @@ def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str
     """
     for version in range(first, last + 1):
         commit = read_text(joined(folder, LOG, f"{version:020}{_COMMIT}"))
-        yield [json.loads(line) for line in commit.splitlines()]
+        yield actions_of(commit)
+
+
+def actions_of(commit: str) -> list[dict[str, Any]]:
+    """The actions in a commit's text; a writer may name the kinds that one is not, as null.
+
+    Raises:
+        ValueError: it is no log.
+    """
+    lines = (json.loads(x) for x in commit.split("\n") if x.strip())
+    return [{kind: x for kind, x in line.items() if x is not None} for line in lines]
 
 
 def transactions_of_files(folder: str, application: str) -> dict[str, int]:
@@ -308,7 +323,7 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
     """
     found: dict[str, int] = {}
     for commit in (x for x in files_in(joined(folder, LOG)) if x.name.endswith(_COMMIT)):
-        actions = [json.loads(x) for x in read_text(commit.place).splitlines()]
+        actions = actions_of(read_text(commit.place))
         own = [x["txn"]["version"] for x in actions if _is_of(x, application)]
         if own:
             found |= {unquote(x["add"]["path"]): int(own[0]) for x in actions if "add" in x}
@@ -339,6 +354,5 @@ def newest_version(folder: str) -> int | None:
     return None if found is None else int(found.version())
 
 
-def _files(table: DeltaTable) -> list[str]:
-    """Data files of the newest version, below the table's folder."""
-    return [str(path) for path in add_actions(table)["path"].to_pylist()]
+def _files(folder: str, table: DeltaTable) -> list[str]:
+    return [joined(folder, x) for x in add_actions(table)["name"].to_pylist()]

@@ -4,7 +4,6 @@ Sources: "Delta Transaction Log Protocol": add and remove file; Delta Lake's man
 its operation metrics, and `skipChangeCommits`.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -16,7 +15,7 @@ from pyspark.sql import Row
 
 from clwl_spark.delta.compaction import COMPACTION
 from clwl_spark.delta.creation import LOG
-from clwl_spark.delta.files import commit_actions
+from clwl_spark.delta.files import actions_of, commit_actions
 from clwl_spark.delta.reader import LakeReader
 from clwl_spark.spark.files import files_at
 from clwl_spark.tables.moments import MILLISECOND, moment_at
@@ -113,7 +112,7 @@ def _actions_if_newer(
         texts = files_at(lake.spark, f"{detail.location}/{LOG}/{version:020}.json", "content")
     except (PySparkException, Py4JJavaError):  # a catalog lets nobody at the files that it manages
         return []
-    return [json.loads(line) for text in texts for line in text.splitlines()]
+    return [x for text in texts for x in actions_of(text)]
 
 
 def _of_actions(actions: Sequence[Mapping[str, Any]]) -> Commit:

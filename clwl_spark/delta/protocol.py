@@ -6,7 +6,7 @@ Source: "Delta Transaction Log Protocol": table features, reader and writer vers
 import json
 import re
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
@@ -187,8 +187,19 @@ def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTab
 
 @once_a_version
 def add_actions(table: DeltaTable) -> pa.Table:
-    """A table's data files. Grain: one row a file: path, num_records, `max.<column>` and so on."""
-    return pa.table(table.get_add_actions(flatten=True))
+    """A table's data files.
+
+    Grain: one row a file: path (as the log escapes it), name (below the folder, as on the disk),
+    num_records (null = its writer did not count), `max.<column>` and so on.
+    """
+    files = pa.table(table.get_add_actions(flatten=True))
+    names = pa.array([*map(unquote, files["path"].to_pylist())], pa.string())
+    return files.append_column("name", names)
+
+
+def partitions_among(table: DeltaTable, columns: Container[str]) -> list[str]:
+    """Those of some columns that a table is partitioned by: their values are in no file."""
+    return [x for x in table.metadata().partition_columns if x in columns]
 
 
 def files_elsewhere(folder: str) -> str:
@@ -260,7 +271,7 @@ def _without_bounds(files: pa.Table) -> set[str]:
         if bound in ("min", "max") and is_looked_for and cells.null_count:
             all_null = pc.equal(files[f"null_count.{column}"], files["num_records"])
             lacks = pc.and_not(cells.is_null(), all_null.fill_null(False))
-            found.update(map(unquote, files["path"].filter(lacks).to_pylist()))
+            found.update(files["name"].filter(lacks).to_pylist())
     return found
 
 

@@ -368,7 +368,7 @@ class LakeReader(LakePlace):
                 return None
             lacks = [] if found is None else unread_features(found)
             if found is not None and not lacks:
-                frame = frame_of(self.spark, found, folder, at_least)
+                frame = frame_of(self.spark, found, folder, at_least, TABLES.get(table))
                 if frame is not None:
                     return frame
             if self.is_embedded:

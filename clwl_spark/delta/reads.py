@@ -26,6 +26,7 @@ from clwl_spark.delta.protocol import (
     add_actions,
     cached_rows,
     has_long_lists,
+    partitions_among,
     rows_of,
 )
 from clwl_spark.delta.used import note_read
@@ -35,6 +36,7 @@ from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_h
 from clwl_spark.storage import access
 from clwl_spark.storage.files import parquet_source
 from clwl_spark.storage.places import is_store, joined
+from clwl_spark.tables import Table
 from clwl_spark.tables.arrow import to_arrow_schema
 from clwl_spark.tables.cells import with_readable_texts
 
@@ -50,7 +52,11 @@ AtLeast = Mapping[str, int]
 
 
 def frame_of(
-    spark: SparkSession, table: DeltaTable, folder: str, at_least: AtLeast | None = None
+    spark: SparkSession,
+    table: DeltaTable,
+    folder: str,
+    at_least: AtLeast | None = None,
+    like: Table | None = None,
 ) -> DataFrame | None:
     """All rows of a table's version, each column nullable; None where Spark reads them itself.
 
@@ -59,18 +65,19 @@ def frame_of(
         table: one of whose reader features this package has all.
         folder: the table's.
         at_least: the files that have no such row may be left out.
+        like: what it is in the contract; other columns that it is partitioned by are left out.
     """
     note_read(folder)
-    fields = json.loads(table.schema().to_json())
-    types = StructType([StructField(x.name, x.dataType) for x in StructType.fromJson(fields)])
-    some = _files_with(table, at_least)
+    types = _types(table, like)
+    is_apart = bool(partitions_among(table, types.names))
+    some = None if is_apart else _files_with(table, at_least)
     actions = add_actions(table) if some is None else some
-    names = actions["path"].to_pylist()
+    names = actions["name"].to_pylist()
     try:
-        if not _is_held(spark, table, actions):
+        if not (_are_few(table, actions) or (is_apart and is_embedded(spark))):
             rows = None
         elif some is None:
-            rows = _all_rows(table)
+            rows = _all_rows(table).select(types.names)
         else:
             rows = _in_memory([joined(folder, x) for x in names], types)
     except (DeltaError, OSError, pa.ArrowException):
@@ -86,18 +93,24 @@ def frame_of(
     return _by_sail(spark, folder, names, types)
 
 
-def _files_with(table: DeltaTable, at_least: AtLeast | None) -> pa.Table | None:
-    """Of `add_actions` the files that may have such rows; None = all are read.
+def _types(table: DeltaTable, like: Table | None) -> StructType:
+    fields = StructType.fromJson(json.loads(table.schema().to_json()))
+    parts = table.metadata().partition_columns
+    kept = (
+        x for x in fields if like is None or x.name.lower() in like.names or x.name not in parts
+    )
+    return StructType([StructField(x.name, x.dataType) for x in kept])
 
-    So it is where files lack the columns of partitions, or the log writes their names otherwise.
-    """
-    if not at_least or table.metadata().partition_columns:
+
+def _files_with(table: DeltaTable, at_least: AtLeast | None) -> pa.Table | None:
+    """Of `add_actions` the files that may have such rows; None = all are read."""
+    if not at_least:
         return None
     files = add_actions(table)
     for column, least in at_least.items():
         if (name := f"max.{column}") in files.column_names:
             files = files.filter(_may_reach(files[name], least))
-    return None if any("%" in x for x in files["path"].to_pylist()) else files
+    return files
 
 
 def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedArray:
@@ -109,12 +122,9 @@ def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedAr
     return pc.greater_equal(greatest.cast(pa.int64()), least).fill_null(True)
 
 
-def _is_held(spark: SparkSession, table: DeltaTable, files: pa.Table) -> bool:
-    """Whether the rows are read at once: they are few, or in files that Sail cannot be given."""
+def _are_few(table: DeltaTable, files: pa.Table) -> bool:
     counted = files["num_records"].to_pylist()
-    if None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table):
-        return True
-    return is_embedded(spark) and (None in counted or bool(table.metadata().partition_columns))
+    return None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table)
 
 
 def _all_rows(table: DeltaTable) -> pa.Table:

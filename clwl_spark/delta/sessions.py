@@ -11,13 +11,14 @@ from typing import Final
 from pyspark.sql import SparkSession
 
 from clwl_spark.delta.catalogs import refuse_forgotten
+from clwl_spark.delta.files import count_rows
 from clwl_spark.delta.opening import has_log
 from clwl_spark.delta.protocol import (
-    add_actions,
     files_elsewhere,
     is_odd_place,
     odd_place,
     opened,
+    partitions_among,
     unread_features,
 )
 from clwl_spark.delta.writes import takes_spark
@@ -111,7 +112,7 @@ def choose_engine(
         return EngineChoice(Engine.SPARK, "a session is given")
     embedded = _embedded(settings, tables, only_spark)
     if not embedded.why and asked != _EMBEDDED:
-        why = _unwritten(settings, writes) or _seen(settings, scans).reason
+        why = _unwritten(settings, writes) or _unscanned(settings, [*scans])
         embedded = replace(embedded, why=why)
     if not embedded.why:
         return embedded
@@ -141,6 +142,13 @@ def _unwritten(settings: Settings, tables: Iterable[str]) -> str:
     """Why the engine embedded cannot write the tables; '' = it can."""
     name = next((x for x in tables if takes_spark(joined(settings.lake, x), TABLES[x])), "")
     return name and f"table '{name}' has columns, properties or features that only Spark writes"
+
+
+def _unscanned(settings: Settings, tables: Sequence[str]) -> str:
+    """Why it cannot pass over them. One that is partitioned by a column of its own it holds."""
+    found = {x: opened(joined(settings.lake, x)) for x in tables}
+    held = [x for x, y in found.items() if y is not None and partitions_among(y, TABLES[x].names)]
+    return _seen(settings, tables).reason or _embedded(settings, held, "").why
 
 
 @contextmanager
@@ -229,5 +237,4 @@ def _seen_table(folder: str) -> _Seen:
         return _Seen(reason=f"delta-rs cannot read the log of table '{name_of(folder)}'")
     if lacks := unread_features(table):
         return _Seen(reason=f"table '{name_of(folder)}' needs a reader with {', '.join(lacks)}")
-    counted = add_actions(table)["num_records"].to_pylist()
-    return _Seen(sum(x or 0 for x in counted), files_elsewhere(folder))
+    return _Seen(count_rows(folder, table), files_elsewhere(folder))

@@ -7,19 +7,19 @@ so a dry run knows them all, the table gets no commit for it, and files stay tha
 Source: "Delta Transaction Log Protocol": checkpoints, metadata clean-up, change data files.
 """
 
-import json
 import math
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Final
 from urllib.parse import unquote
 
 from deltalake import DeltaTable
 
 from clwl_spark.delta.compaction import compact, small_neighbours
 from clwl_spark.delta.creation import LOG, LOG_RETENTION
+from clwl_spark.delta.files import actions_of
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions
 from clwl_spark.errors import OtherWriterError
@@ -211,17 +211,16 @@ def _in_log(log: Sequence[Listed], since: datetime) -> tuple[set[str], set[str]]
     removed: set[str] = set()
     for commit in (x for x in log if _COMMIT.fullmatch(x.name)):
         is_young = commit.changed_at > since
-        for kind, path in _paths(read_text(commit.place).splitlines()):
+        for kind, path in _paths(read_text(commit.place)):
             named.add(path)
             if kind == "remove" and is_young:
                 removed.add(path)
     return named, removed
 
 
-def _paths(commit: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """(action, file) of a commit's lines."""
-    for line in commit:
-        actions: dict[str, Any] = json.loads(line)
+def _paths(commit: str) -> Iterator[tuple[str, str]]:
+    """(action, file) of a commit's text."""
+    for actions in actions_of(commit):
         for kind in ("add", "remove", "cdc"):
             if found := actions.get(kind):
                 yield kind, unquote(found["path"])

@@ -84,10 +84,11 @@ def wrong_columns(found: Mapping[str, str], table: Table) -> list[str]:
         found: the table's types in Spark's words, by column.
         table: what it is in the contract.
     """
+    there = {x.lower() for x in found}  # BIND is not taken for a `bind` that is left out
     return [
         x.name
         for x in table.columns
-        if not (x.optional and x.name not in found)
+        if not (x.optional and x.name not in there)
         and not _means(found.get(x.name), x.type, by_anyone=table.by_anyone)
     ]
 

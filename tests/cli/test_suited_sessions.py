@@ -134,3 +134,16 @@ def test_messages_that_are_made_up_count(suited, rows, wanted):
 
 def test_statuses_that_are_made_up_count(suited):
     assert suited("generate", "--messages", 10, "--qmgrs", 1_000) == {}
+
+
+@pytest.mark.usefixtures("suited")
+@pytest.mark.parametrize(("by", "engine"), [("day", Engine.EMBEDDED), ("qmgr", Engine.SPARK)])
+def test_many_messages_that_would_be_held_in_memory_lead_to_spark(tmp_path, by, engine):
+    rows = pa.table({"put_seq": range(10), by: ["A"] * 10})
+    write_deltalake(tmp_path / "messages", rows, partition_by=[by])
+    chosen = []
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sessions, "is_given", lambda: False)
+        patch.setattr(work, "_tell", chosen.append)
+        main(["lint", "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"])
+    assert [x.engine for x in chosen] == [engine]

@@ -15,6 +15,7 @@ from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
 from clwl_spark.routing.engines import choose
+from clwl_spark.routing.engines.fitness import count_waiting
 from clwl_spark.routing.intake import unrouted
 from clwl_spark.routing.intake.message_files import unreadable_messages
 from clwl_spark.routing.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
@@ -253,3 +254,13 @@ def test_files_count_their_rows_themselves_where_a_producer_keeps_no_statistics(
     commit.write_text("\n".join(map(json.dumps, actions)))
     assert pending(lake, run) == [THREE, FOUR]
     assert sorted(pending(lake, FIRST_RUN)) == [ONE, TWO, THREE, FOUR]
+    assert count_waiting(lake.path("messages"), lake.path("runs")) == 4
+
+
+def test_a_commit_is_read_whatever_its_texts_hold_and_whichever_kinds_it_names(lake, run):
+    write(lake, "messages", ("QM\x85\u2028", 3, None), ONE)
+    commit = max(Path(lake.path("messages"), "_delta_log").glob("*.json"))
+    lines = commit.read_bytes().splitlines()
+    actions = [{"add": None, "remove": None, "txn": None} | json.loads(x) for x in lines]
+    commit.write_text("\n".join(json.dumps(x, ensure_ascii=False) for x in actions), "utf-8")
+    assert pending(lake, run) == [("QM\x85\u2028", 3, None), ONE]

@@ -9,9 +9,8 @@ from typing import Final
 import pyarrow.compute as pc
 
 from clwl_spark.delta.commits import unreadable, unwritable
-from clwl_spark.delta.files import greatest_rows, is_absent
+from clwl_spark.delta.files import count_rows, greatest_rows, is_absent
 from clwl_spark.delta.protocol import (
-    add_actions,
     files_elsewhere,
     is_odd_place,
     odd_place,
@@ -81,12 +80,11 @@ def count_waiting(messages: str, runs: str) -> int:
     table, done = opened(messages), opened(runs)
     if table is None:
         return 0
-    rows = add_actions(table)["num_records"].to_pylist()
     routed = 0
     if done is not None:
         counts = rows_of(done).to_table(["messages"])
         routed = pc.sum(counts["messages"]).as_py() or 0
-    return max(sum(x or 0 for x in rows) - routed, 0)
+    return max(count_rows(messages, table) - routed, 0)
 
 
 def unfit_here(messages: str, outcomes: str) -> str:

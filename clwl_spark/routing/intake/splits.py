@@ -23,6 +23,7 @@ from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.delta.creation import LOG
 from clwl_spark.delta.files import active_files, newest_version
 from clwl_spark.errors import SplitError
 from clwl_spark.storage.files import parquet_file, parquet_source
@@ -104,7 +105,8 @@ def found_splits(batches: Iterable[pa.RecordBatch], folder: str) -> list[Split]:
     if is_store(folder):
         paths = _in_store(folder, newest_version(folder) or 0)
     else:
-        paths = _paths_by_hash(folder, Path(folder).stat().st_mtime_ns)
+        changed = (x.stat().st_mtime_ns for x in (Path(folder), Path(folder, LOG)) if x.exists())
+        paths = _paths_by_hash(folder, *changed)
     unknown = sum(file not in paths for file, _ in counted)
     if unknown:
         raise SplitError(f"{unknown} files of the batch are not in {folder}")
@@ -170,13 +172,13 @@ def spark_hash(words: Iterable[str | None]) -> int:
 
 
 @lru_cache(maxsize=2)
-def _paths_by_hash(folder: str, _changed: int) -> dict[int, str]:
+def _paths_by_hash(folder: str, *_changed: int) -> dict[int, str]:
     """The Parquet files of a table's folder by the hash of the name that Spark gives them.
 
-    Held by a worker until the folder changes: it may have many files, and a worker many tasks. What
-    is escaped comes before what is not: one file may be called as another one is spelled.
+    Held by a worker until the folder or its log changes: it may have many files, and a worker many
+    tasks. What is escaped comes before what is not: a file may be called as another one is spelled.
     """
-    paths = [str(path) for path in Path(folder).absolute().glob("*.parquet")]
+    paths = [str(path) for path in Path(folder).absolute().rglob("*.parquet")]
     escaped = [_OUT_OF_PLACE.sub(lambda found: quote(found.group()), path) for path in paths]
     return {
         spark_hash([f"{scheme}{name}"]): path

@@ -5,10 +5,9 @@ anew, as by OPTIMIZE, hold no new rows.
 """
 
 import hashlib
-import json
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 from urllib.parse import unquote
 
 import pyarrow as pa
@@ -16,6 +15,7 @@ from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import Fragment
 
+from clwl_spark.delta.files import actions_of
 from clwl_spark.delta.protocol import rows_of
 from clwl_spark.studies.load.files import Found, UnreadableFileError
 from clwl_spark.studies.load.known import Known, Part
@@ -108,8 +108,7 @@ def _appended(folder: Path, version: int) -> Iterator[str]:
         raise UnreadableFileError(
             f"version {version} is no longer in its log: load its rows from files of their own"
         )
-    for line in log.read_text().splitlines():
-        action: dict[str, Any] = json.loads(line)
+    for action in actions_of(log.read_text()):
         if action.get("remove", {}).get("dataChange"):
             raise UnreadableFileError(
                 f"version {version} changes or deletes rows that may be loaded: load from a "
