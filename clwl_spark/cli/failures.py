@@ -161,6 +161,8 @@ def _of_spark(error: PySparkException | Py4JJavaError) -> tuple[str, int]:
         return _of_worker(ours)
     if advised := _advised(text):
         return advised
+    if errors.is_full_disk(error):
+        return f"a disk that Spark writes to is full: make room; {MORE}", ANYTHING_ELSE
     if "Traceback (most recent call last)" in text:
         last = _CAUSED.findall(text) or _RAISED.findall(text) or [_first_line(text)]
         return f"a Python worker failed: {last[-1]}; {MORE}", ANYTHING_ELSE

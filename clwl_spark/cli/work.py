@@ -39,6 +39,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import SERVERLESS, Settings, read_settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.semantics import semantics_in, semantics_of
+from clwl_spark.spark.commanded import commanded
 from clwl_spark.spark.embedded import without_panic_texts
 from clwl_spark.spark.limits import limit
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
@@ -121,6 +122,11 @@ class Footprint:
     is_much: bool = False
     scans_messages: bool = False
 
+    @property
+    def scans(self) -> list[str]:
+        """Names of the tables that it passes over."""
+        return [MESSAGES.name] if self.scans_messages else []
+
 
 class AsksForSnapshot(Protocol):
     """Options that name a snapshot, or a moment."""
@@ -180,9 +186,9 @@ def at_work(
     check_place(settings, needs)
     uses = uses or Footprint()
     waiting = waiting_messages(settings) if uses.routes is not None else Waiting()
-    scans = [MESSAGES.name] if uses.scans_messages else []
-    choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes, scans)
+    choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes, uses.scans)
     is_embedded = choice.engine is Engine.EMBEDDED
+    is_own = not is_given()
     if is_embedded and waiting.is_for_workers:
         start_soon()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
@@ -192,6 +198,7 @@ def at_work(
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,
+            commanded(session, verbose=common.verbose) if is_own else nullcontext(),
         ):
             with (
                 releasing(),

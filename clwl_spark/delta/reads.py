@@ -69,12 +69,11 @@ def frame_of(
     """
     note_read(folder)
     types = _types(table, like)
-    is_apart = bool(partitions_among(table, types.names))
-    some = None if is_apart else _files_with(table, at_least)
+    some = _files_with(table, types, at_least)
     actions = add_actions(table) if some is None else some
     names = actions["name"].to_pylist()
     try:
-        if not (_are_few(table, actions) or (is_apart and is_embedded(spark))):
+        if not _is_held(spark, table, actions, types):
             rows = None
         elif some is None:
             rows = _all_rows(table).select(types.names)
@@ -102,9 +101,9 @@ def _types(table: DeltaTable, like: Table | None) -> StructType:
     return StructType([StructField(x.name, x.dataType) for x in kept])
 
 
-def _files_with(table: DeltaTable, at_least: AtLeast | None) -> pa.Table | None:
+def _files_with(table: DeltaTable, types: StructType, at_least: AtLeast | None) -> pa.Table | None:
     """Of `add_actions` the files that may have such rows; None = all are read."""
-    if not at_least:
+    if not at_least or partitions_among(table, types.names):
         return None
     files = add_actions(table)
     for column, least in at_least.items():
@@ -122,7 +121,10 @@ def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedAr
     return pc.greater_equal(greatest.cast(pa.int64()), least).fill_null(True)
 
 
-def _are_few(table: DeltaTable, files: pa.Table) -> bool:
+def _is_held(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:
+    """Whether the rows are read at once: they are few, or Sail would find a column in no file."""
+    if is_embedded(spark) and partitions_among(table, types.names):
+        return True
     counted = files["num_records"].to_pylist()
     return None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table)
 

@@ -30,6 +30,7 @@ from clwl_spark.errors import (
 from clwl_spark.routing.engines.fitness import count_waiting
 from clwl_spark.routing.intake.message_files import unreadable_messages
 from clwl_spark.routing.ledger.runs import routed_elsewhere
+from clwl_spark.spark.parallel import has_all_cores
 from clwl_spark.storage.files import refusal
 from clwl_spark.storage.places import is_store
 from clwl_spark.tables import MESSAGES, RUNS
@@ -59,14 +60,24 @@ def faults_named(lake: Lake) -> Iterator[None]:
     except ClwlError:
         raise
     except (PySparkException, Py4JJavaError) as error:
-        if _TWO_RUNS.search(str(error)):
-            raise routed_elsewhere(lake) from error
+        if named := _of_spark(lake, error):
+            raise named from error
         raise
     except _ENGINES as error:
-        named = _named(lake, error) if lake.is_here else None
-        if named is None:
-            raise
-        raise named from error
+        if lake.is_here and (named := _named(lake, error)):
+            raise named from error
+        raise
+
+
+def _of_spark(lake: Lake, error: Exception) -> ClwlError | None:
+    """As `_named`; nothing is known of the disks of a cluster's machines."""
+    if _TWO_RUNS.search(str(error)):
+        return routed_elsewhere(lake)
+    if not lake.is_here:
+        return None
+    if is_full_disk(error):
+        return _full(lake) if has_all_cores(lake.spark) else None
+    return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
 
 
 def _named(lake: Lake, error: Exception) -> ClwlError | None:
@@ -101,10 +112,8 @@ def _reason(error: Exception) -> str:
 
 def _full(lake: Lake) -> CannotWriteError:
     """The fuller one of the two places that a batch is written to."""
-    place, free = min(
-        ((x, shutil.disk_usage(x).free) for x in (lake.root, tempfile.gettempdir())),
-        key=lambda found: found[1],
-    )
+    places = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
+    place, free = min(((x, shutil.disk_usage(x).free) for x in places), key=lambda x: x[1])
     rows = count_waiting(lake.path(MESSAGES.name), lake.path(RUNS.name))
     return CannotWriteError(
         f"the disk of {place} is full ({free // _MEBIBYTE:,} MiB are left): make room, "

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Final
 
 import pyspark
-from py4j.protocol import Py4JJavaError
+from py4j.protocol import Py4JJavaError, Py4JNetworkError
 from pyspark import SparkConf, SparkContext
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
-from clwl_spark.errors import SetupError
+from clwl_spark.errors import SetupError, WorkerLostError
 from clwl_spark.spark.conf import forget_hadoop_sources, with_settings
 from clwl_spark.spark.embedded import CONNECT_MODE
 from clwl_spark.spark.java_names import remember_java_names
@@ -81,6 +81,9 @@ def spark_session(
     Args:
         settings: Spark settings by name, for a session started here.
         app_name: what Spark shows for a session started here.
+
+    Raises:
+        WorkerLostError: its Java was ended from outside.
     """
     running = SparkSession.getActiveSession()
     if running is not None:
@@ -92,7 +95,18 @@ def spark_session(
     try:
         yield session
     finally:
+        _stop(session)
+
+
+def _stop(session: SparkSession) -> None:
+    """Without Java every call fails in words of its own; this is the last one."""
+    try:
         session.stop()
+    except (ConnectionError, Py4JNetworkError) as error:
+        raise WorkerLostError(
+            "Spark's Java process was ended from outside, as the system does where memory is "
+            "short: lower spark.driver.memory, and run the command again"
+        ) from error
 
 
 def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:

@@ -1,4 +1,4 @@
-"""A terminal and a scheduler signal all of a command's processes, at any moment."""
+"""What all of a command's processes print when it is stopped, or Java fails: no stack."""
 
 import os
 import signal
@@ -14,6 +14,7 @@ import pytest
 from killed_lakes import environment
 from lakes import lake_with
 from small_worlds import messages, queue, rcvr, tables
+from whole_runs import clwl, complains
 from worlds import put_rows
 
 pytestmark = pytest.mark.fault(26)
@@ -38,7 +39,9 @@ def lake(spark, tmp_path) -> Path:
     return tmp_path
 
 
-def stopped(lake: Path, engine: str, number: int, is_time: Callable[[int], bool]) -> tuple:
+def stopped(
+    lake: Path, engine: str, number: int, is_time: Callable[[int], bool], send=os.killpg
+) -> tuple:
     """Exit code and standard error of `route`, which ends only when all of its processes have."""
     words = [sys.executable, "-c", PROGRAM, "route", "--lake", lake, "--engine", engine, "--quiet"]
     with subprocess.Popen(
@@ -48,12 +51,16 @@ def stopped(lake: Path, engine: str, number: int, is_time: Callable[[int], bool]
             while process.poll() is None and not is_time(process.pid):
                 time.sleep(0.01)
             time.sleep(0.2)
-            os.killpg(process.pid, number)
+            send(process.pid, number)
             _, said = process.communicate(timeout=180)
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
     return process.returncode, said
+
+
+def has_begun(lake: Path) -> Callable[[int], bool]:
+    return lambda _: any(lake.glob("runs/*.parquet"))
 
 
 def has_child(word: str) -> Callable[[int], bool]:
@@ -77,5 +84,24 @@ def test_ctrl_c_while_java_starts_leaves_none_behind(lake):
 @pytest.mark.java
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_while_spark_works_ends_without_a_word(lake, number):
-    ended = stopped(lake, "spark", number, lambda _: any(lake.glob("runs/*.parquet")))
+    ended = stopped(lake, "spark", number, has_begun(lake))
     assert ended == (128 + number, "")
+
+
+@pytest.mark.java
+def test_a_java_that_the_system_ends_is_one_sentence(lake):
+    def to_java(pid: int, number: int) -> None:
+        (java,) = (x for x in psutil.Process(pid).children() if x.name() == "java")
+        java.send_signal(number)
+
+    code, said = stopped(lake, "spark", signal.SIGKILL, has_begun(lake), to_java)
+    assert (code, said.count("\n")) == (3, 1), said
+    assert said.startswith("clwl: Spark's Java process was ended from outside")
+
+
+@pytest.mark.java
+def test_a_task_that_fails_in_java_is_one_sentence(lake):
+    (file,) = lake.glob("messages/*.parquet")
+    file.unlink()
+    done = clwl("route", "--lake", str(lake), "--engine", "spark", "--quiet", alone=True)
+    complains(done, 2, f"file {file.name} of table messages", "is gone")

@@ -16,11 +16,18 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
 from killed_lakes import Killed, world_in
-from whole_runs import can_mount, complains, goes_on, route
-from worlds import World
+from lakes import lake_with
+from pyspark.sql import functions as F
+from small_worlds import NOON
+from whole_runs import can_mount, clwl, complains, goes_on, route
+from worlds import World, put_rows
 
 import clwl_spark
+from clwl_spark.errors import CannotWriteError
+from clwl_spark.routing.faults import faults_named
+from clwl_spark.tables import OUTCOMES
 
+CELLS = {"string": "A", "bigint": 1, "int": 0, "boolean": False, "binary": b"1", "timestamp": NOON}
 SMALL_FILE = 16 * 1024
 FREE_KIB = (0, 100)
 """Room on a disk: for nothing, for some of the tables."""
@@ -74,6 +81,28 @@ def test_a_full_disk(killed: Killed, tmp_path: Path, free_kib: int) -> None:
         assert sum((disk / "lake" / x).stat().st_size for x in left) < SMALL_FILE
         filler.unlink()
         goes_on(killed, world)
+
+
+@pytest.mark.fault(20)
+@pytest.mark.spark
+def test_a_disk_that_spark_fills_is_named_and_its_files_go_later(spark, tmp_path: Path) -> None:
+    with small_disk(tmp_path / "disk", 1) as disk:
+        lake = lake_with(spark, disk, ["messages", "outcomes"])
+        row = {x.name: CELLS[x.type] for x in OUTCOMES.columns}
+        filler = fill(disk, 700)
+        put_rows(lake, "outcomes", [row])
+        cells = {x.name: F.lit(row[x.name]).cast(x.type) for x in OUTCOMES.columns}
+        rows = spark.range(300_000, numPartitions=1)
+        rows = rows.withColumns(cells | {"put_seq": F.xxhash64("id")}).drop("id")
+        with pytest.raises(CannotWriteError, match=f"disk of {disk} is full"), faults_named(lake):
+            rows.write.format("delta").mode("append").save(lake.path("outcomes"))
+        filler.unlink()
+        for file in disk.glob("outcomes/*.parquet"):
+            os.utime(file, (0, 0))
+        done = clwl("maintain", "--lake", str(disk), "--keep", "1h", "--quiet", alone=True)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert len(lake.rows("outcomes")) == 1
+        assert [x.name for x in disk.glob("outcomes/*.parquet")] == _names(disk / "outcomes")
 
 
 def test_a_full_folder_of_temporary_files(killed: Killed, tmp_path: Path) -> None:
