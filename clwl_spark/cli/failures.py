@@ -166,10 +166,16 @@ def _of_spark(error: PySparkException | Py4JJavaError) -> tuple[str, int]:
     if "Traceback (most recent call last)" in text:
         last = _CAUSED.findall(text) or _RAISED.findall(text) or [_first_line(text)]
         return f"a Python worker failed: {last[-1]}; {MORE}", ANYTHING_ELSE
-    words = _plain(_first_line(text))
+    return _in_sparks_words(error), ANYTHING_ELSE
+
+
+def _in_sparks_words(error: PySparkException | Py4JJavaError) -> str:
+    words = _plain(_first_line(str(error)))
+    if words.startswith("UNAVAILABLE: failed to connect"):
+        return f"the Spark Connect server is gone ({words}): run the command again when it is back"
     condition = error.getCondition() if isinstance(error, PySparkException) else None
     lead = f"Spark says {condition}: " if condition and condition not in words else ""
-    return f"{lead}{words}; {MORE}", ANYTHING_ELSE
+    return f"{lead}{words}; {MORE}"
 
 
 def _advised(text: str) -> tuple[str, int] | None:

@@ -113,10 +113,9 @@ def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:
     """Make the session of a process that spark-submit, or a Connect client, has prepared."""
     if "SPARK_REMOTE" in os.environ:
         # The client takes a while to import, which nobody waits for who does without it.
-        from clwl_spark.spark.remote import refuse_silent_server  # noqa: PLC0415
+        from clwl_spark.spark.remote import remote_session  # noqa: PLC0415
 
-        refuse_silent_server(os.environ["SPARK_REMOTE"])
-        return SparkSession.builder.getOrCreate()
+        return remote_session(os.environ["SPARK_REMOTE"])
     SparkContext._ensure_initialized()  # noqa: SLF001
     given = SparkConf()
     if given.get("spark.master", "").startswith("local"):

@@ -3,11 +3,15 @@
 from typing import Final
 
 import grpc  # type: ignore[import-untyped]
+from pyspark.sql import SparkSession
 from pyspark.sql.connect.client import DefaultChannelBuilder
+from pyspark.sql.connect.client.retries import DefaultPolicy
 
 from clwl_spark.errors import SetupError
 
 _SECONDS: Final = 20
+_GONE_SECONDS: Final = 60
+"""So long a server that has answered before may take no connection."""
 
 
 def refuse_silent_server(address: str) -> None:
@@ -28,11 +32,45 @@ def refuse_silent_server(address: str) -> None:
             "SPARK_REMOTE is no address of a Spark Connect server: write it as sc://HOST:PORT or "
             "sc://HOST:PORT/;KEY=VALUE, or unset it"
         ) from None
-    try:
-        with builder.toChannel() as channel:
-            grpc.channel_ready_future(channel).result(timeout=_SECONDS)
-    except grpc.FutureTimeoutError:
+    if not _answers(builder, _SECONDS):
         raise SetupError(
             f"no Spark Connect server answers at {builder.endpoint}: start it there, or unset "
             "SPARK_REMOTE"
-        ) from None
+        )
+
+
+def remote_session(address: str) -> SparkSession:
+    """The session of SPARK_REMOTE, whose calls fail once its server is gone.
+
+    Raises:
+        SetupError: as by `refuse_silent_server`.
+    """
+    refuse_silent_server(address)
+    session = SparkSession.builder.getOrCreate()
+    if address.startswith("sc://"):
+        session.client.set_retry_policies([_WhileItAnswers(DefaultChannelBuilder(address))])
+    return session
+
+
+class _WhileItAnswers(DefaultPolicy):
+    """PySpark's own takes a quarter of an hour for each call, and tidying up makes many."""
+
+    def __init__(self, builder: DefaultChannelBuilder) -> None:
+        super().__init__()
+        self._builder = builder
+        self._is_gone = False
+
+    def can_retry(self, e: BaseException) -> bool:
+        if not super().can_retry(e):
+            return False
+        self._is_gone = not _answers(self._builder, 1 if self._is_gone else _GONE_SECONDS)
+        return not self._is_gone
+
+
+def _answers(builder: DefaultChannelBuilder, seconds: float) -> bool:
+    try:
+        with builder.toChannel() as channel:
+            grpc.channel_ready_future(channel).result(timeout=seconds)
+    except grpc.FutureTimeoutError:
+        return False
+    return True
