@@ -20,12 +20,14 @@ from worlds import put_rows
 pytestmark = pytest.mark.fault(26)
 
 # Whoever runs the tests in the background has Ctrl-C ignored; and few messages start no workers.
+# The parent waits while they load: a signal within its own imports may still print a stack.
 PROGRAM = """
-import signal
+import signal, time
 signal.signal(signal.SIGINT, signal.default_int_handler)
 from clwl_spark.routing.engines import fitness
 fitness.HERE_ROWS = 0
-from clwl_spark.cli import program
+from clwl_spark.cli import program, work
+work.start_soon = lambda start=work.start_soon: (start(), time.sleep(120))
 program()
 """
 
