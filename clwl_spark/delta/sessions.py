@@ -145,7 +145,7 @@ def _unwritten(settings: Settings, tables: Iterable[str]) -> str:
 
 
 def _unscanned(settings: Settings, tables: Sequence[str]) -> str:
-    """Why it cannot pass over them. One that is partitioned by a column of its own it holds."""
+    """Why it cannot pass over them. It holds one partitioned by a column of the contract."""
     found = {x: opened(joined(settings.lake, x)) for x in tables}
     held = [x for x, y in found.items() if y is not None and partitions_among(y, TABLES[x].names)]
     return _seen(settings, tables).reason or _embedded(settings, held, "").why
