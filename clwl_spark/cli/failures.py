@@ -25,7 +25,6 @@ _BROKE_OFF: Final = re.compile(
 """What gRPC says of a call to an engine that ended without the engine's own word on it."""
 _OURS: Final = re.compile(r"clwl_spark\.errors\.(\w+): (.+)")
 _EXTRAS: Final = {
-    "altair": "report",
     "great_expectations": "gates",
     "networkx": "report",
     "openlineage": "lineage",

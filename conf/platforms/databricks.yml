@@ -42,7 +42,6 @@ resources:
           libraries: &libraries     # a wheel comes without its extras: these are gates and report
             - whl: ./dist/*.whl
             - pypi: {package: "great-expectations>=1.24,<2"}
-            - pypi: {package: "altair>=5.5,<7"}
             - pypi: {package: "networkx>=3.4,<4"}
             - pypi: {package: "vl-convert-python>=1.8"}
           python_wheel_task:

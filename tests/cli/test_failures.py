@@ -160,7 +160,7 @@ def test_executors_that_lack_a_library_have_a_remedy():
 def test_java_that_is_gone_and_a_library_that_is_missing_have_a_remedy():
     assert "Java process ended" in failure(Py4JNetworkError("gone"))[0]
     assert "clwl doctor" in failure(ImportError("No module named 'numba'"))[0]
-    lacking = ImportError("No module named 'altair'", name="altair.utils")
+    lacking = ImportError("No module named 'networkx'", name="networkx.utils")
     assert failure(lacking)[0].endswith("not installed: pip install 'clwl-spark[report]'")
 
 

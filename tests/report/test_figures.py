@@ -9,7 +9,7 @@ import pytest
 
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.present.report import data as d
-from clwl_spark.present.report.drawing import WIDTH, unchecked
+from clwl_spark.present.report.drawing import WIDTH
 from clwl_spark.present.report.figures.bars import Bar, bars
 from clwl_spark.present.report.figures.cluster import cluster_figure
 from clwl_spark.present.report.figures.flows import flows
@@ -25,12 +25,6 @@ from clwl_spark.studies.trace.subscriptions import Subscription
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MINUTE = 60_000_000
 HEIGHT = 400
-
-
-@pytest.fixture(autouse=True)
-def as_on_the_page():
-    with unchecked():
-        yield
 
 
 def head(*snapshots, failed=0):

@@ -15,7 +15,7 @@ sys.exit(main(sys.argv[1:]))
 """
 OF_EXTRA = {
     "gates": ["great_expectations", "scipy"],
-    "report": ["altair", "networkx", "vl_convert"],
+    "report": ["networkx", "vl_convert"],
     "lineage": ["openlineage"],
 }
 

@@ -153,7 +153,8 @@ def _batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type i
         # persist=True, its default, would leave a persisted frame behind after each run.
         source = sources.add_or_update_spark("clwl spark", persist=False)
     asset = source.add_dataframe_asset("rows")
-    return asset.add_batch_definition_whole_dataframe("all").get_batch({"dataframe": frame})
+    # No batch definition: with each one the context would write out all that it has.
+    return asset.get_batch(asset.build_batch_request({"dataframe": frame}))
 
 
 @cache

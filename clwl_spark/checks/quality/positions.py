@@ -37,14 +37,19 @@ class Document:
         return f"{self.name}:{self.lines.get(place, 1)}"
 
 
-def read_yaml(text: str, name: str) -> Document:
+def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
     """Read one YAML document.
+
+    Args:
+        text: the document.
+        name: of its file.
+        is_own: it is the package's. libyaml reads it, which is quicker, but says less of a fault.
 
     Raises:
         SettingsError: it is no YAML, a key is no word, or is there twice; with file and line.
     """
     try:
-        loader = _Loader(text)
+        loader = (getattr(yaml, "CSafeLoader", _Loader) if is_own else _Loader)(text)
         node = loader.get_single_node()
         if node is None:
             return Document(name, None, {})

@@ -2,18 +2,18 @@
 
 Colours are CSS variables, so one SVG serves light, dark and paper. The texts of a chart are for
 the eye alone; what it says is in the figure's label and table.
+
+Source: Vega-Lite's specification, whose words layers, marks and encodings are.
 """
 
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager
 from typing import Any, Final
 
-import altair as alt
 import vl_convert as vlc
-from altair.utils import schemapi
 
-Row = Mapping[str, Any]
+Spec = Mapping[str, Any]
+"""A part of a chart: a layer, a mark, an encoding, or a row of its data."""
 
 INK: Final = "var(--ink)"
 DIM: Final = "var(--dim)"
@@ -54,26 +54,31 @@ _CONFIG: Final[dict[str, Any]] = {
     },
     "text": {"color": INK, "fontSize": FONT_SIZE},
 }
+_TYPES: Final = {"N": "nominal", "Q": "quantitative", "T": "temporal"}
 _NAMESPACES: Final = re.compile(r' xmlns(:\w+)?="[^"]*"')
 _SIZE: Final = re.compile(r' width="([\d.]+)" height="[\d.]+"')
 
 
-def unchecked() -> AbstractContextManager[None]:
-    """For the block, altair takes charts as they are: a check takes as long as the drawing."""
-    checking: AbstractContextManager[None] = schemapi.debug_mode(arg=False)
-    return checking
+def field(shorthand: str, **properties: object) -> Spec:
+    """The encoding of `NAME:TYPE`; types are N (nominal), Q (quantitative) and T (temporal)."""
+    name, _, letter = shorthand.partition(":")
+    return {"field": name, "type": _TYPES[letter], **properties}
 
 
-def of(rows: Sequence[Row]) -> Any:  # noqa: ANN401  (altair's charts have no common type)
-    """A chart of these rows; every value stays within the SVG."""
-    return alt.Chart(alt.InlineData(values=[dict(row) for row in rows]))
+def literal(shorthand: str) -> Spec:
+    """The encoding of a field whose values are colours, widths or angles as they are."""
+    return field(shorthand, scale=None, legend=None)
 
 
-def svg_of(chart: Any) -> str:  # noqa: ANN401
-    """The chart as an SVG element for within a page: as wide as there is room, up to its width."""
-    specification = chart.to_dict(validate=False)
-    specification["config"] = _CONFIG
-    svg = vlc.vegalite_to_svg(specification)
+def layer(rows: Sequence[Spec], mark: Spec, **encoding: Spec) -> Spec:
+    """A mark for each row; every value stays within the SVG."""
+    return {"data": {"values": [*rows]}, "mark": mark, "encoding": encoding}
+
+
+def svg_of(layers: Sequence[Spec], width: float, height: float | Spec) -> str:
+    """Layers as an SVG element for within a page: as wide as there is room, up to its width."""
+    chart = {"layer": [*layers], "width": width, "height": height, "config": _CONFIG}
+    svg = vlc.vegalite_to_svg(chart)
     head, rest = svg.split(">", 1)
     # Within HTML an SVG needs no namespaces; its size comes from the viewBox.
     head = _SIZE.sub(r' style="max-width:\1px"', _NAMESPACES.sub("", head))

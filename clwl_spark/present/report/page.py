@@ -8,7 +8,6 @@ from markupsafe import Markup
 
 from clwl_spark.present.conformity import parts as parts_seen
 from clwl_spark.present.report.data import Head, ReportData
-from clwl_spark.present.report.drawing import unchecked
 from clwl_spark.present.report.figure import Figure
 from clwl_spark.present.report.figures.cluster import cluster_figure
 from clwl_spark.present.report.figures.flows import flows
@@ -57,8 +56,6 @@ class Part:
 def page(data: ReportData) -> str:
     """The whole page."""
     found = surprises(data)
-    with unchecked():
-        parts = _parts(data)
     return _PAGES.get_template("report.html").render(
         data=data,
         title=f"Where the messages of {named(_last_part(data.head.lake))} went",
@@ -67,7 +64,7 @@ def page(data: ReportData) -> str:
         facts=_facts(data.head),
         surprises=found[:MOST],
         more=_more(found[MOST:]),
-        parts=parts,
+        parts=_parts(data),
         count=count,
         named=named,
         safe_svg=Markup,

@@ -62,11 +62,11 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     ladder = Ladder(semantics_of(lake), load_exit(options.exit_function))
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
+        lambda: {"publications": publications(lake, aggregate, ladder)},  # the longest
         lambda: _counted(lake, aggregate),
         lambda: _weighed(lake, aggregate),
         lambda: _gone(lake, aggregate),
         lambda: {"conformity": _recorded(lake, options)},
-        lambda: {"publications": publications(lake, aggregate, ladder)},
     ]
     found = run_parallel(lake.spark, lambda part: part(), parts)
     said = {name: value for part in found for name, value in part.items()}

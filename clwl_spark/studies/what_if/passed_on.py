@@ -15,6 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
 
@@ -58,8 +59,17 @@ def passed_on(before: Tables, after: Tables) -> Tables:
         return after
     # Each is read many times.
     kept = {*names, _CHANNELS}
-    was, now = ({**x, **{name: checkpoint(x[name]) for name in kept}} for x in (before, after))
-    return {**now, **{name: checkpoint(_told_of(name, was, now)) for name in names}}
+    was, now = (_with_checkpoints(x, {name: x[name] for name in kept}) for x in (before, after))
+    return _with_checkpoints(now, {name: _told_of(name, was, now) for name in names})
+
+
+def _with_checkpoints(tables: Tables, frames: Tables) -> Tables:
+    """The tables with these frames in their places, worked out side by side."""
+    spark = tables[_CHANNELS].sparkSession
+    return {
+        **tables,
+        **dict(zip(frames, run_parallel(spark, checkpoint, frames.values()), strict=True)),
+    }
 
 
 def _told_of(name: str, before: Tables, after: Tables) -> DataFrame:

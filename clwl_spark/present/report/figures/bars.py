@@ -1,15 +1,20 @@
 """Horizontal bars with a name to the left and a figure to the right."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import asdict, dataclass
+from typing import Final
 
-import altair as alt
-
-from clwl_spark.present.report.drawing import ACCENT, CARD, INK, of, svg_of
+from clwl_spark.present.report.drawing import ACCENT, CARD, INK, field, layer, literal, svg_of
 
 _STEP: Final = 26
-_NAMES: Final = 250
+_NAMES: Final = {
+    "title": None, "labelLimit": 250, "minExtent": 40, "domain": False, "ticks": False,
+    "labelPadding": 8,
+}  # fmt: skip
+_HOLLOW: Final = {
+    "type": "bar", "size": 7, "yOffset": 6, "fill": CARD, "stroke": INK, "strokeWidth": 1.2,
+    "strokeDash": [3, 2],
+}  # fmt: skip
 _ROOM: Final = 1.22
 """The axis goes beyond the longest bar, so that its figure has room."""
 
@@ -43,29 +48,20 @@ def bars(rows: Sequence[Bar], longest: float | None = None, width: int = 440) ->
     """
     most = longest or max(max(x.size, x.beside or 0) for x in rows) or 1
     paired = any(x.beside is not None for x in rows)
-    scale = alt.Scale(domain=[0, most * _ROOM], nice=False)
-    names = alt.Axis(
-        title=None, labelLimit=_NAMES, minExtent=40, domain=False, ticks=False, labelPadding=8
-    )
-    data = [
-        {"name": x.name, "size": x.size, "text": x.text, "beside": x.beside, "colour": x.colour}
-        for x in rows
-    ]
-    base = of(data).encode(y=alt.Y("name:N", sort=[x.name for x in rows], axis=names))
+    scale = {"domain": [0, most * _ROOM], "nice": False}
+    data = [asdict(x) for x in rows]
+    names = field("name:N", sort=[x.name for x in rows], axis=_NAMES)
+    size, beside = (field(x, scale=scale, axis=None) for x in ("size:Q", "beside:Q"))
     # Offsets are of the bars' middles; a pair leaves a gap to the next one.
-    up, down = (-6, 6) if paired else (0, 0)
-    solid = base.mark_bar(size=11 if paired else 16, yOffset=up).encode(
-        x=alt.X("size:Q", scale=scale, axis=None),
-        color=alt.Color("colour:N", scale=None, legend=None),
-    )
-    figures = base.mark_text(align="left", dx=6, dy=up, color=INK).encode(
-        x=alt.X("size:Q", scale=scale, axis=None), text="text:N"
-    )
-    layers: list[Any] = [solid, figures]
+    up = -6 if paired else 0
+    solid = {"type": "bar", "size": 11 if paired else 16, "yOffset": up}
+    figure = {"type": "text", "align": "left", "dx": 6, "dy": up, "color": INK}
+    layers = [
+        layer(data, solid, x=size, y=names, color=literal("colour:N")),
+        layer(data, figure, x=size, y=names, text=field("text:N")),
+    ]
     if paired:
-        hollow = base.transform_filter("isValid(datum.beside)").mark_bar(
-            size=7, yOffset=down, fill=CARD, stroke=INK, strokeWidth=1.2, strokeDash=[3, 2]
+        layers.insert(
+            0, layer([x for x in data if x["beside"] is not None], _HOLLOW, x=beside, y=names)
         )
-        layers.insert(0, hollow.encode(x=alt.X("beside:Q", scale=scale, axis=None)))
-    step = _STEP + 8 if paired else _STEP
-    return svg_of(alt.layer(*layers).properties(width=width, height=alt.Step(step)))
+    return svg_of(layers, width, {"step": _STEP + 8 if paired else _STEP})

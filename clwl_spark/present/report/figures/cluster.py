@@ -4,12 +4,10 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from math import atan2, degrees, sqrt
-from typing import Any, Final
-
-import altair as alt
+from typing import Final
 
 from clwl_spark.present.report.data import ClusterMap, Edge, Node
-from clwl_spark.present.report.drawing import CARD, INK, WIDTH, of, svg_of
+from clwl_spark.present.report.drawing import CARD, INK, WIDTH, Spec, field, layer, literal, svg_of
 from clwl_spark.present.report.figure import Figure, headings
 from clwl_spark.present.report.figures.placing import ON_A_RING, Point, curve, places_of
 from clwl_spark.present.report.words import count, counted, named, percent, told_apart
@@ -39,6 +37,10 @@ _LOOKS: Final[dict[str, tuple[str, list[int]]]] = {
     NOT_SEEN: ("var(--dim)", [4, 4]),
 }
 """Colour and dashes of a status, in the order of the legend."""
+_LEGEND: Final = {
+    "title": "channel status", "orient": "top", "symbolType": "stroke", "symbolSize": 400,
+    "symbolStrokeWidth": 3, "columns": 6,
+}  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +66,7 @@ def cluster_figure(found: ClusterMap) -> Figure:
         "map",
         "Queue managers, and the channels between them",
         _label(found, edges),
-        svg_of(_chart(nodes, edges)) if nodes else "",
+        _chart(nodes, edges) if nodes else "",
         headings("From", "To", "Channel", "Status", "Messages", numbers=1),
         tuple(
             (named(x.qmgr), named(x.dest_qmgr), named(x.channel) if x.channel else "",
@@ -82,8 +84,8 @@ def _look(edge: Edge) -> str:
     return edge.status if edge.status in _LOOKS else NOT_SEEN
 
 
-def _chart(nodes: Sequence[Node], edges: Sequence[Edge]) -> Any:  # noqa: ANN401
-    """Curves, arrows, rings and names, one above the other."""
+def _chart(nodes: Sequence[Node], edges: Sequence[Edge]) -> str:
+    """Curves, arrows, rings and names, one above the other, as SVG."""
     height = _HEIGHTS[len(nodes) > ON_A_RING]
     places = places_of(nodes, edges, height)
     lines = _lines(edges, places)
@@ -94,7 +96,7 @@ def _chart(nodes: Sequence[Node], edges: Sequence[Edge]) -> Any:  # noqa: ANN401
         _rings(nodes, places, sizes, height),
         *_names(nodes, places, sizes, height),
     ]
-    return alt.layer(*layers).properties(width=WIDTH, height=height)
+    return svg_of(layers, WIDTH, height)
 
 
 def _lines(edges: Sequence[Edge], places: dict[str, Point]) -> list[_Line]:
@@ -113,17 +115,16 @@ def _lines(edges: Sequence[Edge], places: dict[str, Point]) -> list[_Line]:
     return lines
 
 
-def _spot(height: float) -> dict[str, Any]:
+def _spot(height: float) -> dict[str, Spec]:
     """Encodings of x and y in units of the SVG."""
-    across = alt.Scale(domain=[0, WIDTH], range=[0, WIDTH], nice=False, zero=False)
-    down = alt.Scale(domain=[0, height], range=[0, height], nice=False, zero=False)
-    return {
-        "x": alt.X("x:Q", scale=across, axis=None),
-        "y": alt.Y("y:Q", scale=down, axis=None),
+    scales = {
+        name: {"domain": [0, size], "range": [0, size], "nice": False, "zero": False}
+        for name, size in (("x", WIDTH), ("y", height))
     }
+    return {name: field(f"{name}:Q", scale=scale, axis=None) for name, scale in scales.items()}
 
 
-def _curves(lines: Sequence[_Line], shown: Sequence[str], height: float) -> Any:  # noqa: ANN401
+def _curves(lines: Sequence[_Line], shown: Sequence[str], height: float) -> Spec:
     rows = [
         {
             "x": x, "y": y, "step": step, "line": at, "width": line.width, "status": line.look,
@@ -132,24 +133,23 @@ def _curves(lines: Sequence[_Line], shown: Sequence[str], height: float) -> Any:
         for at, line in enumerate(lines)
         for step, (x, y) in enumerate(line.points)
     ]  # fmt: skip
-    legend = alt.Legend(
-        title="channel status", orient="top", symbolType="stroke", symbolSize=400,
-        symbolStrokeWidth=3, columns=6,
-    )  # fmt: skip
-    colours = alt.Scale(domain=list(shown), range=[_LOOKS[x][0] for x in shown])
-    dashes = alt.Scale(domain=list(shown), range=[_LOOKS[x][1] for x in shown])
-    return of(rows).mark_line(strokeCap="butt").encode(
+    colours, dashes = (
+        {"domain": [*shown], "range": [_LOOKS[x][at] for x in shown]} for at in (0, 1)
+    )
+    return layer(
+        rows,
+        {"type": "line", "strokeCap": "butt"},
         **_spot(height),
-        order="step:Q",
-        detail="line:N",
-        opacity=alt.Opacity("opacity:Q", scale=None, legend=None),
-        strokeWidth=alt.StrokeWidth("width:Q", scale=None, legend=None),
-        stroke=alt.Stroke("status:N", scale=colours, legend=legend, sort=None),
-        strokeDash=alt.StrokeDash("status:N", scale=dashes, legend=legend, sort=None),
-    )  # fmt: skip
+        order=field("step:Q"),
+        detail=field("line:N"),
+        opacity=literal("opacity:Q"),
+        strokeWidth=literal("width:Q"),
+        stroke=field("status:N", scale=colours, legend=_LEGEND, sort=None),
+        strokeDash=field("status:N", scale=dashes, legend=_LEGEND, sort=None),
+    )
 
 
-def _arrows(lines: Sequence[_Line], height: float) -> Any:  # noqa: ANN401
+def _arrows(lines: Sequence[_Line], height: float) -> Spec:
     """A triangle on each curve, past its middle, where neither names nor rings hide it."""
     rows = []
     for line in lines:
@@ -164,13 +164,15 @@ def _arrows(lines: Sequence[_Line], height: float) -> Any:  # noqa: ANN401
                 "opacity": line.opacity,
             }
         )
-    return of(rows).mark_point(shape="triangle-up", filled=True, strokeWidth=0).encode(
+    return layer(
+        rows,
+        {"type": "point", "shape": "triangle-up", "filled": True, "strokeWidth": 0},
         **_spot(height),
-        angle=alt.Angle("angle:Q", scale=None),
-        opacity=alt.Opacity("opacity:Q", scale=None, legend=None),
-        size=alt.Size("size:Q", scale=None, legend=None),
-        fill=alt.Fill("colour:N", scale=None, legend=None),
-    )  # fmt: skip
+        angle=field("angle:Q", scale=None),
+        opacity=literal("opacity:Q"),
+        size=literal("size:Q"),
+        fill=literal("colour:N"),
+    )
 
 
 def _sizes(nodes: Sequence[Node]) -> dict[str, float]:
@@ -181,16 +183,16 @@ def _sizes(nodes: Sequence[Node]) -> dict[str, float]:
 
 def _rings(
     nodes: Sequence[Node], places: dict[str, Point], sizes: dict[str, float], height: float
-) -> Any:  # noqa: ANN401
+) -> Spec:
     rows = [{"x": places[x.qmgr][0], "y": places[x.qmgr][1], "size": sizes[x.qmgr]} for x in nodes]
-    return of(rows).mark_point(
-        shape="circle", filled=False, fill=CARD, stroke=INK, strokeWidth=2, opacity=1
-    ).encode(**_spot(height), size=alt.Size("size:Q", scale=None, legend=None))  # fmt: skip
+    ring = {"type": "point", "shape": "circle", "filled": False, "fill": CARD, "opacity": 1}
+    mark = {**ring, "stroke": INK, "strokeWidth": 2}
+    return layer(rows, mark, **_spot(height), size=literal("size:Q"))
 
 
 def _names(
     nodes: Sequence[Node], places: dict[str, Point], sizes: dict[str, float], height: float
-) -> list[Any]:
+) -> list[Spec]:
     """Names below the rings, on a background that keeps them readable over channels."""
     words = told_apart([x.qmgr for x in nodes], _NAME)
     rows = [
@@ -201,11 +203,9 @@ def _names(
         }
         for node, word in zip(nodes, words, strict=True)
     ]
-    text = of(rows).encode(**_spot(height), text="name:N")
-    halo = text.mark_text(
-        baseline="top", fill=CARD, stroke=CARD, strokeWidth=4, strokeJoin="round", fontWeight=600
-    )
-    return [halo, text.mark_text(baseline="top", fill=INK, fontWeight=600)]
+    name = {"type": "text", "baseline": "top", "fill": INK, "fontWeight": 600}
+    halo = {**name, "fill": CARD, "stroke": CARD, "strokeWidth": 4, "strokeJoin": "round"}
+    return [layer(rows, mark, **_spot(height), text=field("name:N")) for mark in (halo, name)]
 
 
 def _label(found: ClusterMap, edges: Sequence[Edge]) -> str:

@@ -2,12 +2,10 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
-
-import altair as alt
+from typing import Final
 
 from clwl_spark.present.report.data import Head, SnapshotUse, Timeline
-from clwl_spark.present.report.drawing import CARD, FAINT, INK, SERIES, of, svg_of
+from clwl_spark.present.report.drawing import CARD, FAINT, INK, SERIES, Spec, field, layer, svg_of
 from clwl_spark.present.report.figure import Figure, headings
 from clwl_spark.present.report.words import (
     count,
@@ -49,7 +47,7 @@ def flows(head: Head, timeline: Timeline) -> Figure:
         "flows",
         f"Messages per destination, in steps of {lasting(timeline.width)}",
         _label(series, starts, marks, timeline.width),
-        svg_of(_chart(series, starts, marks, timeline.width)) if starts else "",
+        _chart(series, starts, marks, timeline.width) if starts else "",
         headings("From, UTC", *(x.word for x in series), numbers=len(series)),
         rows,
         _notes(marks),
@@ -82,8 +80,8 @@ def _marks(used: Sequence[SnapshotUse], starts: Sequence[int], width: int) -> li
 
 def _chart(
     series: Sequence[_Series], starts: Sequence[int], marks: Sequence[SnapshotUse], width: int
-) -> Any:  # noqa: ANN401  (altair's charts have no common type)
-    """The bars, and a labelled rule per snapshot."""
+) -> str:
+    """The bars, and a labelled rule per snapshot, as SVG."""
     rows = []
     for at in starts:
         below = 0
@@ -92,31 +90,34 @@ def _chart(
             place = {"from": at / 1000, "to": (at + width) / 1000, "below": below}
             below += height
             rows.append({**place, "above": below, "destination": one.word})
-    axis = alt.Axis(format=_format(width), title="UTC", grid=False, labelOverlap=True, tickCount=8)
-    utc = alt.Scale(type="utc", nice=False)
-    colours = alt.Scale(domain=[x.word for x in series], range=[x.colour for x in series])
-    legend = alt.Legend(title=None, orient="top", columns=4, symbolType="square")
-    bars = of(rows).mark_rect(stroke=CARD, strokeWidth=0.5).encode(
-        x=alt.X("from:T", scale=utc, axis=axis),
-        x2="to:T",
-        y=alt.Y("below:Q", title="messages", axis=alt.Axis(tickCount=5, format=",d")),
-        y2="above:Q",
-        color=alt.Color("destination:N", scale=colours, legend=legend, sort=None),
-    )  # fmt: skip
-    layers = [bars, *(_rule(mark, at) for at, mark in enumerate(marks[:MOST_MARKS]))]
-    return alt.layer(*layers).properties(width=620, height=_HEIGHT)
+    axis = {"title": "UTC", "grid": False, "labelOverlap": True, "tickCount": 8}
+    colours = {"domain": [x.word for x in series], "range": [x.colour for x in series]}
+    legend = {"title": None, "orient": "top", "columns": 4, "symbolType": "square"}
+    bars = layer(
+        rows,
+        {"type": "rect", "stroke": CARD, "strokeWidth": 0.5},
+        x=field(
+            "from:T", scale={"type": "utc", "nice": False}, axis=axis | {"format": _format(width)}
+        ),
+        x2={"field": "to"},
+        y=field("below:Q", title="messages", axis={"tickCount": 5, "format": ",d"}),
+        y2={"field": "above"},
+        color=field("destination:N", scale=colours, legend=legend, sort=None),
+    )
+    rules = (_rule(mark, at) for at, mark in enumerate(marks[:MOST_MARKS]))
+    return svg_of([bars, *rules], 620, _HEIGHT)
 
 
-def _rule(mark: SnapshotUse, at: int) -> Any:  # noqa: ANN401
+def _rule(mark: SnapshotUse, at: int) -> Spec:
     """A vertical line where a snapshot came into force, its name above; names go up in steps."""
     since = mark.valid_from or moment_at(0)
     rows = [{"at": since.timestamp() * 1000, "name": named(mark.snapshot_id, _MARK_NAME)}]
-    place = of(rows).encode(x=alt.X("at:T", scale=alt.Scale(type="utc")))
-    line = place.mark_rule(color=INK, strokeDash=[5, 3], strokeWidth=1.5)
-    name = place.mark_text(
-        align="left", baseline="top", dx=4, dy=2 + 15 * (at % 3), color=INK, fontWeight="bold"
-    ).encode(y=alt.value(0), text="name:N")
-    return line + name
+    x = field("at:T", scale={"type": "utc"})
+    line = {"type": "rule", "color": INK, "strokeDash": [5, 3], "strokeWidth": 1.5}
+    name = {"type": "text", "align": "left", "baseline": "top", "color": INK, "fontWeight": "bold"}
+    name_at = {**name, "dx": 4, "dy": 2 + 15 * (at % 3)}
+    label = layer(rows, name_at, x=x, y={"value": 0}, text=field("name:N"))
+    return {"layer": [layer(rows, line, x=x), label]}
 
 
 def _label(
