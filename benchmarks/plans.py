@@ -19,8 +19,8 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from stages import read_log
 
-from clwl_spark.cli.route import route_options
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import route
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.local import spark_session

@@ -14,8 +14,8 @@ from deltalake import write_deltalake
 from simple_case import table
 
 from clwl_spark import tables as schemas
-from clwl_spark.cli.route import route_options
 from clwl_spark.delta.lake import Lake
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import RouteOptions, follow, route
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.embedded import embedded_session

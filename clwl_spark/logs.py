@@ -7,11 +7,16 @@ import logging
 import sys
 from collections.abc import Callable
 from enum import StrEnum
+from typing import Final
 
 import structlog
+from pyspark.logger import PySparkLogger
 from structlog.typing import EventDict, Processor
 
 from clwl_spark.storage.secrets import without_secrets
+
+_SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
+"""They print an error that is raised as well, so it would be told twice."""
 
 OnProgress = Callable[[str, int, int], None]
 """Is told (stage, done, of) as work goes on."""
@@ -35,6 +40,18 @@ class Loudness(StrEnum):
     QUIET = "quiet"
     NORMAL = "normal"
     VERBOSE = "verbose"
+
+
+def start_logs(command: str, form: str, *, quiet: bool, verbose: bool = False) -> None:
+    """Set up the log lines of a command, the package's and PySpark's; `form` is a `LogFormat`."""
+    loudness = Loudness.NORMAL
+    if quiet or verbose:
+        loudness = Loudness.QUIET if quiet else Loudness.VERBOSE
+    configure_logs(LogFormat(form), loudness)
+    for logger in _SPARKS_LOGGERS:
+        PySparkLogger.getLogger(logger).setLevel("ERROR" if verbose else "CRITICAL")
+    structlog.contextvars.clear_contextvars()
+    structlog.contextvars.bind_contextvars(command=command)
 
 
 def configure_logs(form: LogFormat, loudness: Loudness) -> None:

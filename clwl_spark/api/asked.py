@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
-from clwl_spark.cli.moments import Moment
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.studies.moments import Moment
 
 
 class RuleOptions(TypedDict, total=False):

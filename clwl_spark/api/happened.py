@@ -10,29 +10,28 @@ import pandas as pd
 from clwl_spark.api.asked import ConformOptions, LoadOptions, WhereOptions, check_names
 from clwl_spark.api.rules import Rules
 from clwl_spark.api.shown import frame_of
-from clwl_spark.cli.incident import question_of
-from clwl_spark.cli.load import bounds_of, timeline_of, zone_named
-from clwl_spark.cli.moments import Moment, micros_if
-from clwl_spark.cli.shared_options import path_of
-from clwl_spark.cli.where import wanted_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import tell_nobody
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.storage.places import path_of
 from clwl_spark.studies.conform import match
 from clwl_spark.studies.conform.find import LOOKED_INTO, conform
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.studies.explain.request import check_words
-from clwl_spark.studies.incident.find import incident
+from clwl_spark.studies.incident.find import incident, question_of
 from clwl_spark.studies.incident.model import Bound, Incident, Waiting, Way
 from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.studies.load import load_file
 from clwl_spark.studies.load.cells import Reading
+from clwl_spark.studies.load.options import bounds_of, timeline_of, zone_named
 from clwl_spark.studies.load.run import load
 from clwl_spark.studies.load.summary import LoadSummary
 from clwl_spark.studies.load.timeline import begin_timeline
+from clwl_spark.studies.moments import Moment, micros_if
 from clwl_spark.studies.separation.separation import SeparationQuestion, separation_of
 from clwl_spark.studies.where.find import where_is
+from clwl_spark.studies.where.wanted import wanted_of
 from clwl_spark.tables import columns as c
 
 _HOP: Final = (

@@ -11,7 +11,6 @@ from pyspark.sql import functions as F
 from clwl_spark.api.answers import ROUTE
 from clwl_spark.api.asked import check_texts
 from clwl_spark.api.shown import frame_of
-from clwl_spark.cli.commands.what_if import Swept
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.planning.plans import Ladder
@@ -25,6 +24,7 @@ from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_from, t
 from clwl_spark.studies.sweep.outages import Part
 from clwl_spark.studies.sweep.survival import Survival, copies_of, survivals
 from clwl_spark.studies.sweep.sweep import base_of
+from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.tables import columns as c
 
 EXPECTED: Final = "expected"

@@ -8,7 +8,8 @@ from pyspark.sql import SparkSession
 from clwl_spark.api.open_lake import OpenLake
 from clwl_spark.api.rules import Rules
 from clwl_spark.api.sessions import opened
-from clwl_spark.cli.options import Common
+from clwl_spark.errors import UsageError
+from clwl_spark.settings import read_settings
 
 
 def lake(
@@ -39,16 +40,14 @@ def lake(
         MissingLakeError: the folder is not there; where a session runs, questions tell that.
         SetupError: Java or the Delta JARs are missing.
     """
-    common = Common(
-        lake=str(place) if place else None,
-        catalog=catalog or None,
-        config=Path(config) if config is not None else None,
-        assignments=[
-            f"{name}={list(value) if isinstance(value, tuple) else value}"
-            for name, value in (settings or {}).items()
-            if value is not None
-        ],
-        quiet=True,
-    )
-    tables, found, ending = opened(common, spark)
+    if place and catalog:
+        raise UsageError(f"{place} and {catalog} are two lakes: leave one out")
+    assignments = [
+        f"{name}={list(value) if isinstance(value, tuple) else value}"
+        for name, value in (settings or {}).items()
+        if value is not None
+    ]
+    where = {"lake": str(place) if place else None, "catalog": catalog or None}
+    found = read_settings(None if config is None else Path(config), assignments, where)
+    tables, ending = opened(found, spark)
     return OpenLake(tables, found, ending, Rules(tables, found))

@@ -9,16 +9,16 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.api.rules import Rules, known_algorithm
 from clwl_spark.api.shown import frame_of
-from clwl_spark.cli.report import write_report
-from clwl_spark.cli.shared_options import path_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.running import ask, prepared
 from clwl_spark.present.questions.texts import Question
+from clwl_spark.present.report.writing import write_report
 from clwl_spark.routing.hops.journeys import check_hops, follow_messages
 from clwl_spark.routing.run import RunSummary, route
 from clwl_spark.snapshots.catalog import list_snapshots
 from clwl_spark.snapshots.inspection import WRITABLE
+from clwl_spark.storage.places import path_of
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS, TABLES
 
 _SNAPSHOT: Final = (

@@ -28,7 +28,6 @@ from clwl_spark.api.happened import (
 from clwl_spark.api.routed import answer_of, report_of, routed, snapshots_of, table_of
 from clwl_spark.api.rules import Rules
 from clwl_spark.api.sessions import ended
-from clwl_spark.cli.moments import Moment, span_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.present.questions.parameters import with_parameters
 from clwl_spark.present.questions.texts import question_named
@@ -39,6 +38,7 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.studies.load.summary import LoadSummary
+from clwl_spark.studies.moments import Moment, span_of
 
 
 @dataclass(slots=True, repr=False)

@@ -3,12 +3,12 @@
 from dataclasses import dataclass, field, replace
 
 from clwl_spark.algorithm.semantics import Semantics
-from clwl_spark.cli.route import route_options
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import States, states_of
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import RouteOptions
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, refuse_module

@@ -7,45 +7,42 @@ from typing import Final
 import structlog
 from pyspark.sql import SparkSession
 
-from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import ROUTED, lake_of, reads_little, screen_of, settings_of
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.sessions import choose_engine, session_for
+from clwl_spark.delta.sessions import choose_engine, lake_of, reads_little, session_for
 from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.logs import start_logs
 from clwl_spark.routing.engines.fitness import waiting_messages
 from clwl_spark.settings import Settings
 from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.storage import access
 from clwl_spark.storage.places import is_uri
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import ROUTED, SNAPSHOTS
 
 _STARTED: Final[list[ExitStack]] = []
 """Sessions started here. They live on when a lake is forgotten, since another may use them."""
 
 
-def opened(common: Common, spark: SparkSession | None = None) -> tuple[Lake, Settings, ExitStack]:
-    """The lake that the options name, with the session given, or running, or started for it.
+def opened(settings: Settings, spark: SparkSession | None = None) -> tuple[Lake, ExitStack]:
+    """The lake that the settings name, with the session given, or running, or started for it.
 
     Returns:
-        The lake, its settings, and what `ended` ends: the session if it was started here.
+        The lake, and what `ended` ends: the session if it was started here.
 
     Raises:
-        UsageError: nobody says where the lake is, or two places are named.
-        SettingsError: a setting cannot be used.
+        UsageError: nobody says where the lake is.
         MissingLakeError: the folder is not there; told before Spark starts.
         SetupError: Java or the Delta JARs are missing.
     """
-    if common.lake and common.catalog:
-        raise UsageError(f"{common.lake} and {common.catalog} are two lakes: leave one out")
-    settings = settings_of(common)
+    access.use(settings.storage)
     if not settings.lake and not settings.catalog:
         raise UsageError('where is the lake? say lake("DIR"), or lake(catalog="CATALOG.SCHEMA")')
     if not structlog.is_configured():
-        screen_of(common, settings, "api")
+        start_logs("api", settings.log, quiet=True)
     ending = ExitStack()
     session = spark or SparkSession.getActiveSession()
     if session is None:
         session = _started(settings, ending)
-    return lake_of(session, settings), settings, ending
+    return lake_of(session, settings), ending
 
 
 def ended(ending: ExitStack) -> None:

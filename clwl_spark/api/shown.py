@@ -12,8 +12,7 @@ from typing import Any, Final
 import pandas as pd
 from rich.console import Console, RenderableType
 
-from clwl_spark.cli.screen import PIPED_WIDTH
-from clwl_spark.present.printable import Printable
+from clwl_spark.present.printable import PIPED_WIDTH, Printable
 
 _STYLE: Final = """
 .clwl { color: inherit; margin: .25rem 0 .75rem; }

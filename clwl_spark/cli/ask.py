@@ -9,12 +9,10 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.commands.ask import AskWords
-from clwl_spark.cli.moments import span_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work, screen_of, settings_of
-from clwl_spark.cli.written import write_whole
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.page import page
@@ -41,7 +39,9 @@ from clwl_spark.present.questions.texts import (
     question_named,
     tables_of,
 )
+from clwl_spark.present.written import write_whole
 from clwl_spark.spark.named import NamedFrames
+from clwl_spark.studies.moments import span_of
 from clwl_spark.tables import OUTCOMES
 
 

@@ -7,18 +7,18 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.commands.conform import ConformWords
-from clwl_spark.cli.moments import micros_if
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work
-from clwl_spark.cli.written import write_whole
 from clwl_spark.present.conformity import page
 from clwl_spark.present.report.words import percent
+from clwl_spark.present.written import write_whole
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import Wanted
 from clwl_spark.studies.conform.model import Conformity, Disagreement
 from clwl_spark.studies.conform.wording import end, narrowed, summary
+from clwl_spark.studies.moments import micros_if
 from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 

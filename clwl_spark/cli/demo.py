@@ -15,13 +15,14 @@ from clwl_spark.cli.commands.demo import DemoWords
 from clwl_spark.cli.ingest import ingest_table, tell_rejects
 from clwl_spark.cli.night import NIGHT, SCRIPT, change_for_tonight
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.report import write_report
-from clwl_spark.cli.route import route_options, summary_table
+from clwl_spark.cli.route import summary_table
 from clwl_spark.cli.samples import sample_messages, samples_folder
 from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
+from clwl_spark.present.report.writing import write_report
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import route
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.spark.frames import frame_from_rows

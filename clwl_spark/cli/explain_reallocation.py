@@ -11,8 +11,9 @@ from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.explain_reallocation import ExplainReallocationWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Footprint, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.studies.reallocate.explain import explain_message, message_id_of
+from clwl_spark.tables import ROUTED
 
 
 def run(common: Common, options: ExplainReallocationWords) -> int:

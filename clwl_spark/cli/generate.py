@@ -10,8 +10,9 @@ from rich.table import Table
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.generate import GenerateWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import FEW_ROWS, Footprint, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.sessions import FEW_ROWS
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.settings import duration, moment
 from clwl_spark.snapshots.write import write_topology

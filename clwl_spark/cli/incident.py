@@ -1,24 +1,20 @@
 """`clwl incident`: what moved an object's messages since a moment, what waits, what to do."""
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
 from typing import Any, Final
 
 from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.commands.incident import IncidentWords
-from clwl_spark.cli.moments import Moment, micros_before, micros_if
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import TOPOLOGY_TABLES, Footprint, at_work
-from clwl_spark.delta.lake import Lake
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.mq.vocabulary import Via, reason_text
-from clwl_spark.studies.incident.find import Question, incident
+from clwl_spark.studies.incident.find import incident, question_of
 from clwl_spark.studies.incident.model import Incident, Put, Way
-from clwl_spark.studies.incident.seen import WhichPuts, last_put
-from clwl_spark.tables import OUTCOMES, SNAPSHOTS
-from clwl_spark.tables.moments import micros
+from clwl_spark.studies.incident.seen import WhichPuts
+from clwl_spark.tables import OUTCOMES, SNAPSHOTS, TOPOLOGY_TABLES
 
 
 def run(common: Common, options: IncidentWords) -> int:
@@ -33,18 +29,6 @@ def run(common: Common, options: IncidentWords) -> int:
         work.screen.document(found.to_json())
         work.screen.show(*_parts(found, options.limit))
     return 0
-
-
-def question_of(lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None) -> Question:
-    """What is asked; a time of day is the last one before `until` or the object's last message.
-
-    Raises:
-        UsageError: a moment that is none.
-    """
-    end = micros_if("--until", until)
-    last = last_put(lake, puts) if end is None else end
-    begin = micros_before("--since", since, micros(datetime.now(UTC)) if last is None else last)
-    return Question(puts, begin, end)
 
 
 def _parts(found: Incident, limit: int) -> list[RenderableType]:

@@ -7,13 +7,13 @@ import structlog
 from rich.table import Table
 
 from clwl_spark.cli.commands.ingest import IngestWords
-from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.reading import may_be_large
+from clwl_spark.studies.moments import moment_of
 
 _CHANGES: Final = ("added", "removed", "changed")
 

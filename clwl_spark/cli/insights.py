@@ -9,7 +9,7 @@ from clwl_spark.algorithm.ladder import BY_NUMBER
 from clwl_spark.cli.commands.insights import InsightsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import WITH_MESSAGES, Footprint, Work, asked_snapshot, at_work
+from clwl_spark.cli.work import Footprint, Work, asked_snapshot, at_work
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via, reason_text
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.materialize import checkpoint
@@ -18,7 +18,7 @@ from clwl_spark.studies.insights import Insights, insights
 from clwl_spark.studies.own_views import own_views
 from clwl_spark.studies.release_balancing import SENDERS
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, traffic_of_lake
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import SNAPSHOTS, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 
 _QUEUE: Final = ObjectType.QUEUE.value

@@ -2,26 +2,23 @@
 
 from collections.abc import Mapping
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from rich.table import Table
 
 from clwl_spark.cli.commands.load import LoadWords
-from clwl_spark.cli.moments import Moment, moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.settings import duration
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.reading import may_be_large
-from clwl_spark.studies.load.bounds import Bounds
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.load_file import LoadOptions
 from clwl_spark.studies.load.mapping import read_maps, save_map
+from clwl_spark.studies.load.options import bounds_of, timeline_of, zone_named
 from clwl_spark.studies.load.run import load
 from clwl_spark.studies.load.summary import LoadSummary
-from clwl_spark.studies.load.timeline import TimelineOptions, TimelineSummary, begin_timeline
+from clwl_spark.studies.load.timeline import TimelineSummary, begin_timeline
 from clwl_spark.studies.load.traced_files import TraceNotes
 from clwl_spark.studies.load.writing import WRITTEN
 from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
@@ -65,45 +62,6 @@ def _footprint(options: LoadWords) -> Footprint:
         is_much=options.synthesize or may_be_large(options.paths),
         scans_messages=True,
     )
-
-
-def bounds_of(since: Moment | None, until: Moment | None) -> Bounds:
-    """The moments between which rows are loaded.
-
-    Raises:
-        UsageError: a moment that is none; nothing can be between the two.
-    """
-    bounds = Bounds(
-        None if since is None else moment_of("--since", since),
-        None if until is None else moment_of("--until", until),
-    )
-    if bounds.since is not None and bounds.until is not None and bounds.until <= bounds.since:
-        raise UsageError("--until is not after --since: give a later moment")
-    return bounds
-
-
-def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
-    """How events become snapshots; None = they become none.
-
-    Raises:
-        UsageError: the step is no duration of whole seconds.
-    """
-    seconds = duration(step).total_seconds()
-    if seconds < 1 or seconds != int(seconds):
-        raise UsageError(f"--step {step}: give whole seconds, as 1s, 1m or 1h")
-    return None if base is None else TimelineOptions(base, int(seconds))
-
-
-def zone_named(name: str | None) -> ZoneInfo | None:
-    """The time zone of a name."""
-    if name is None:
-        return None
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
-        raise UsageError(
-            f"--time-zone {name}: no such zone; give UTC, or one like Europe/Paris"
-        ) from error
 
 
 def _tell(summary: LoadSummary) -> None:

@@ -12,7 +12,7 @@ from typing import Annotated, Any, get_type_hints
 
 import typer
 
-from clwl_spark.cli.shared_options import path_of
+from clwl_spark.storage.places import path_of
 
 _PLACE = "Where the tables are"
 _OUTPUT = "Output"

@@ -5,14 +5,15 @@ from rich.table import Table
 
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.reallocate import ReallocateWords
-from clwl_spark.cli.moments import micros_if, micros_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Footprint, at_work
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
+from clwl_spark.studies.moments import micros_if, micros_of
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_told, read_events
 from clwl_spark.studies.reallocate.run import WRITTEN, ReallocationSummary, reallocate
+from clwl_spark.tables import ROUTED
 from clwl_spark.tables.moments import moment_at, moment_text
 
 _SHOWN = 20

@@ -20,8 +20,8 @@ from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.hops.journeys import check_hops, follow_messages, hop_figures
 from clwl_spark.routing.ledger.own_opens import own_opens_told
 from clwl_spark.routing.ledger.run_record import RunSummary
-from clwl_spark.routing.run import BESIDE_OUTCOMES, RouteOptions, follow, route
-from clwl_spark.settings import Settings
+from clwl_spark.routing.options import route_options
+from clwl_spark.routing.run import BESIDE_OUTCOMES, follow, route
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA
 from clwl_spark.spark.signals import on_stop
@@ -71,21 +71,6 @@ def _suiting(common: Common, options: RouteWords) -> Mapping[str, str]:
     if unfit_here(messages, outcomes) or count_waiting(messages, runs) > _ROWS_TO_COMPILE_FOR:
         return {}
     return ROWS_BEYOND_JAVA
-
-
-def route_options(settings: Settings) -> RouteOptions:
-    """The settings that routing takes."""
-    return RouteOptions(
-        wanted=settings.wanted,
-        binding_ttl=settings.binding_ttl,
-        duplicates=v.Duplicates(settings.duplicates),
-        operator=settings.stateful_operator,
-        exit_function=settings.exit,
-        message_exit=settings.message_exit,
-        worker_memory_mib=settings.worker_memory_mib,
-        state_partitions=settings.state_partitions,
-        engine=settings.engine,
-    )
 
 
 def summary_table(summary: RunSummary) -> Table:

@@ -14,9 +14,8 @@ from rich.console import Console, RenderableType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
 
 from clwl_spark.logs import OnProgress
-from clwl_spark.present.printable import Printable, printable
+from clwl_spark.present.printable import PIPED_WIDTH, Printable, printable
 
-PIPED_WIDTH: Final = 160
 _TAB: Final = "\t"
 _CONTROLS: Final = re.compile("[\x7f-\x9f]")
 """Those that `json` leaves as they are; U+009B begins a command like ESC [."""

@@ -1,14 +1,11 @@
 """Options that several commands have, as the types of their records' fields."""
 
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
 
-from clwl_spark.errors import UsageError
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.storage.places import is_uri
 
 Snapshot = Annotated[
     str | None, typer.Option("--snapshot", metavar="ID", help="Default: the last valid snapshot.")
@@ -54,22 +51,6 @@ def not_blank(value: str | None) -> str | None:
     if value is not None and not value.strip():
         raise typer.BadParameter("it is blank: give a name")
     return value
-
-
-def path_of(word: str | Path) -> Path:
-    """A path of this machine; an empty text would be the current folder, a URI one called `s3:`.
-
-    Raises:
-        UsageError: it is empty, as a shell's variable that is not set, or a URI.
-    """
-    if word == "":
-        raise UsageError("an empty text names no file: give a path, or . for the current folder")
-    if is_uri(str(word)):
-        raise UsageError(
-            f"{str(word).partition(':')[0]}://… is a URI, but files that are no tables of the lake "
-            "are read and written on this machine: give a path, and copy them yourself"
-        )
-    return Path(word)
 
 
 PutQmgr = Annotated[

@@ -9,14 +9,7 @@ from rich.console import RenderableType
 from clwl_spark.cli.commands.shares import SharesWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import (
-    TOPOLOGY_TABLES,
-    WITH_MESSAGES,
-    Footprint,
-    Work,
-    asked_snapshot,
-    at_work,
-)
+from clwl_spark.cli.work import Footprint, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.planning.plans import Ladder
@@ -28,7 +21,7 @@ from clwl_spark.studies.shares.balance import Balance, alike, balance
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_of_lake
 from clwl_spark.studies.sweep.sweep import base_of
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import SNAPSHOTS, TOPOLOGY_TABLES, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 
 _SHOWN: Final = 40

@@ -9,12 +9,12 @@ from rich.text import Text
 
 from clwl_spark.cli.commands.state import StateAction, StateWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.routing.state.memory_file import Moved, export_memory, import_memory
 from clwl_spark.routing.state.remembered import Remembered, list_memories

@@ -12,8 +12,8 @@ from clwl_spark.cli.commands.validate import ValidateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Footprint, Work, at_work
-from clwl_spark.cli.written import write_whole
 from clwl_spark.errors import UsageError
+from clwl_spark.present.written import write_whole
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,

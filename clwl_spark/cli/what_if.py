@@ -6,23 +6,15 @@ from typing import Any, Final
 from rich.console import RenderableType
 
 from clwl_spark.cli.advise import needed
-from clwl_spark.cli.commands.what_if import Swept, WhatIfWords
+from clwl_spark.cli.commands.what_if import WhatIfWords
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.route import route_options
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import (
-    ROUTED,
-    TOPOLOGY_TABLES,
-    WITH_MESSAGES,
-    Footprint,
-    Work,
-    asked_snapshot,
-    at_work,
-)
+from clwl_spark.cli.work import Footprint, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.engines.batch import of_lake
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
+from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
@@ -36,12 +28,13 @@ from clwl_spark.studies.sweep.survival import (
     waiting_already,
 )
 from clwl_spark.studies.sweep.sweep import base_of
+from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.studies.what_if.changed import Sides, changed_by_words, changed_to
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE
 from clwl_spark.studies.what_if.new_hosts import MOST_HOSTS
 from clwl_spark.studies.what_if.run import WhatIf, what_if
 from clwl_spark.studies.what_if.words import understood
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import ROUTED, SNAPSHOTS, TOPOLOGY_TABLES, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 
 _PARTS: Final = {

@@ -1,7 +1,6 @@
 """`clwl where`: how far a message has come, and why that is thought."""
 
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from typing import Any
 
 from rich.console import Group, RenderableType
@@ -9,15 +8,13 @@ from rich.text import Text
 
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.where import WhereWords
-from clwl_spark.cli.moments import Moment, micros_if, micros_of
 from clwl_spark.cli.options import Common
-from clwl_spark.cli.work import ROUTED, Footprint, at_work
-from clwl_spark.errors import UsageError
+from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
-from clwl_spark.studies.reallocate.events import check_backlog
-from clwl_spark.studies.where.find import Wanted, wanted_message, where_is
-from clwl_spark.tables.moments import micros
+from clwl_spark.studies.where.find import where_is
+from clwl_spark.studies.where.wanted import wanted_of
+from clwl_spark.tables import ROUTED
 
 
 def run(common: Common, options: WhereWords) -> int:
@@ -28,27 +25,6 @@ def run(common: Common, options: WhereWords) -> int:
         work.screen.document(found)
         work.screen.show(*(_message(x) for x in found))
     return 0
-
-
-def wanted_of(
-    message: str,
-    qmgr: str | None,
-    at: Moment | None,
-    since: Moment | None,
-    backlog: int | None,
-) -> Wanted:
-    """What is asked for.
-
-    Raises:
-        UsageError: no message is named, a moment is none, or both `since` and `backlog` are given.
-    """
-    if since is not None and backlog is not None:
-        raise UsageError("--since and --backlog exclude each other: give one of them")
-    check_backlog(backlog)
-    asked = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
-    found = wanted_message(message, asked, qmgr)
-    begin = micros_if("--since", since)
-    return Wanted(asked, found.message_id, found.qmgr, found.put_seq, begin, backlog)
 
 
 def _message(found: Mapping[str, Any]) -> RenderableType:

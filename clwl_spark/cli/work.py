@@ -9,14 +9,12 @@ from pathlib import Path
 from typing import Final, Protocol
 
 import structlog
-from pyspark.logger import PySparkLogger
 from pyspark.sql import SparkSession
 from rich.text import Text
 
 from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.cli.failures import refusals_named
 from clwl_spark.cli.lineage import lineage_of
-from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import Screen
 from clwl_spark.delta.catalogs import require_schema
@@ -26,50 +24,41 @@ from clwl_spark.delta.sessions import (
     EngineChoice,
     choose_engine,
     is_given,
+    lake_of,
+    reads_little,
     rows_in,
     session_for,
 )
 from clwl_spark.errors import MissingLakeError, UsageError
-from clwl_spark.logs import LogFormat, Loudness, configure_logs
+from clwl_spark.logs import start_logs
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.fitness import Waiting, waiting_messages
 from clwl_spark.routing.engines.workers import start_soon
 from clwl_spark.routing.ledger.runs import newest_run
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.settings import SERVERLESS, Settings, read_settings
+from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.semantics import semantics_in, semantics_of
 from clwl_spark.spark.commanded import commanded
 from clwl_spark.spark.embedded import without_panic_texts
-from clwl_spark.spark.limits import limit
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage import access, places
+from clwl_spark.studies.moments import moment_of
 from clwl_spark.tables import (
     INGEST_REJECTS,
     MESSAGES,
     OUTCOMES,
+    ROUTED,
     RUNS,
     SNAPSHOT_CONTENT,
     SNAPSHOTS,
-    TOPOLOGY,
+    TOPOLOGY_TABLES,
 )
 
-_SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
-"""They print an error that is raised as well, so it would be told twice."""
-
-FEW_ROWS: Final = 100_000
-"""Up to so many, a session of Spark is started for small work."""
 _SOON_SUMMED: Final = 20_000_000
 """Up to so many rows, questions about outcomes go without Java's second compiler."""
-_ROWS: Final = "rows"
-"""Beside checkpoints: where a session of serverless compute keeps rows."""
 _OF_SNAPSHOTS: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
-
-TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
-WITH_MESSAGES: Final = (*TOPOLOGY_TABLES, MESSAGES.name)
-ROUTED: Final = (*WITH_MESSAGES, OUTCOMES.name)
-"""Tables whose size says how much work there is."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,11 +257,6 @@ def _sums_up_outcomes(choice: EngineChoice, needs: str | None, uses: Footprint) 
     return is_question and choice.rows is not None and choice.rows <= _SOON_SUMMED
 
 
-def reads_little(choice: EngineChoice) -> bool:
-    """Whether few rows are read; not where nobody knows."""
-    return choice.rows is not None and choice.rows <= FEW_ROWS
-
-
 def settings_of(common: Common, options: Mapping[str, str | None] | None = None) -> Settings:
     """The settings: defaults, `--config`, `--set`, then the options.
 
@@ -294,31 +278,8 @@ def settings_of(common: Common, options: Mapping[str, str | None] | None = None)
 
 def screen_of(common: Common, settings: Settings, command: str) -> Screen:
     """The screen of a run, with log lines set up."""
-    loudness = Loudness.NORMAL
-    if common.quiet or common.verbose:
-        loudness = Loudness.QUIET if common.quiet else Loudness.VERBOSE
-    configure_logs(LogFormat(settings.log), loudness)
-    for logger in _SPARKS_LOGGERS:
-        PySparkLogger.getLogger(logger).setLevel("ERROR" if common.verbose else "CRITICAL")
-    structlog.contextvars.clear_contextvars()
-    structlog.contextvars.bind_contextvars(command=command)
+    start_logs(command, settings.log, quiet=common.quiet, verbose=common.verbose)
     return Screen(sys.stdout, as_json=common.as_json, quiet=common.quiet)
-
-
-def lake_of(spark: SparkSession, settings: Settings) -> Lake:
-    """The lake that the settings name."""
-    if settings.catalog:
-        lake = Lake(spark, settings.catalog, in_catalog=True, checkpoints=settings.checkpoints)
-    else:
-        lake = Lake(spark, absolute(settings.lake), checkpoints=absolute(settings.checkpoints))
-    is_limited = settings.profile == SERVERLESS and not lake.is_embedded
-    limit(spark, f"{lake.checkpoint_root}/{_ROWS}" if is_limited else "")
-    return lake
-
-
-def absolute(place: str) -> str:
-    """A relative folder in full, since Delta's SQL knows no others; anything else as it is."""
-    return places.absolute(place) if place else place
 
 
 def check_place(settings: Settings, needs: str | None = None) -> None:

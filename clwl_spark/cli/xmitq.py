@@ -7,13 +7,13 @@ from rich.table import Table
 
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.xmitq import XmitqWords
-from clwl_spark.cli.moments import moment_of
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
-from clwl_spark.cli.work import ROUTED, Footprint, Work, at_work
+from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.defined import UnknownQueueManagerError
+from clwl_spark.studies.moments import moment_of
 from clwl_spark.studies.reallocate.events import check_told
 from clwl_spark.studies.switch.associations import Association, associations
 from clwl_spark.studies.switch.beside import beside_told
@@ -21,6 +21,7 @@ from clwl_spark.studies.switch.playing import SwitchRequest
 from clwl_spark.studies.switch.simulate import WRITTEN, SwitchSummary, simulate
 from clwl_spark.studies.switch.steps import Pace
 from clwl_spark.studies.switch.telling import steps_told
+from clwl_spark.tables import ROUTED
 from clwl_spark.tables.moments import micros
 
 

@@ -12,6 +12,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.files import count_rows
+from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.opening import has_log
 from clwl_spark.delta.protocol import (
     files_elsewhere,
@@ -23,17 +24,20 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.delta.writes import takes_spark
 from clwl_spark.errors import EngineError
-from clwl_spark.settings import Settings
+from clwl_spark.settings import SERVERLESS, Settings
 from clwl_spark.spark.embedded import embedded_session, is_embedded, why_not_here
+from clwl_spark.spark.limits import limit
 from clwl_spark.storage.hadoop import spark_settings
-from clwl_spark.storage.places import is_store, is_uri, joined, name_of
+from clwl_spark.storage.places import absolute, is_store, is_uri, joined, name_of
 from clwl_spark.tables import TABLES
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
 """Set where spark-submit, or a Connect server, has prepared a session."""
-
-
 _EMBEDDED: Final = "embedded"
+FEW_ROWS: Final = 100_000
+"""Up to so many, a session of Spark is started for small work."""
+_ROWS: Final = "rows"
+"""Beside checkpoints: where a session of serverless compute keeps rows."""
 
 
 class Engine(StrEnum):
@@ -58,6 +62,11 @@ class EngineChoice:
     why: str = ""
     rows: int | None = None
     is_lacking: bool = False
+
+
+def reads_little(choice: EngineChoice) -> bool:
+    """Whether few rows are read; not where nobody knows."""
+    return choice.rows is not None and choice.rows <= FEW_ROWS
 
 
 def running_session() -> SparkSession | None:
@@ -175,6 +184,19 @@ def session_for(
     reached = spark_settings(settings.lake, is_prepared=is_given())
     with spark_session({**suited, **reached, **settings.spark}, app_name) as session:
         yield session
+
+
+def lake_of(spark: SparkSession, settings: Settings) -> Lake:
+    """The lake that the settings name."""
+    if settings.catalog:
+        lake = Lake(spark, settings.catalog, in_catalog=True, checkpoints=settings.checkpoints)
+    else:
+        # In full, since Delta's SQL knows no relative folders.
+        root, checkpoints = (x and absolute(x) for x in (settings.lake, settings.checkpoints))
+        lake = Lake(spark, root, checkpoints=checkpoints)
+    is_limited = settings.profile == SERVERLESS and not lake.is_embedded
+    limit(spark, f"{lake.checkpoint_root}/{_ROWS}" if is_limited else "")
+    return lake
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,8 @@ from typing import Final
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
+PIPED_WIDTH: Final = 160
+"""Of text that goes to no terminal."""
 _UNSHOWN: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
 """Controls, marks that turn the direction of writing, halves of characters, separators of lines."""
 

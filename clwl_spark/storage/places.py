@@ -5,6 +5,8 @@ import re
 from pathlib import Path, PurePosixPath
 from typing import Final
 
+from clwl_spark.errors import UsageError
+
 _URI: Final = re.compile(r"\w[\w+.-]+:/")
 _SCHEMES: Final = {
     "s3": "s3",
@@ -20,6 +22,22 @@ _PLAIN: Final = re.compile(r"[\w./=@+:-]*", re.ASCII)
 def is_uri(place: str) -> bool:
     """Whether a place is named by a URI; else it is a folder's path."""
     return _URI.match(place) is not None
+
+
+def path_of(word: str | Path) -> Path:
+    """A path of this machine; an empty text would be the current folder, a URI one called `s3:`.
+
+    Raises:
+        UsageError: it is empty, as a shell's variable that is not set, or a URI.
+    """
+    if word == "":
+        raise UsageError("an empty text names no file: give a path, or . for the current folder")
+    if is_uri(str(word)):
+        raise UsageError(
+            f"{str(word).partition(':')[0]}://… is a URI, but files that are no tables of the lake "
+            "are read and written on this machine: give a path, and copy them yourself"
+        )
+    return Path(word)
 
 
 def store_kind(place: str) -> str:

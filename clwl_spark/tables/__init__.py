@@ -78,6 +78,7 @@ __all__ = [
     "REALLOCATION_CHOICES",
     "REALLOCATION_EVENTS",
     "REJECTED_MESSAGES",
+    "ROUTED",
     "ROUTER_MEMORY",
     "ROUTE_CANDIDATES",
     "ROUTE_PLANS",
@@ -95,7 +96,9 @@ __all__ = [
     "TOPIC_CONFLICTS",
     "TOPIC_COSTS",
     "TOPOLOGY",
+    "TOPOLOGY_TABLES",
     "VIEWS",
+    "WITH_MESSAGES",
     "XMITQ_LINKS",
     "Column",
     "Table",
@@ -114,6 +117,11 @@ ADMINISTRATION: Final = (QUEUE_STATUS, AUTHORITIES, MESSAGE_CHANNELS, ACTIONS)
 """Tables of a snapshot that routing has no use for: made where a text gives rows of them."""
 SNAPSHOT_CONTENT: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION)
 """The tables whose rows are a snapshot's content."""
+
+TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
+WITH_MESSAGES: Final = (*TOPOLOGY_TABLES, MESSAGES.name)
+ROUTED: Final = (*WITH_MESSAGES, OUTCOMES.name)
+"""Tables whose size says how much work there is."""
 
 TABLES: Final[dict[str, Table]] = {
     table.name: table

@@ -5,11 +5,12 @@ import pytest
 from deltalake import DeltaTable, TableFeatures, write_deltalake
 
 from clwl_spark.cli import main, work
-from clwl_spark.cli.work import ROUTED, TOPOLOGY_TABLES, Footprint, _suited
+from clwl_spark.cli.work import Footprint, _suited
 from clwl_spark.delta import sessions
 from clwl_spark.delta.sessions import Engine, EngineChoice
 from clwl_spark.errors import UsageError
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 
 CASES = {
     "few rows": (100, "snapshots", ROUTED, SMALL_WORK),

@@ -23,12 +23,8 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.studies.reallocate.explain import explain_message
-from clwl_spark.studies.where.find import (
-    UnknownMessageError,
-    Wanted,
-    wanted_message,
-    where_is,
-)
+from clwl_spark.studies.where.find import UnknownMessageError, where_is
+from clwl_spark.studies.where.wanted import Wanted, wanted_message
 from clwl_spark.studies.where.wording import Place, State, summary
 from clwl_spark.tables import REALLOCATIONS, TABLES
 from clwl_spark.tables.moments import micros

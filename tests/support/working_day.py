@@ -19,8 +19,7 @@ from connect.in_turn import answer
 from connect.sides import comparable, rows, tables
 from deltalake import write_deltalake
 
-from clwl_spark.cli.work import lake_of
-from clwl_spark.delta.sessions import choose_engine, session_for
+from clwl_spark.delta.sessions import choose_engine, lake_of, session_for
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.local_settings import SMALL_WORK
 from clwl_spark.storage import access

@@ -1,7 +1,6 @@
 """`clwl what-if`: its options and help."""
 
 from dataclasses import dataclass, field
-from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 
@@ -9,15 +8,7 @@ import typer
 
 from clwl_spark.cli.options import Common, run_command
 from clwl_spark.cli.shared_options import At, Exit, Limit, Snapshot
-
-
-class Swept(StrEnum):
-    """What is taken away, one after the other."""
-
-    CHANNELS = "channels"
-    QUEUE_MANAGERS = "queue-managers"
-    CLUSTERS = "clusters"
-    ALL = "all"
+from clwl_spark.studies.sweep.swept import Swept
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ from clwl_spark.studies.incident.seen import (
     waiting,
 )
 from clwl_spark.studies.incident.wording import advice, not_a_candidate, remedy
+from clwl_spark.studies.moments import Moment, micros_before, micros_if
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import micros, moment_at, moment_text
 
@@ -57,6 +58,18 @@ class Question:
     puts: WhichPuts
     since: int
     until: int | None = None
+
+
+def question_of(lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None) -> Question:
+    """What is asked; a time of day is the last one before `until` or the object's last message.
+
+    Raises:
+        UsageError: a moment that is none.
+    """
+    end = micros_if("--until", until)
+    last = last_put(lake, puts) if end is None else end
+    begin = micros_before("--since", since, micros(datetime.now(UTC)) if last is None else last)
+    return Question(puts, begin, end)
 
 
 def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:

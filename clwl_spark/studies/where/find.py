@@ -6,18 +6,16 @@ for its channel, as for a re-allocation.
 Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
 """
 
-import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count, takewhile
 from typing import Any, Final
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
@@ -41,6 +39,7 @@ from clwl_spark.studies.where.later import (
     rows_in_order,
     set_aside_after,
 )
+from clwl_spark.studies.where.wanted import Wanted
 from clwl_spark.studies.where.wording import Move, Place, State, summary, way, words
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
@@ -51,69 +50,8 @@ from clwl_spark.tables.moments import moment_at, moment_text
 Document = dict[str, Any]
 _Row = dict[str, Any]
 _Key = tuple[str, int, bytes | None]
-_LAST_PUT_SEQ: Final = 2**63 - 1
 _CHOSE: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
 _PUT: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
-
-
-@dataclass(frozen=True, slots=True)
-class Wanted:
-    """Which message, and when.
-
-    Attributes:
-        at: the moment that is asked about, in microseconds.
-        message_id: MQMD.MsgId; None = `qmgr` and `put_seq` name it.
-        qmgr: the queue manager where it was put; None = any.
-        put_seq: its number there.
-        since: those put after it wait, in microseconds; None = the channel's status tells.
-        backlog: the last so many wait; None = the channel's status tells.
-    """
-
-    at: int
-    message_id: bytes | None = None
-    qmgr: str | None = None
-    put_seq: int | None = None
-    since: int | None = None
-    backlog: int | None = None
-
-    @property
-    def condition(self) -> Column:
-        """What a table's row of the message fulfils."""
-        tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
-        found = F.lit(True)
-        for name, value in tests.items():
-            if value is not None:
-                found = found & (F.col(name) == F.lit(value))
-        return found
-
-    def __str__(self) -> str:
-        """As a reader names it."""
-        if self.message_id is None:
-            return f"{self.qmgr}:{self.put_seq}"
-        return self.message_id.hex().upper() + (f" of {self.qmgr}" if self.qmgr else "")
-
-
-def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
-    """The message that a text names: `QM:PUT_SEQ`, or an identifier in hexadecimal.
-
-    Raises:
-        UsageError: it is neither, or names another queue manager than `qmgr`.
-    """
-    named = re.fullmatch(r"(.*):0*(\d{1,19})", text)
-    if named and int(named[2]) <= _LAST_PUT_SEQ:
-        if qmgr not in (None, named[1]):
-            raise UsageError(f"{text} is put on {named[1]}, not on {qmgr}: leave --qmgr out")
-        return Wanted(at, qmgr=named[1], put_seq=int(named[2]))
-    try:
-        message_id = bytes.fromhex(text)
-    except ValueError:
-        message_id = b""
-    if not message_id:
-        raise UsageError(
-            f"'{text}' names no message: give QM:PUT_SEQ, or its identifier in hexadecimal, 48 "
-            "digits as MQ shows it"
-        )
-    return Wanted(at, message_id=message_id, qmgr=qmgr)
 
 
 def where_is(lake: Lake, wanted: Wanted, edition: Edition) -> list[Document]:

@@ -1,0 +1,39 @@
+"""The report's page, written into a folder."""
+
+from pathlib import Path
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import UsageError
+from clwl_spark.present.report.data import ReportData
+from clwl_spark.present.report.page import page
+from clwl_spark.present.report.reading import read_report
+from clwl_spark.present.report.surprises import Surprise, surprises
+from clwl_spark.present.written import write_whole
+from clwl_spark.routing.engines.batch import RouteOptions
+
+
+def write_report(
+    lake: Lake, out: Path, how: RouteOptions
+) -> tuple[Path, ReportData, list[Surprise]]:
+    """Write the page into a folder; the file, what is on it, and the surprises.
+
+    Raises:
+        MissingLakeError, NothingRoutedError: as `present.report.reading.read_report`.
+        CannotWriteError, UsageError: as `present.written.write_whole`.
+    """
+    refuse_file(out)
+    data = read_report(lake, how)
+    file = out / "report.html"
+    write_whole(file, page(data), "report")
+    return file, data, surprises(data)
+
+
+def refuse_file(out: Path) -> None:
+    """Refuse what can be no folder before anything is read; nothing is made yet.
+
+    Raises:
+        UsageError: it is a file, or below one.
+    """
+    there = next(x for x in (out, *out.absolute().parents) if x.exists())
+    if not there.is_dir():
+        raise UsageError(f"{out}: {there} is a file; give a folder to write to")

@@ -1,0 +1,45 @@
+"""Options of a load from plain values: its bounds, its timeline, its time zone."""
+
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from clwl_spark.errors import UsageError
+from clwl_spark.settings import duration
+from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.timeline import TimelineOptions
+from clwl_spark.studies.moments import Moment, span_of
+
+
+def bounds_of(since: Moment | None, until: Moment | None) -> Bounds:
+    """The moments between which rows are loaded.
+
+    Raises:
+        UsageError: a moment that is none; nothing can be between the two.
+    """
+    bounds = Bounds(*span_of(since, until))
+    if bounds.since is not None and bounds.until is not None and bounds.until <= bounds.since:
+        raise UsageError("--until is not after --since: give a later moment")
+    return bounds
+
+
+def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
+    """How events become snapshots; None = they become none.
+
+    Raises:
+        UsageError: the step is no duration of whole seconds.
+    """
+    seconds = duration(step).total_seconds()
+    if seconds < 1 or seconds != int(seconds):
+        raise UsageError(f"--step {step}: give whole seconds, as 1s, 1m or 1h")
+    return None if base is None else TimelineOptions(base, int(seconds))
+
+
+def zone_named(name: str | None) -> ZoneInfo | None:
+    """The time zone of a name."""
+    if name is None:
+        return None
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
+        raise UsageError(
+            f"--time-zone {name}: no such zone; give UTC, or one like Europe/Paris"
+        ) from error

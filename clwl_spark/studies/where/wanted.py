@@ -1,0 +1,94 @@
+"""Which message is asked for, and at which moment."""
+
+import re
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+
+from pyspark.sql import Column
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.studies.moments import Moment, micros_if, micros_of
+from clwl_spark.studies.reallocate.events import check_backlog
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import micros
+
+_LAST_PUT_SEQ: Final = 2**63 - 1
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """Which message, and when.
+
+    Attributes:
+        at: the moment that is asked about, in microseconds.
+        message_id: MQMD.MsgId; None = `qmgr` and `put_seq` name it.
+        qmgr: the queue manager where it was put; None = any.
+        put_seq: its number there.
+        since: those put after it wait, in microseconds; None = the channel's status tells.
+        backlog: the last so many wait; None = the channel's status tells.
+    """
+
+    at: int
+    message_id: bytes | None = None
+    qmgr: str | None = None
+    put_seq: int | None = None
+    since: int | None = None
+    backlog: int | None = None
+
+    @property
+    def condition(self) -> Column:
+        """What a table's row of the message fulfils."""
+        tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
+        found = F.lit(True)
+        for name, value in tests.items():
+            if value is not None:
+                found = found & (F.col(name) == F.lit(value))
+        return found
+
+    def __str__(self) -> str:
+        """As a reader names it."""
+        if self.message_id is None:
+            return f"{self.qmgr}:{self.put_seq}"
+        return self.message_id.hex().upper() + (f" of {self.qmgr}" if self.qmgr else "")
+
+
+def wanted_of(
+    message: str, qmgr: str | None, at: Moment | None, since: Moment | None, backlog: int | None
+) -> Wanted:
+    """What is asked for.
+
+    Raises:
+        UsageError: no message is named, a moment is none, or both `since` and `backlog` are given.
+    """
+    if since is not None and backlog is not None:
+        raise UsageError("--since and --backlog exclude each other: give one of them")
+    check_backlog(backlog)
+    asked = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
+    found = wanted_message(message, asked, qmgr)
+    begin = micros_if("--since", since)
+    return Wanted(asked, found.message_id, found.qmgr, found.put_seq, begin, backlog)
+
+
+def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
+    """The message that a text names: `QM:PUT_SEQ`, or an identifier in hexadecimal.
+
+    Raises:
+        UsageError: it is neither, or names another queue manager than `qmgr`.
+    """
+    named = re.fullmatch(r"(.*):0*(\d{1,19})", text)
+    if named and int(named[2]) <= _LAST_PUT_SEQ:
+        if qmgr not in (None, named[1]):
+            raise UsageError(f"{text} is put on {named[1]}, not on {qmgr}: leave --qmgr out")
+        return Wanted(at, qmgr=named[1], put_seq=int(named[2]))
+    try:
+        message_id = bytes.fromhex(text)
+    except ValueError:
+        message_id = b""
+    if not message_id:
+        raise UsageError(
+            f"'{text}' names no message: give QM:PUT_SEQ, or its identifier in hexadecimal, 48 "
+            "digits as MQ shows it"
+        )
+    return Wanted(at, message_id=message_id, qmgr=qmgr)
