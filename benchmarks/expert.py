@@ -16,8 +16,8 @@ from numpy.typing import NDArray
 from simple_case import ENDS, routes, table
 
 from clwl_spark import tables as schemas
-from clwl_spark.algorithm.choose import Choices, History, Puts, route_in_turn
-from clwl_spark.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.choose import Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.tables import columns as c
 
 PLAN = "plan"

@@ -10,7 +10,7 @@ from pathlib import Path
 import polars as pl
 
 from clwl_spark import tables as schemas
-from clwl_spark.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import DefBind, PlanKind
 from clwl_spark.tables import columns as c
 

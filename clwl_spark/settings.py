@@ -22,8 +22,8 @@ from pydantic import (
     ValidationError,
 )
 
-from clwl_spark.algorithm.semantics import Wanted
 from clwl_spark.errors import SettingsError, UsageError, did_you_mean
+from clwl_spark.mq.algorithm.semantics import Wanted
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.small_files import read_toml
 from clwl_spark.storage.access import Storage

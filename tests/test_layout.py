@@ -30,7 +30,7 @@ def test_no_module_imports_itself_by_way_of_others():
 
 def test_every_room_is_told_where_things_are():
     rooms = {x.name for x in PACKAGE.iterdir() if (x / "__init__.py").exists()}
-    assert len(rooms) <= 15
+    assert len(rooms) <= 14
     page = (ROOT / "docs" / "contributing.md").read_text("utf-8")
     assert {x for x in rooms if f"| `clwl_spark/{x}` |" not in page} == set()
 

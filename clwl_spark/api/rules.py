@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, field, replace
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import States, states_of
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import route_options

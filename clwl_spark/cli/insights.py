@@ -5,11 +5,11 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from clwl_spark.algorithm.ladder import BY_NUMBER
 from clwl_spark.cli.commands.insights import InsightsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, Work, asked_snapshot, at_work
+from clwl_spark.mq.algorithm.ladder import BY_NUMBER
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via, reason_text
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.materialize import checkpoint

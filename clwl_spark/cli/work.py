@@ -12,7 +12,6 @@ import structlog
 from pyspark.sql import SparkSession
 from rich.text import Text
 
-from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.cli.failures import refusals_named
 from clwl_spark.cli.lineage import lineage_of
 from clwl_spark.cli.options import Common
@@ -31,6 +30,7 @@ from clwl_spark.delta.sessions import (
 )
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.logs import start_logs
+from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.fitness import Waiting, waiting_messages
 from clwl_spark.routing.engines.workers import start_soon

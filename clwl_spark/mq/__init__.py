@@ -1,1 +1,1 @@
-"""MQ's words and ranges, and the texts that MQ prints."""
+"""IBM MQ itself, without frames: its words and ranges, the texts it prints, and its algorithm."""

@@ -10,7 +10,7 @@ from pydantic_core import from_json
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.transmit import TransmissionQueues
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, Usage
 from clwl_spark.planning.names import NAME, own_definitions
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers

@@ -11,7 +11,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.resolve import Definition, Knowledge, resolve
+from clwl_spark.mq.algorithm.resolve import Definition, Knowledge, resolve
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.snapshots.first_opens import (
     CHANNELS_SIGHT,

@@ -11,9 +11,9 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import later_than_put_enabled
-from clwl_spark.algorithm.request import REQUEST
-from clwl_spark.algorithm.semantics import NEWEST, Semantics
+from clwl_spark.mq.algorithm.ladder import later_than_put_enabled
+from clwl_spark.mq.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, ObjectType, PlanKind, Reason
 from clwl_spark.planning.lookup import MET_BY, Looking
 from clwl_spark.rules import eliminate

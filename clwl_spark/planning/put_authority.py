@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 
-from clwl_spark.algorithm.authority import deciding
+from clwl_spark.mq.algorithm.authority import deciding
 from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.tables import columns as c
 

@@ -1,6 +1,6 @@
 """The ladder of elimination: the order of the rules is data, and a rule is a function.
 
-What they are called is in `algorithm.ladder`.
+What they are called is in `mq.algorithm.ladder`.
 
 Source: SEMANTICS 4 (IBM's algorithm page for `v9`, Hughson's deck for `v7`).
 """

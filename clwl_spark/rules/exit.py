@@ -29,8 +29,8 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import EXIT
 from clwl_spark.errors import ExitFunctionError
+from clwl_spark.mq.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
 from clwl_spark.rules.named import FAULTS, named_function

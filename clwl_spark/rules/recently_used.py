@@ -1,7 +1,7 @@
 """Rule 15: of the remote routes that are left, the CLWLMRUC most recently used.
 
 It looks at the history of the moment, so it is no step of the ladder that plans keep: it is shown
-for one history. Routing makes the same cut message by message (`algorithm.choose`).
+for one history. Routing makes the same cut message by message (`mq.algorithm.choose`).
 
 Source: SEMANTICS 5 (rule 15), R4.
 """
@@ -9,7 +9,7 @@ Source: SEMANTICS 5 (rule 15), R4.
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import RECENTLY_USED
+from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
 from clwl_spark.rules.marking import CHOICE_KEY, eliminate, in_play, remote
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.tables import columns as c

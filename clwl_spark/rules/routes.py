@@ -3,7 +3,7 @@
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import PUT_ENABLED, SAME_ROUTE
+from clwl_spark.mq.algorithm.ladder import PUT_ENABLED, SAME_ROUTE
 from clwl_spark.mq.vocabulary import Reason
 from clwl_spark.rules.marking import EXTREME, eliminate, with_extreme
 from clwl_spark.tables import columns as c

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.tables import RUNS
 

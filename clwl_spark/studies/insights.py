@@ -18,7 +18,7 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import ORDER, PUT_ENABLED, RECENTLY_USED
+from clwl_spark.mq.algorithm.ladder import ORDER, PUT_ENABLED, RECENTLY_USED
 from clwl_spark.mq.vocabulary import Algorithm, DefBind, PlanKind
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import Topology, own_qmgrs

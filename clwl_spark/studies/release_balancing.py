@@ -15,7 +15,7 @@ from typing import Any, Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.shares import Route
+from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Edition
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.views import VIEWER, Topology, own_rows

@@ -14,8 +14,8 @@ from what_if.plain import (
 )
 from worlds import merged_tables, random_cases
 
-from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
 from clwl_spark.spark.materialize import checkpoint

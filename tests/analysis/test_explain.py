@@ -15,9 +15,9 @@ from scenario_files import read_scenario
 from small_worlds import at, qmgr, queue, rcvr, tables, topic
 from worlds import put_rows
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.snapshots.write import write_topology

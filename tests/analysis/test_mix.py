@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from clwl_spark.algorithm.shares import Route, long_run_shares
+from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.studies.shares import mix
 from clwl_spark.studies.shares.mix import MixShares, Stream, mixed_shares
 

@@ -12,7 +12,7 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 import clwl_spark as cw
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import read_topology

@@ -7,7 +7,7 @@ message after another went; `.` is one of which nothing was seen.
 import pandas as pd
 import pyarrow as pa
 
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.planning.facts import PLAN_COLUMNS
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
 from clwl_spark.studies.conform.held import Sender

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from conform.senders import SECOND, candidate, hosts, plan, put, routes, sender
 
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.studies.conform.suppose import Cause, Supposed
 from clwl_spark.studies.conform.trial import Start, Trial

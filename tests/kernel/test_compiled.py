@@ -4,13 +4,13 @@ import pickle
 import subprocess
 import sys
 
-from clwl_spark.algorithm import choose
+from clwl_spark.mq.algorithm import choose
 
 IMPORTING = """
 import sys
 from clwl_spark.cli import insights, report, route, shares, validate, xmitq
 assert "numba" not in sys.modules
-from clwl_spark.algorithm import choose
+from clwl_spark.mq.algorithm import choose
 choose.load()
 assert len(choose.route_in_turn.nopython_signatures) == 1
 """

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.algorithm.resolve import Definition, Knowledge, resolve
+from clwl_spark.mq.algorithm.resolve import Definition, Knowledge, resolve
 
 LOCAL = Definition("QLOCAL")
 CLOSED = Definition("QLOCAL", put_enabled=False)

@@ -7,7 +7,7 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 from small_worlds import Definition
 
-from clwl_spark.algorithm.request import REQUEST_TYPES, Request
+from clwl_spark.mq.algorithm.request import REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.snapshots.first_opens import with_first_opens, without_asking
 from clwl_spark.snapshots.views import DEFAULTS, VIEWER, Topology, viewers

@@ -9,7 +9,7 @@ from random_clusters import merged_tables, random_case
 from small_worlds import qmgr, queue, rcvr, seen_by, tables
 from worlds import put_rows
 
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots import views

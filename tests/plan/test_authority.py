@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.algorithm.authority import deciding, fits
+from clwl_spark.mq.algorithm.authority import deciding, fits
 from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.planning.put_authority import Put, put_authority
 

@@ -14,8 +14,8 @@ from random_clusters import TABLES, Row, merged_tables
 from seed import SEED
 from worlds import put_rows, random_cases
 
-from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.carried import carried_over
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id

@@ -3,7 +3,7 @@
 import pytest
 from small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType
 from clwl_spark.planning.lookup import MET_BY, Looking
 from clwl_spark.spark.materialize import inline

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from small_worlds import at, rcvr, seen_by, topic
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.scopes import is_said_nowhere, kept_local, scopes_above, scopes_said
 
 DEFINITIONS = (

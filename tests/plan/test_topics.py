@@ -3,7 +3,7 @@
 import pytest
 from small_worlds import proxy, rcvr, seen_by, topic
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topics import (
     destinations,

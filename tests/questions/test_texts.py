@@ -3,7 +3,7 @@
 import pytest
 from questions.asking import duck, rows_of, with_views
 
-from clwl_spark.algorithm.ladder import ORDER
+from clwl_spark.mq.algorithm.ladder import ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm
 from clwl_spark.present.questions import texts
 from clwl_spark.present.questions.texts import (

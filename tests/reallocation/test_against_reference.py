@@ -21,7 +21,7 @@ from seed import SEED
 from small_worlds import at, message, messages, qmgr, queue, rcvr, tables
 from worlds import World, random_cases
 
-from clwl_spark.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.reallocate.events import ChannelEvent

@@ -3,7 +3,7 @@
 import numpy as np
 import pyarrow as pa
 
-from clwl_spark.algorithm.choose import NOT_CHOSEN, Choices
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
 from clwl_spark.studies.reallocate.choosing import choose
 from clwl_spark.studies.reallocate.ends import (
     NOWHERE,

@@ -6,8 +6,8 @@ import pytest
 from small_worlds import NOON, message, qmgr, queue, rcvr, remote, sender, tables
 from waiting_worlds import FIRST, SECOND, routed_lake
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.cli import main
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.reallocate.events import ChannelEvent

@@ -13,11 +13,11 @@ from tracing.way_files import definitions, lake_of
 from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
-from clwl_spark.algorithm.semantics import Wanted as WantedSemantics
 from clwl_spark.cli import main
 from clwl_spark.cli.where import _message
 from clwl_spark.delta.writes import append_rows
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.semantics import Wanted as WantedSemantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.journeys import follow_messages

@@ -13,7 +13,7 @@ from pyspark.sql import SparkSession
 from seed import SEED
 from worlds import CANDIDATE, World, comparable
 
-from clwl_spark.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.routing.plans import plan_maker
 
 ENGINES = ("arrow", "embedded", "spark", "spark", "arrow", "arrow")

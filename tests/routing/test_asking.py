@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
 from clwl_spark.errors import ExitFunctionError
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
 from clwl_spark.routing.state.asking import AT_ONCE, Balancing, Standing, choose_asking
 from clwl_spark.routing.state.message_exit import MessageExit
 

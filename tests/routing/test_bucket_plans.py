@@ -6,7 +6,7 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
 from clwl_spark.routing.intake.blocks import from_ipc
 from clwl_spark.routing.ledger.replayed import (

@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from lakes import lake_with
 
-from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.semantics import NEWEST
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.duplicates import ASKED, KEY, Duplicates, by_qmgr, set_aside_of

@@ -10,9 +10,9 @@ import pytest
 from killed_lakes import STEPS, Killed
 from seed import SEED
 
-from clwl_spark.algorithm.semantics import Wanted
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.semantics import Wanted
 from clwl_spark.mq.vocabulary import Algorithm
 
 LATE_SNAPSHOT = {

@@ -15,8 +15,8 @@ from seed import SEED
 from small_worlds import message, qmgr, queue, rcvr, sender, tables
 from worlds import World, put_rows
 
-from clwl_spark.algorithm.request import Request
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.planning.facts import (
     CURRENT,

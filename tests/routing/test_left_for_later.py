@@ -9,8 +9,8 @@ import pytest
 from lakes import lake_with
 from pyspark.sql import DataFrame
 
-from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.routing.ledger.imported import imported_before, imported_semantics, mark_imported
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from lakes import lake_with
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.plans import Unjudged
 from clwl_spark.routing.plans.lines import Line, Lines
 from clwl_spark.routing.plans.variants import varied

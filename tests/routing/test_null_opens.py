@@ -15,12 +15,12 @@ from small_worlds import at, message, qmgr, queue, rcvr, snapshot
 from small_worlds import tables as tables_of
 from worlds import Row, World, put_rows, random_cases
 
-from clwl_spark.algorithm.semantics import Semantics, Wanted
 from clwl_spark.checks.quality.accounts import account
 from clwl_spark.checks.quality.routed import routed_between
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.semantics import Semantics, Wanted
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.ledger.repair import repair

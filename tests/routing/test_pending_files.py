@@ -11,9 +11,9 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 from lakes import lake_with
 
-from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
+from clwl_spark.mq.algorithm.semantics import NEWEST
 from clwl_spark.routing.engines import choose
 from clwl_spark.routing.engines.fitness import count_waiting
 from clwl_spark.routing.intake import unrouted

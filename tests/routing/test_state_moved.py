@@ -11,10 +11,10 @@ from damaged_lakes import copied, routed_world, rows
 from pyspark.sql import SparkSession
 from worlds import World, put_rows
 
-from clwl_spark.algorithm.semantics import Wanted
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
+from clwl_spark.mq.algorithm.semantics import Wanted
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.routing.ledger.losses import losses
 from clwl_spark.routing.ledger.runs import begin, claim

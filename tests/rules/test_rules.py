@@ -7,8 +7,8 @@ from builders import candidates, dest
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import later_than_put_enabled
 from clwl_spark.errors import ExitFunctionError
+from clwl_spark.mq.algorithm.ladder import later_than_put_enabled
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.rules import AFTER_EXIT, BEFORE_EXIT, eliminate
 from clwl_spark.rules.exit import load_exit

@@ -9,9 +9,9 @@ from random_clusters import merged_tables, random_case
 from separation.conftest import NEAR
 from worlds import put_rows
 
-from clwl_spark.algorithm.request import Request
-from clwl_spark.algorithm.transmit import now
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.transmit import now
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.defined import UnknownQueueManagerError, names_defined

@@ -7,8 +7,8 @@ from lakes import lake_with, made_once
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.routing.run import RouteOptions, route
 

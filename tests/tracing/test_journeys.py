@@ -18,9 +18,9 @@ from tracing.reference_journeys import ReferenceJourneys
 from tracing.way_files import definitions, lake_of
 from worlds import put_rows
 
-from clwl_spark.algorithm.semantics import Wanted
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.mq.algorithm.semantics import Wanted
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
 from clwl_spark.routing.hops.following import Following
 from clwl_spark.routing.hops.hop_batches import claim, last_batch, newest_claim, next_batch

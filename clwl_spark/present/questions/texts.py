@@ -13,13 +13,13 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.algorithm.ladder import as_sql_values
 from clwl_spark.errors import InputError, UsageError, did_you_mean
+from clwl_spark.mq.algorithm.ladder import as_sql_values
 from clwl_spark.tables import TABLES
 
 _FOLDER: Final = Path(__file__).parent
 _LADDER: Final = "{ladder}"
-"""In the text of a view: the rules, as `algorithm.ladder` has them."""
+"""In the text of a view: the rules, as `mq.algorithm.ladder` has them."""
 _KEYED: Final = re.compile(r"-- (title|row|question|answers|column \w+): (\S.*)")
 _MORE: Final = re.compile(r"-- {3,}(\S.*)")
 _COLUMN: Final = "column "

@@ -6,7 +6,7 @@ from enum import StrEnum
 from shlex import quote
 from typing import Any, Final, TypeVar
 
-from clwl_spark.algorithm.ladder import PUT_ENABLED, RESUMED
+from clwl_spark.mq.algorithm.ladder import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, RejectError
 from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.findings import ChannelStory, Deviation, Failure, Move

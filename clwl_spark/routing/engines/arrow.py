@@ -16,10 +16,10 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES
 from clwl_spark.delta.commits import DataFile
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.blocks import (
     BLOCK_ROWS,

@@ -15,9 +15,9 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.semantics import ANY, Wanted
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import ClwlError, LakeStateError, SplitError
+from clwl_spark.mq.algorithm.semantics import ANY, Wanted
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.choose import AUTO, Engine
 from clwl_spark.routing.engines.counts import counted

@@ -16,11 +16,11 @@ from typing import Any, ClassVar, Final
 
 import pyarrow as pa
 
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.commits import DataFile
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.logs import OnProgress
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions, binding_rules

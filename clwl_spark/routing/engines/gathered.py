@@ -8,7 +8,7 @@ from itertools import chain
 import pyarrow as pa
 from pyarrow.dataset import Dataset, dataset
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.routing.engines.tasks import (
     Packed,
     Routed,

@@ -9,7 +9,7 @@ from importlib import import_module
 
 gc.set_threshold(50_000)  # before the libraries: what they leave is there to stay
 import_module("clwl_spark.routing.engines.tasks")
-import_module("clwl_spark.algorithm.choose").load()
+import_module("clwl_spark.mq.algorithm.choose").load()
 # A worker that looked through all this for garbage would copy the pages that it shares.
 gc.freeze()
 # Ctrl-C was held back until here (`start_soon`); one that has come is dropped.

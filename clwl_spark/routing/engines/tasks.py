@@ -16,9 +16,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.commits import DataFile
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.routing.engines.arrow import BY_SPLIT
 from clwl_spark.routing.intake.blocks import (
     BUCKET,

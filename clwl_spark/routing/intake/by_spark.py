@@ -11,7 +11,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.blocks import BIND_CODES, DOCUMENT, REJECT

@@ -15,7 +15,7 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.request import REQUEST, Request
+from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.routing.intake.numbering import Numbering
 from clwl_spark.routing.intake.reject_rules import DEFAULTS, REJECT_RULES, Condition

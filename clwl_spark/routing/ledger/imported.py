@@ -3,9 +3,9 @@
 from itertools import product
 from typing import Final
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.commits import mark_transaction
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.tables import ROUTER_MEMORY
 

@@ -18,8 +18,8 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import Choices
-from clwl_spark.algorithm.replay import LOCAL, NONE_MADE, replay
+from clwl_spark.mq.algorithm.choose import Choices
+from clwl_spark.mq.algorithm.replay import LOCAL, NONE_MADE, replay
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.routing.intake.blocks import message_order
 from clwl_spark.routing.state.bucket_plans import BucketPlans

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.protocol import Transaction
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.snapshots.catalog import Pin
 
 _BY_KEY: Final = "-by-key-"

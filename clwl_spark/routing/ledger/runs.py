@@ -15,11 +15,11 @@ from typing import Any, Final
 
 import pyarrow as pa
 
-from clwl_spark.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
 from clwl_spark.delta.history import is_made_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.intake.blocks import BUCKETS
 from clwl_spark.routing.ledger.imported import imported_semantics

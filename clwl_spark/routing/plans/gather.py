@@ -16,9 +16,9 @@ from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST, Request
 from clwl_spark.delta.files import searchable
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.planning.facts import (
     PLAN_COLUMNS,
     ROUTE_COLUMNS,

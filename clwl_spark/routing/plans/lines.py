@@ -17,9 +17,9 @@ from typing import Any, Final, NamedTuple
 
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.routing.intake.splits import spark_hash
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.snapshots.changes import AVAILABLE

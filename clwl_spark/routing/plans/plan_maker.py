@@ -9,9 +9,9 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.planning.carried import COPIED_FROM, carried_over
 from clwl_spark.planning.plans import Ladder, Plans, judged_by, make_plans, unjudged
 from clwl_spark.routing.plans.lines import Line, Lines, ends_of

@@ -12,9 +12,9 @@ from functools import partial
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST, Request
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import SplitError
+from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.choose import Engine, unread_by_arrow
 from clwl_spark.routing.engines.spark import SparkEngine

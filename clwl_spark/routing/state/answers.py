@@ -17,8 +17,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NOT_CHOSEN
-from clwl_spark.algorithm.transmit import now
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
+from clwl_spark.mq.algorithm.transmit import now
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.routing.intake.blocks import to_ipc
 from clwl_spark.routing.intake.numbering import Numbering

@@ -16,7 +16,8 @@ from typing import Final, NamedTuple, Protocol
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import (
+from clwl_spark.errors import ExitFunctionError
+from clwl_spark.mq.algorithm.choose import (
     NO_KEY,
     NOT_CHOSEN,
     Choices,
@@ -26,7 +27,6 @@ from clwl_spark.algorithm.choose import (
     bring_resets,
     route_as_wanted,
 )
-from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
 Longs = NDArray[np.int64]
@@ -69,7 +69,7 @@ class Balancing:
     """What a queue manager's choices depend on.
 
     Attributes:
-        choices: as `algorithm.choose.route_in_turn`.
+        choices: as `mq.algorithm.choose.route_in_turn`.
         history: as there, changed in place.
         ttl: as there, `binding_ttl`.
     """
@@ -88,8 +88,8 @@ def choose_asking(
         puts: the messages of one queue manager, in order; their outcomes follow one another.
         balancing: the queue manager.
         asks: who wants other routes.
-        chosen: as `algorithm.choose.route_in_turn`.
-        bound: as `algorithm.choose.route_in_turn`.
+        chosen: as `mq.algorithm.choose.route_in_turn`.
+        bound: as `mq.algorithm.choose.route_in_turn`.
 
     Raises:
         ExitFunctionError: answers to the same rows differ.

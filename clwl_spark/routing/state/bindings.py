@@ -12,7 +12,7 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
 from clwl_spark.routing.state.history import Key, Memory, Route
 from clwl_spark.tables import columns as c

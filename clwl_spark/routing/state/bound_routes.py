@@ -10,9 +10,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.algorithm.replay import NONE_MADE
 from clwl_spark.delta.files import read_among
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.replay import NONE_MADE
 from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.routing.ledger.replayed import Made, Outcomes
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN

@@ -16,7 +16,7 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NOT_CHOSEN, Puts
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLANS, read_document
 from clwl_spark.routing.intake.blocks import WITH_IDS, BlockForm, to_ipc
 from clwl_spark.routing.intake.duplicates import Duplicates

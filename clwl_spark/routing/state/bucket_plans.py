@@ -17,8 +17,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import Choices
-from clwl_spark.algorithm.transmit import TransmissionQueues
+from clwl_spark.mq.algorithm.choose import Choices
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import DefBind, ObjectType, PlanKind
 from clwl_spark.planning.facts import (
     BY_FACTOR,

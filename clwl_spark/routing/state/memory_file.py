@@ -8,9 +8,9 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from clwl_spark.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
+from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
 from clwl_spark.routing.ledger.imported import imported_semantics, mark_imported
 from clwl_spark.routing.ledger.losses import NO_BATCH, refuse_losses, remembered_batch
 from clwl_spark.routing.ledger.one_runner import one_runner

@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import History, Puts, route_in_turn
 from clwl_spark.routing.state.asking import Asks, Balancing, choose_asking
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.routing.state.history import Memory, balance_array
@@ -71,8 +71,8 @@ class Sender:
             puts: the messages, in order.
             bound_to: route and time of each binding key, changed in place.
             ttl: `binding_ttl`, microseconds.
-            chosen: as `algorithm.choose.route_in_turn`.
-            bound: as `algorithm.choose.route_in_turn`.
+            chosen: as `mq.algorithm.choose.route_in_turn`.
+            bound: as `mq.algorithm.choose.route_in_turn`.
             asks: who may want other routes; None = nobody.
         """
         self.newest = max(self.newest, int(puts.put_time.max()))

@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.follow import DIFFERS
+from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.studies.conform.held import Longs, Sender
 from clwl_spark.studies.conform.trial import Trial

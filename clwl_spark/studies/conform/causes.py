@@ -15,7 +15,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.follow import DIFFERS
+from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT
 from clwl_spark.studies.conform.altered import OtherWeight, alterations
 from clwl_spark.studies.conform.evidence import SEEN

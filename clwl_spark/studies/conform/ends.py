@@ -7,8 +7,8 @@ import numpy as np
 import pandas as pd
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import Choices
-from clwl_spark.algorithm.transmit import TransmissionQueues, now
+from clwl_spark.mq.algorithm.choose import Choices
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.tables import columns as c

@@ -16,8 +16,8 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.planning.facts import PLAN_COLUMNS, senders
 from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.ledger.verify import first_memories

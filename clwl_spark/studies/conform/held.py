@@ -1,6 +1,6 @@
 """One queue manager's choices, held against what was seen under one hypothesis after another.
 
-Source: SEMANTICS 4 to 6; the loop is `algorithm.follow`.
+Source: SEMANTICS 4 to 6; the loop is `mq.algorithm.follow`.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,8 +12,8 @@ import numpy as np
 import pandas as pd
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
-from clwl_spark.algorithm.follow import NOT_SEEN, Seen, Verdicts, follow, weighted, wrong_of
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
+from clwl_spark.mq.algorithm.follow import NOT_SEEN, Seen, Verdicts, follow, weighted, wrong_of
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.planning.facts import (
     BY_FACTOR,
@@ -189,7 +189,7 @@ class Sender:
         """(alterations,) how many messages would differ with each.
 
         Args:
-            altered: as of `algorithm.follow.wrong_of`; messages are counted from those that are
+            altered: as of `mq.algorithm.follow.wrong_of`; messages are counted from those that are
                 held on.
             rows: messages that are looked at; with those before them they are followed.
             weight: (channel, CLWLWGHT) that is another before the alteration; None = as known.

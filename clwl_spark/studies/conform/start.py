@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from clwl_spark.algorithm.choose import Ints
+from clwl_spark.mq.algorithm.choose import Ints
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 from clwl_spark.studies.conform.held import Longs, Sender
 from clwl_spark.studies.conform.trial import Start

@@ -17,7 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.ladder import EXIT
+from clwl_spark.mq.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm, PlanKind
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
 from clwl_spark.studies.conform.left import survive

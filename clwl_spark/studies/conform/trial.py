@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.follow import DIFFERS
+from clwl_spark.mq.algorithm.follow import DIFFERS
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class Held:
     """What a trial comes to.
 
     Attributes:
-        verdict: (messages,) as of `algorithm.follow`.
+        verdict: (messages,) as of `mq.algorithm.follow`.
         extra: (messages,) choices of others that were supposed before each.
     """
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SCTQ, ObjectType, PlanKind, QueueType, Via
 from clwl_spark.planning.put_authority import Put, put_authority
 from clwl_spark.snapshots.views import EVERYBODY

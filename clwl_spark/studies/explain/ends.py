@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from clwl_spark.algorithm.request import Request
-from clwl_spark.algorithm.resolve import Knowledge, Resolution, resolve
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolve import Knowledge, Resolution, resolve
 from clwl_spark.mq.vocabulary import DefBind, Edition, ObjectType, PlanKind, Via, WildcardSchema
 from clwl_spark.planning.topic_strings import topic_matches
 from clwl_spark.tables import columns as c

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
 
-from clwl_spark.algorithm.request import Request
-from clwl_spark.algorithm.resolve import Knowledge
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import States, states_of
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolve import Knowledge
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.intake.splits import spark_hash

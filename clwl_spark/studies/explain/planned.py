@@ -9,9 +9,9 @@ from dataclasses import dataclass, fields
 from itertools import groupby
 from typing import Any, Final
 
-from clwl_spark.algorithm.request import REQUEST, Request
-from clwl_spark.algorithm.shares import Route, long_run_shares
-from clwl_spark.algorithm.transmit import TransmissionQueues, now
+from clwl_spark.mq.algorithm.request import REQUEST, Request
+from clwl_spark.mq.algorithm.shares import Route, long_run_shares
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.facts import senders_among, transmission_queues
 from clwl_spark.planning.plans import Ladder, Unjudged, judged_by, unjudged

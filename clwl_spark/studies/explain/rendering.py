@@ -6,7 +6,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from clwl_spark.algorithm.ladder import EXIT
+from clwl_spark.mq.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Reason, Via, reason_text
 from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.studies.explain.wording import verdict_text

@@ -12,11 +12,11 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 
-from clwl_spark.algorithm.ladder import RECENTLY_USED
-from clwl_spark.algorithm.request import Request
-from clwl_spark.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reach, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.rules.marking import Rule

@@ -9,7 +9,7 @@ from typing import Final
 from pyspark.sql import DataFrame, Row
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 
-from clwl_spark.algorithm.request import REQUEST, Request
+from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Reach, Via
 from clwl_spark.planning.scopes import REACH, STRING, scopes_said
 from clwl_spark.planning.topics import matching_topics, published

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from clwl_spark.algorithm.ladder import EXIT, ORDER, RECENTLY_USED, SAME_ROUTE
+from clwl_spark.mq.algorithm.ladder import EXIT, ORDER, RECENTLY_USED, SAME_ROUTE
 from clwl_spark.mq.vocabulary import Algorithm, PlanKind, Via
 from clwl_spark.tables import columns as c
 

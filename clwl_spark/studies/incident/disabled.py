@@ -5,7 +5,7 @@ from typing import Any
 
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import PUT_ENABLED
+from clwl_spark.mq.algorithm.ladder import PUT_ENABLED
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.snapshots.spelling import named
 from clwl_spark.snapshots.views import Topology

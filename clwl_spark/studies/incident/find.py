@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from clwl_spark.algorithm.ladder import RECENTLY_USED
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog

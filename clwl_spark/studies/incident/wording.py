@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from clwl_spark.algorithm.ladder import PUT_ENABLED
+from clwl_spark.mq.algorithm.ladder import PUT_ENABLED
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.studies.incident.model import Bound, Put, Waiting
 from clwl_spark.tables import columns as c

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.algorithm.ladder import RECENTLY_USED
-from clwl_spark.algorithm.request import Request
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import topology_of
 from clwl_spark.studies.explain.planned import planned

@@ -6,7 +6,7 @@ Source: SEMANTICS 8, P22.
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
 
 
 def choose(

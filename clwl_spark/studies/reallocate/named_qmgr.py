@@ -8,9 +8,9 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import EXIT, numbers_in_order
-from clwl_spark.algorithm.semantics import Semantics
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.ladder import EXIT, numbers_in_order
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, PlanKind
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c

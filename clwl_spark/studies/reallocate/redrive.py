@@ -18,8 +18,8 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NOT_CHOSEN
 from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.planning.facts import FACTS, PLANS, read_document
 from clwl_spark.routing.intake.blocks import to_ipc

@@ -13,9 +13,9 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import ORDER, later_than_put_enabled
-from clwl_spark.algorithm.request import REQUEST
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.ladder import ORDER, later_than_put_enabled
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm
 from clwl_spark.planning.facts import FACTS, facts, senders
 from clwl_spark.planning.plans import Ladder, exit_for, make_plans, plan_id

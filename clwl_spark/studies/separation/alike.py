@@ -18,8 +18,8 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST
-from clwl_spark.algorithm.transmit import TransmissionQueues, after_next_start
+from clwl_spark.mq.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, after_next_start
 from clwl_spark.mq.vocabulary import Edition, ObjectType, QueueType, Via
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.planning.names import NAME, seen_queues

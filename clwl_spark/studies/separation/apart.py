@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from clwl_spark.algorithm.ladder import CONFIGURED
-from clwl_spark.algorithm.request import Request
-from clwl_spark.algorithm.transmit import TransmissionQueues, after_next_start, now
+from clwl_spark.mq.algorithm.ladder import CONFIGURED
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, after_next_start, now
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.planning.plans import Ladder

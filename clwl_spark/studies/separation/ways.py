@@ -15,8 +15,8 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.ladder import CONFIGURED
-from clwl_spark.algorithm.transmit import after_next_start, now
+from clwl_spark.mq.algorithm.ladder import CONFIGURED
+from clwl_spark.mq.algorithm.transmit import after_next_start, now
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind
 from clwl_spark.planning.facts import transmission_queues
 from clwl_spark.planning.plans import Ladder, Plans, make_plans

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.compiled import compiled
+from clwl_spark.mq.algorithm.compiled import compiled
 
 Floats = NDArray[np.float64]
 Longs = NDArray[np.int64]

@@ -17,8 +17,8 @@ from typing import Any
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.weights import nearest_weights
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.mq.algorithm.weights import nearest_weights
 from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, QueueType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.spelling import named

@@ -1,6 +1,6 @@
 """Expected load: the long-run share of each route, channel and queue manager of a mix of puts.
 
-Source: SEMANTICS 5; `algorithm.shares` has the formula of one request, `studies.shares.mix` of
+Source: SEMANTICS 5; `mq.algorithm.shares` has the formula of one request, `studies.shares.mix` of
 several.
 """
 
@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from clwl_spark.algorithm.shares import Route
+from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import DEFAULTS, VIEWER, Topology, own_rows

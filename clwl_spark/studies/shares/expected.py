@@ -10,7 +10,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.shares import Route, long_run_shares
+from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.rules.marking import in_play
 from clwl_spark.rules.routes import ROUTE_ORDER

@@ -21,8 +21,8 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
-from clwl_spark.algorithm.shares import ChannelKey, Route
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
 _CHOICES: Final = 50_000_000

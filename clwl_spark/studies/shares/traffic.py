@@ -7,8 +7,8 @@ from typing import Final
 from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Bind, ObjectType, RejectError, Via
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.by_spark import with_requests

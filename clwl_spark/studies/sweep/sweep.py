@@ -17,7 +17,7 @@ from typing import Final
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.request import REQUEST
+from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType
 from clwl_spark.planning.plans import Ladder, Plans, exit_for, judged_by, unjudged
 from clwl_spark.rules import eliminate

@@ -10,8 +10,8 @@ from typing import Any
 
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.transmit import TransmissionQueues, after_next_start, matches, precedence
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm import transmit as t
 from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.defined import UnknownQueueManagerError, is_defined
 from clwl_spark.snapshots.views import in_clusters, read_topology, viewers
@@ -145,14 +145,14 @@ def associations(lake: Lake, qmgr: str, snapshot_id: str) -> list[Association]:
 
 
 def _association(
-    channel: str, remote_qmgr: str, queues: TransmissionQueues, presents: Mapping[Pair, Present]
+    channel: str, remote_qmgr: str, queues: t.TransmissionQueues, presents: Mapping[Pair, Present]
 ) -> Association:
     return Association(
         channel,
         remote_qmgr,
         queues.current.get((channel, remote_qmgr)) or None,
-        after_next_start(channel, queues),
-        matches(channel, queues.definitions),
+        t.after_next_start(channel, queues),
+        t.matches(channel, queues.definitions),
         queues.defclxq,
         presents.get((channel, remote_qmgr), UNKNOWN),
     )
@@ -170,7 +170,7 @@ def _form(clchname: str) -> str:
 
 def _before(first: Match, second: Match) -> str:
     """What puts the first definition before the second."""
-    (form, literal, _), (other_form, other_literal, _) = precedence(first), precedence(second)
+    (form, literal, _), (other_form, other_literal, _) = map(t.precedence, (first, second))
     if form != other_form:
         return f"{second[1]} is less specific"
     if literal != other_literal:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from clwl_spark.algorithm.transmit import precedence
+from clwl_spark.mq.algorithm.transmit import precedence
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT
 
 MODEL_QUEUE: Final = f"{SYSTEM_CLUSTER_TRANSMIT}.MODEL.QUEUE"

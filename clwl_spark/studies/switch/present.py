@@ -6,8 +6,8 @@ Source: SEMANTICS 7, P16; IBM's page on transmission queues.
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.algorithm.transmit import TransmissionQueues
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.snapshots.catalog import snapshot_catalog

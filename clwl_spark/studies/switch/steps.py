@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.compiled import compiled
+from clwl_spark.mq.algorithm.compiled import compiled
 from clwl_spark.tables.moments import SECOND
 
 Longs = NDArray[np.int64]

@@ -21,7 +21,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from clwl_spark.algorithm.request import Request
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, PlanKind, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import Topology

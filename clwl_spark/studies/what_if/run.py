@@ -8,10 +8,10 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from clwl_spark.algorithm.semantics import NEWEST
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress
+from clwl_spark.mq.algorithm.semantics import NEWEST
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.planning.plans import Ladder

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from clwl_spark.algorithm.ladder import BY_NUMBER, EXIT, ORDER
+from clwl_spark.mq.algorithm.ladder import BY_NUMBER, EXIT, ORDER
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.present.report.data import Funnel
 from clwl_spark.present.report.drawing import ACCENT, FAINT

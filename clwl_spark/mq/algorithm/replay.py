@@ -2,8 +2,8 @@
 
 import numpy as np
 
-from clwl_spark.algorithm.choose import Choices, Flags, Longs, recent_routes
-from clwl_spark.algorithm.compiled import borrowing, compiled, inlined, internal
+from clwl_spark.mq.algorithm.choose import Choices, Flags, Longs, recent_routes
+from clwl_spark.mq.algorithm.compiled import borrowing, compiled, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NONE_MADE = -1

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from clwl_spark.algorithm.choose import (
+from clwl_spark.mq.algorithm.choose import (
     NO_KEY,
     NOT_CHOSEN,
     Choices,
@@ -19,8 +19,8 @@ from clwl_spark.algorithm.choose import (
     Puts,
     bring_resets,
 )
-from clwl_spark.algorithm.compiled import borrowing, compiled, internal
-from clwl_spark.algorithm.replay import best_route
+from clwl_spark.mq.algorithm.compiled import borrowing, compiled, internal
+from clwl_spark.mq.algorithm.replay import best_route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
 NOT_SEEN: Final = -1

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.algorithm.compiled import compiled, inlined, internal
+from clwl_spark.mq.algorithm.compiled import compiled, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 Longs = NDArray[np.int64]
