@@ -15,7 +15,7 @@ sys.exit(main(sys.argv[1:]))
 """
 OF_EXTRA = {
     "gates": ["great_expectations", "scipy"],
-    "report": ["networkx", "vl_convert"],
+    "report": ["vl_convert", "networkx"],
     "lineage": ["openlineage"],
 }
 
