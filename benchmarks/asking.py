@@ -25,7 +25,7 @@ from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.local import local_session, spark_session
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.shares.traffic import traffic_of_lake
-from clwl_spark.studies.sweep.outages import Part
+from clwl_spark.studies.sweep.outages import OutageKind
 from clwl_spark.studies.sweep.survival import survivals
 from clwl_spark.studies.sweep.sweep import base_of
 from clwl_spark.studies.synthetic import GenerateSpec, topology
@@ -83,7 +83,7 @@ def swept(spark: SparkSession, folder: Path, queues: int) -> dict[str, float]:
     planned()
     planning = planned()
     base = base_of(traffic, tables, Ladder())
-    cases = [(outage,) for outage in base.channels.outages([Part.CHANNEL])]
+    cases = [(outage,) for outage in base.channels.outages([OutageKind.CHANNEL])]
     started = time.perf_counter()
     found = survivals(base, cases)
     sweep = time.perf_counter() - started

@@ -129,24 +129,24 @@ class MissingSchemaError(InputError):
 class MissingColumnsError(InputError):
     """A table lacks columns, or has them with another type."""
 
-    def __init__(self, table: str, missing: Mapping[str, str], found: Mapping[str, str]) -> None:
+    def __init__(self, table: str, missing: Mapping[str, str], actual: Mapping[str, str]) -> None:
         """Keep the parts that a caller acts on.
 
         Args:
             table: its name.
             missing: the type that the contract has, by column.
-            found: the type that the table has, by column.
+            actual: the type that the table has, by column.
         """
         self.table = table
         self.missing = tuple(missing)
-        spelled = {x.lower(): f"spelled '{x}'" for x in found}
+        spelled = {x.lower(): f"spelled '{x}'" for x in actual}
         offences = (
-            f"column '{x}' is {found[x]} and must be {y}"
-            if x in found
+            f"column '{x}' is {actual[x]} and must be {y}"
+            if x in actual
             else f"column '{x}' ({y}) is {spelled.get(x, 'missing')}"
             for x, y in missing.items()
         )
-        cast = next((f", as by CAST({x} AS {y})" for x, y in missing.items() if x in found), "")
+        cast = next((f", as by CAST({x} AS {y})" for x, y in missing.items() if x in actual), "")
         super().__init__(
             f"table '{table}': {', '.join(offences)}; write the table with the contract's columns "
             f"and types{cast}"
@@ -228,10 +228,10 @@ class SetupError(ClwlError):
 
 def raised_within(text: str) -> ClwlError | None:
     """The error of this package that a worker or a Java call has wrapped into text, if there is."""
-    found = _WRAPPED.findall(text.partition(_JAVAS)[0])
-    if not found:
+    matches = _WRAPPED.findall(text.partition(_JAVAS)[0])
+    if not matches:
         return None
-    module, name, sentence = found[-1]
+    module, name, sentence = matches[-1]
     kind: type[ClwlError] = getattr(import_module(f"clwl_spark.{module}"), name)
     return kind.__new__(kind, sentence.strip())
 
@@ -249,9 +249,9 @@ def is_cannot_write(error: BaseException) -> bool:
 def did_you_mean(name: str, names: Iterable[str]) -> str:
     """The nearest name as a question, else the first few names that there are."""
     known = sorted(names)
-    found = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-    if found:
-        return f"did you mean {found[0]!r}?"
+    matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
+    if matches:
+        return f"did you mean {matches[0]!r}?"
     if not known:
         return "there are none"
     return f"there are {first_names(known)}"

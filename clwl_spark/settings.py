@@ -23,7 +23,7 @@ from pydantic import (
 )
 
 from clwl_spark.errors import SettingsError, UsageError, did_you_mean
-from clwl_spark.mq.algorithm.semantics import Wanted
+from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.small_files import read_toml
 from clwl_spark.storage.access import Storage
@@ -165,9 +165,9 @@ class Settings(BaseModel):
     spark: dict[str, str]
 
     @property
-    def wanted(self) -> Wanted:
+    def wanted(self) -> SemanticsOptions:
         """The semantics that are asked for."""
-        return Wanted(
+        return SemanticsOptions(
             Algorithm(self.algorithm) if self.algorithm else None,
             Edition(int(self.edition)) if self.edition else None,
             NullOpenId(self.null_open_id) if self.null_open_id else None,
@@ -184,10 +184,10 @@ class _Source:
 
     def where(self, key: str) -> str:
         """The place of a key: the source, and the line where there is one."""
-        found = re.search(rf"(?m)^[ \t]*[\"']?{re.escape(key)}[\"']?[ \t]*[=.\]]", self.text)
-        if found is None:
+        match = re.search(rf"(?m)^[ \t]*[\"']?{re.escape(key)}[\"']?[ \t]*[=.\]]", self.text)
+        if match is None:
             return self.name
-        return f"{self.name}, line {self.text.count(chr(10), 0, found.start()) + 1}"
+        return f"{self.name}, line {self.text.count(chr(10), 0, match.start()) + 1}"
 
 
 def read_settings(

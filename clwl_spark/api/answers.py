@@ -60,14 +60,16 @@ class Explained:
 
     def _repr_html_(self) -> str:
         """For notebooks: candidates with their verdicts, and routes."""
-        plan, found = self.explanation.plan, self.explanation
+        plan, explanation = self.explanation.plan, self.explanation
         path = plan[c.RESOLUTION_PATH] or []
         way = f", by way of {' > '.join(path)}" if len(path) > 1 else ""
-        notes = [f"snapshot {plan[c.SNAPSHOT_ID]}{way}", *found.notes, *found.warnings]
-        return fragment(headline(found), notes, [_candidates(found), _routes(found)])
+        notes = [f"snapshot {plan[c.SNAPSHOT_ID]}{way}", *explanation.notes, *explanation.warnings]
+        return fragment(
+            headline(explanation), notes, [_candidates(explanation), _routes(explanation)]
+        )
 
 
-def _candidates(found: Explanation) -> HtmlTable:
+def _candidates(explanation: Explanation) -> HtmlTable:
     headings = (
         "destination", "channel", "cluster", "rank", "prty", "netprty", "status", "verdict",
     )  # fmt: skip
@@ -82,13 +84,13 @@ def _candidates(found: Explanation) -> HtmlTable:
             str(row[c.STATUS]),
             verdict_text(row, row["why"]),
         )
-        for row in found.candidates
+        for row in explanation.candidates
     ]
-    strong = [at for at, row in enumerate(found.candidates) if row[c.ELIMINATED_BY] is None]
+    strong = [at for at, row in enumerate(explanation.candidates) if row[c.ELIMINATED_BY] is None]
     return HtmlTable("candidates", headings, rows, ("rank", "prty", "netprty"), strong)
 
 
-def _routes(found: Explanation) -> HtmlTable:
+def _routes(explanation: Explanation) -> HtmlTable:
     headings = ("share", "destination", "channel", "cluster", "transmission queue", "weight")
     rows = [
         (
@@ -99,7 +101,7 @@ def _routes(found: Explanation) -> HtmlTable:
             row[c.XMITQ] or "-",
             str(row[c.CLWLWGHT]),
         )
-        for row in found.routes
+        for row in explanation.routes
     ]
     return HtmlTable("routes", headings, rows, ("share", "weight"))
 
@@ -159,15 +161,15 @@ class Moved:
     @property
     def summary(self) -> str:
         """The answer in one sentence."""
-        found, said = self.answer.moves, "; ".join(self.answer.said)
-        share = found.moved / found.before if found.before else 0.0
-        lost = len(found.stranded)
+        moves, change = self.answer.moves, "; ".join(self.answer.said)
+        share = moves.moved / moves.before if moves.before else 0.0
+        lost = len(moves.stranded)
         return (
-            f"What if {said}: of {found.before:,} outcomes on snapshot {self.answer.snapshot_id}, "
-            f"{found.moved:,} ({share:.1%}) go elsewhere; {found.failed[0]:,} failed, then "
-            f"{found.failed[1]:,}; {found.waiting[0]:,} wait for a channel that is down, then "
-            f"{found.waiting[1]:,}; {lost or 'no'} request{'' if lost == 1 else 's'} "
-            f"lose{'s' if lost == 1 else ''} the last route"
+            f"What if {change}: of {moves.before:,} outcomes on snapshot "
+            f"{self.answer.snapshot_id}, {moves.moved:,} ({share:.1%}) go elsewhere; "
+            f"{moves.failed[0]:,} failed, then {moves.failed[1]:,}; {moves.waiting[0]:,} wait for "
+            f"a channel that is down, then {moves.waiting[1]:,}; {lost or 'no'} "
+            f"request{'' if lost == 1 else 's'} lose{'s' if lost == 1 else ''} the last route"
         )
 
     def __repr__(self) -> str:
@@ -186,13 +188,13 @@ class Moved:
 
     def _changed(self) -> list[tuple[str, pd.DataFrame]]:
         """The first rows of each table that has a change."""
-        told = {
+        tables = {
             "by queue manager": self.by_queue_manager,
             "by channel": self.by_channel,
             "by object": self.by_object.drop(columns=c.OBJECT_TYPE),
             "failing": self.failing.drop(columns=c.OBJECT_TYPE),
         }
-        moved = [(name, part[part[BEFORE] != part[AFTER]]) for name, part in told.items()]
+        moved = [(name, part[part[BEFORE] != part[AFTER]]) for name, part in tables.items()]
         moved.append(("stranded", self.stranded.drop(columns=c.OBJECT_TYPE)))
         return [(name, part.head(_SHOWN)) for name, part in moved if len(part)]
 

@@ -12,12 +12,11 @@ from clwl_spark.routing.engines.batch import of_lake
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.studies.what_if.changed import changed_by_words, changed_to
 from clwl_spark.studies.what_if.run import what_if
-from clwl_spark.studies.what_if.words import Change as ChangeInWords
-from clwl_spark.studies.what_if.words import understood
+from clwl_spark.studies.what_if.words import Change, understood
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class WhatIfChange:
     """A change to the cluster: words and scripts, or a whole other snapshot.
 
     Attributes:
@@ -28,14 +27,14 @@ class Change:
     """
 
     words: Sequence[str]
-    understood: Sequence[ChangeInWords]
+    understood: Sequence[Change]
     scripts: Sequence[Path]
     to: str | None
 
 
 def change_of(
     words: Sequence[str], scripts: str | Path | Sequence[str | Path], to: str | None
-) -> Change:
+) -> WhatIfChange:
     """What is asked for, before anything is read.
 
     Raises:
@@ -46,11 +45,11 @@ def change_of(
     files = [scripts] if isinstance(scripts, str | Path) else scripts
     if bool(words or scripts) == (to is not None):
         raise UsageError("say what changes: words or scripts, or to=SNAPSHOT, one of the two")
-    return Change(words, [understood(x) for x in words], [Path(x) for x in files], to)
+    return WhatIfChange(words, [understood(x) for x in words], [Path(x) for x in files], to)
 
 
 def moved_by(
-    rules: Rules, change: Change, snapshot: str | None, exit_function: str | None
+    rules: Rules, change: WhatIfChange, snapshot: str | None, exit_function: str | None
 ) -> Moved:
     """Route the lake's messages as they are and with a change.
 
@@ -61,10 +60,10 @@ def moved_by(
     lake = rules.lake
     before = chosen_snapshot(lake, snapshot)
     if change.to is not None:
-        said: tuple[str, ...] = (f"snapshot {change.to}",)
+        texts: tuple[str, ...] = (f"snapshot {change.to}",)
         sides = changed_to(lake, before, chosen_snapshot(lake, change.to))
     else:
-        said = (*map(str, change.scripts), *change.words)
+        texts = (*map(str, change.scripts), *change.words)
         sides = changed_by_words(lake, before, change.understood, change.scripts)
     options = of_lake(rules.options(exit_function), lake)
-    return Moved(what_if(lake, before, said, sides, options))
+    return Moved(what_if(lake, before, texts, sides, options))

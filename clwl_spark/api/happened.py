@@ -20,7 +20,7 @@ from clwl_spark.studies.conform.find import LOOKED_INTO, conform
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.studies.explain.request import check_words
 from clwl_spark.studies.incident.find import incident, question_of
-from clwl_spark.studies.incident.model import Bound, Incident, Waiting, Way
+from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
 from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.studies.load import load_file
 from clwl_spark.studies.load.cells import Reading
@@ -62,17 +62,17 @@ class Happened:
             for put in self.incident.puts
             for way in put.ways
         ]
-        return frame_of(rows, (*named, *_names(Way)))
+        return frame_of(rows, (*named, *_names(IncidentWay)))
 
     @property
     def waiting(self) -> pd.DataFrame:
         """One row per channel that is down and for which messages wait."""
-        return frame_of(map(asdict, self.incident.waiting), _names(Waiting))
+        return frame_of(map(asdict, self.incident.waiting), _names(WaitingMessages))
 
     @property
     def bound(self) -> pd.DataFrame:
         """One row per put and lost way that earlier choices bind messages to."""
-        return frame_of(map(asdict, self.incident.bound), _names(Bound))
+        return frame_of(map(asdict, self.incident.bound), _names(BoundMessages))
 
     @property
     def changes(self) -> pd.DataFrame:
@@ -133,9 +133,9 @@ def separated(
         raise UsageError(f"limit {limit}: ask for at least one row")
     names = [objects] if isinstance(objects, str) else objects
     question = SeparationQuestion(snapshot_id, qmgr, names, limit)
-    found = separation_of(rules.lake, question, rules.ladder(""))
-    frame = pd.DataFrame(found.lines)
-    frame.attrs = {"lines": found.lines_total, "queues": list(found.queues)}
+    separation = separation_of(rules.lake, question, rules.ladder(""))
+    frame = pd.DataFrame(separation.lines)
+    frame.attrs = {"lines": separation.lines_total, "queues": list(separation.queues)}
     return frame
 
 
@@ -146,7 +146,7 @@ def loaded(lake: Lake, paths: Sequence[str | Path], options: LoadOptions) -> Loa
         UsageError: an option that there is not; nothing was loaded.
     """
     check_names(options, LoadOptions)
-    how = load_file.LoadOptions(
+    how = load_file.FileOptions(
         options.get("fields") or {},
         Reading(options.get("observer"), zone_named(options.get("time_zone"))),
         options.get("strict", False),
@@ -168,7 +168,7 @@ def conformed(rules: Rules, options: ConformOptions) -> Conformity:
         UsageError: an option that there is not.
     """
     check_names(options, ConformOptions)
-    wanted = match.Wanted(
+    wanted = match.RecordFilter(
         options.get("object_name"),
         options.get("qmgr"),
         micros_if("--since", options.get("since")),
@@ -178,6 +178,6 @@ def conformed(rules: Rules, options: ConformOptions) -> Conformity:
     return conform(rules.lake, wanted, most, rules.settings.binding_ttl)
 
 
-def _names(of: type) -> list[str]:
+def _names(record_type: type) -> list[str]:
     """The attributes of a record."""
-    return [x.name for x in fields(of)]
+    return [x.name for x in fields(record_type)]

@@ -20,8 +20,8 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import balance
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
-from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_from, traffic_of_lake
-from clwl_spark.studies.sweep.outages import Part
+from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_from, traffic_of_lake
+from clwl_spark.studies.sweep.outages import SWEPT_KINDS
 from clwl_spark.studies.sweep.survival import Survival, copies_of, survivals
 from clwl_spark.studies.sweep.sweep import base_of
 from clwl_spark.studies.sweep.swept import Swept
@@ -32,12 +32,6 @@ _OBJECT: Final = (c.OBJECT_NAME, MESSAGES_OF, c.KIND, c.REASON)
 _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _REQUEST: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, c.DEST_QMGR, c.CHANNEL)
 _PAIRS: Final = "{('QM1', 'ORDERS'): 3}"
-_PARTS: Final = {
-    Swept.CHANNELS: (Part.CHANNEL,),
-    Swept.QUEUE_MANAGERS: (Part.QMGR,),
-    Swept.CLUSTERS: (Part.CLUSTER,),
-    Swept.ALL: tuple(Part),
-}
 _CASE: Final = (
     "case", "part", "name", "to", "messages_waiting", "messages_not_put", "messages_moved",
     "requests_hit", "requests_stranded", "busiest_channel", "busiest_qmgr", "busiest_before",
@@ -80,16 +74,16 @@ def shares_of(
         UsageError: no object, or a number of messages that is not whole and above 0.
     """
     counts = {puts: 1} if isinstance(puts, str) else _counts(puts, "{'ORDERS': 3}")
-    asked = [_put(qmgr, name, count) for name, count in counts.items()]
-    if not asked:
+    requests = [_put(qmgr, name, count) for name, count in counts.items()]
+    if not requests:
         raise UsageError("name what is put to, as in 'ORDERS' or {'ORDERS': 3, 'INVOICES': 1}")
     topology = consistent_topology(lake, [snapshot_id])
     known = names_defined(topology)
     check_qmgr(qmgr, known, snapshot_id)
-    found = balance(asked, snapshot_id, topology, ladder)
+    shares = balance(requests, snapshot_id, topology, ladder)
     rows = [
         {**{x: request[x] for x in _OBJECT}, **route}
-        for request in found.requests
+        for request in shares.requests
         for route in request["routes"] or [dict.fromkeys(_ROUTE)]
     ]
     return frame_of(rows, (*_OBJECT, *_ROUTE))
@@ -136,22 +130,22 @@ def sweep_of(
         UsageError: a word that is none of `Swept`, or a number of messages that is none.
         MissingLakeError: there are no messages.
     """
-    parts = dict.fromkeys(part for word in swept for part in _PARTS[_swept(word)])
+    parts = dict.fromkeys(part for word in swept for part in SWEPT_KINDS[_swept(word)])
     counts = _counts(puts, _PAIRS)
     if not all(isinstance(x, tuple) and len(x) == 2 for x in counts):  # noqa: PLR2004  (a pair)
         raise UsageError(f"puts {puts!r}: give queue manager and object of each, as in {_PAIRS}")
-    told = [_put(qmgr, name, count) for (qmgr, name), count in counts.items()]
+    requests = [_put(qmgr, name, count) for (qmgr, name), count in counts.items()]
     topology = consistent_topology(lake, [snapshot_id])
-    known = names_defined(topology) if told else frozenset()
-    for put in told:
+    known = names_defined(topology) if requests else frozenset()
+    for put in requests:
         check_qmgr(put.qmgr, known, snapshot_id)
-    if told:
-        traffic = traffic_from(lake.spark, snapshot_id, told)
+    if requests:
+        traffic = traffic_from(lake.spark, snapshot_id, requests)
     else:
         traffic = traffic_of_lake(lake, snapshot_id)
     base = base_of(traffic, topology, ladder)
-    found = survivals(base, [(outage,) for outage in base.channels.outages(parts)])
-    frame = frame_of(map(_case, sorted(found, key=lambda x: x.cost)), _CASE)
+    cases = survivals(base, [(outage,) for outage in base.channels.outages(parts)])
+    frame = frame_of(map(_case, sorted(cases, key=lambda x: x.cost)), _CASE)
     frame.attrs |= {"messages": _messages(base.plans), "copies": copies_of(base)}
     return frame
 
@@ -160,15 +154,15 @@ def _counts(puts: Any, example: str) -> dict[Any, int]:  # noqa: ANN401  (whatev
     try:
         return dict(puts)
     except (TypeError, ValueError):
-        told = f"puts {puts!r}: give the number of messages of each, as in {example}"
-        raise UsageError(told) from None
+        message = f"puts {puts!r}: give the number of messages of each, as in {example}"
+        raise UsageError(message) from None
 
 
-def _put(qmgr: str, name: str, count: object) -> Puts:
+def _put(qmgr: str, name: str, count: object) -> PutVolume:
     check_texts(qmgr, name)
     if not name or type(count) is not int or count < 1:
         raise UsageError(f"{name!r}: {count!r}: give a name and a whole number of messages from 1")
-    return Puts(qmgr, name, messages=float(count))
+    return PutVolume(qmgr, name, messages=float(count))
 
 
 def _swept(word: str) -> Swept:
@@ -189,7 +183,7 @@ def _expected(ends: DataFrame, keys: tuple[str, ...]) -> pd.DataFrame:
     return frame_of([{**x, SHARE: x[EXPECTED] / whole} for x in rows], (*keys, EXPECTED, SHARE))
 
 
-def _case(found: Survival) -> dict[str, Any]:
-    outage = found.case[0]
+def _case(survival: Survival) -> dict[str, Any]:
+    outage = survival.case[0]
     own = {"case": str(outage), "part": str(outage.part), "name": outage.name, "to": outage.to}
-    return {**asdict(found), **own}
+    return {**asdict(survival), **own}

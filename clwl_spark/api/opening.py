@@ -48,6 +48,6 @@ def lake(
         if value is not None
     ]
     where = {"lake": str(place) if place else None, "catalog": catalog or None}
-    found = read_settings(None if config is None else Path(config), assignments, where)
-    tables, ending = opened(found, spark)
-    return OpenLake(tables, found, ending, Rules(tables, found))
+    effective = read_settings(None if config is None else Path(config), assignments, where)
+    tables, ending = opened(effective, spark)
+    return OpenLake(tables, effective, ending, Rules(tables, effective))

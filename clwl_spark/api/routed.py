@@ -45,8 +45,8 @@ def snapshots_of(lake: Lake) -> pd.DataFrame:
         MissingLakeError: the lake has no snapshots.
     """
     lake.read(SNAPSHOTS.name)
-    found = list_snapshots(lake)
-    rows = [{**{x: getattr(entry, x) for x in _SNAPSHOT}, **entry.rows} for entry in found]
+    snapshots = list_snapshots(lake)
+    rows = [{**{x: getattr(entry, x) for x in _SNAPSHOT}, **entry.rows} for entry in snapshots]
     return frame_of(rows, (*_SNAPSHOT, *WRITABLE))
 
 
@@ -85,8 +85,8 @@ def answer_of(lake: Lake, question: Question, limit: int) -> pd.DataFrame:
         answer = ask(named, question, limit)
     rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
     frame = frame_of(rows, answer.columns)
-    told = {"question": question.question, "answers": question.answers, "more": answer.more}
-    frame.attrs.update(told)
+    attrs = {"question": question.question, "answers": question.answers, "more": answer.more}
+    frame.attrs.update(attrs)
     return frame
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 import pandas as pd
 from rich.console import Console, RenderableType
 
-from clwl_spark.present.printable import PIPED_WIDTH, Printable
+from clwl_spark.present.printable import PIPED_WIDTH, SafeRenderable
 
 _STYLE: Final = """
 .clwl { color: inherit; margin: .25rem 0 .75rem; }
@@ -54,13 +54,13 @@ def frame_of(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> pd.Data
 
     Whole numbers with gaps stay whole: their column is Int64.
     """
-    found = list(rows)
+    records = list(rows)
     columns: dict[str, Any] = {}
     for name in names:
-        values = [row[name] for row in found]
-        there = [value for value in values if value is not None]
-        is_whole = bool(there) and all(type(value) is int for value in there)
-        gaps = is_whole and len(there) < len(values)
+        values = [row[name] for row in records]
+        present = [value for value in values if value is not None]
+        is_whole = bool(present) and all(type(value) is int for value in present)
+        gaps = is_whole and len(present) < len(values)
         columns[name] = pd.array(values, dtype="Int64") if gaps else values
     return pd.DataFrame(columns, columns=list(names))
 
@@ -72,7 +72,7 @@ def text_of(*parts: RenderableType) -> str:
     )
     with console.capture() as shown:
         for part in parts:
-            console.print(Printable(part))
+            console.print(SafeRenderable(part))
     return "\n".join(line.rstrip() for line in shown.get().splitlines())
 
 
@@ -92,11 +92,11 @@ def fragment(said: str, notes: Sequence[str], tables: Sequence[HtmlTable]) -> st
 def _table(table: HtmlTable) -> str:
     classes = [' class="number"' if x in table.numbers else "" for x in table.headings]
     heads = "".join(
-        f"<th{of}>{escape(x)}</th>" for x, of in zip(table.headings, classes, strict=True)
+        f"<th{css}>{escape(x)}</th>" for x, css in zip(table.headings, classes, strict=True)
     )
     lines = []
     for at, row in enumerate(table.rows):
-        cells = "".join(f"<td{of}>{escape(x)}</td>" for x, of in zip(row, classes, strict=True))
+        cells = "".join(f"<td{css}>{escape(x)}</td>" for x, css in zip(row, classes, strict=True))
         strong = ' class="strong"' if at in table.strong else ""
         lines.append(f"<tr{strong}>{cells}</tr>")
     return (

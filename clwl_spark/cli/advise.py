@@ -17,7 +17,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.new_host.needs import DESIGN_TEXTS
 from clwl_spark.studies.new_host.run import NewHost, new_host
 from clwl_spark.studies.shares.advice import Advice, NotAdvisableError, Row, advise, wanted_shares
-from clwl_spark.studies.shares.traffic import Puts
+from clwl_spark.studies.shares.traffic import PutVolume
 from clwl_spark.studies.trace.places import Place
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -44,49 +44,51 @@ def run(common: Common, options: AdviseWords) -> int:
             return 0
         topology = consistent_topology(work.lake, [snapshot_id], checkpoint)
         check_qmgr(options.qmgr, names_defined(topology), snapshot_id)
-        put = Puts(options.qmgr, options.object_name)
+        put = PutVolume(options.qmgr, options.object_name)
         try:
-            found = advise(put, wanted, snapshot_id, topology, ladder)
+            advice = advise(put, wanted, snapshot_id, topology, ladder)
         except NotAdvisableError as error:
             words = ("--from", put.qmgr, "--object", put.object_name, "--snapshot", snapshot_id)
             raise NotAdvisableError(f"{error}; see: {work.command('explain', *words)}") from error
-        work.screen.document(found.to_json())
-        work.screen.show(*_rendered(found))
+        work.screen.document(advice.to_json())
+        work.screen.show(*_advice_parts(advice))
     return 0
 
 
 def _show_new_host(work: Work, options: AdviseWords, snapshot_id: str, ladder: Ladder) -> None:
     """What another host would need."""
     place = Place(options.qmgr, options.object_name, options.object_qmgr)
-    found = new_host(work.lake, place, str(options.add_host), snapshot_id, ladder)
-    work.screen.document(found.to_json())
-    work.screen.show(*needed(found))
+    host = new_host(work.lake, place, str(options.add_host), snapshot_id, ladder)
+    work.screen.document(host.to_json())
+    work.screen.show(*new_host_lines(host))
 
 
-def needed(found: NewHost) -> Iterator[RenderableType]:
+def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
     """What another host of a queue needs, per design."""
-    hosts = ", ".join(found.hosts)
-    yield f"{found.place.object_name} put at {found.place.qmgr} goes to {hosts}"
-    yield f"{found.design}: {DESIGN_TEXTS[found.design]}"
-    rows = [(x.qmgr, x.command, x.why) for x in (*found.on_new, *found.on_others)]
+    hosts = ", ".join(host.hosts)
+    yield f"{host.place.object_name} put at {host.place.qmgr} goes to {hosts}"
+    yield f"{host.design}: {DESIGN_TEXTS[host.design]}"
+    rows = [(x.qmgr, x.command, x.why) for x in (*host.on_new, *host.on_others)]
     yield ""
     yield listing(("on", "definition", "why"), rows)
-    if found.share is not None:
-        got = f"{found.share:.2%} of these messages" if found.share else "nothing"
-        why = f" ({found.why_nothing})" if found.why_nothing else ""
-        yield f"with that, {found.new} gets {got}{why}"
-    if found.unchanged:
-        yield f"{found.unchanged:,} other queue managers of these clusters need no change"
+    if host.share is not None:
+        got = f"{host.share:.2%} of these messages" if host.share else "nothing"
+        why = f" ({host.why_nothing})" if host.why_nothing else ""
+        yield f"with that, {host.new} gets {got}{why}"
+    if host.unchanged:
+        yield f"{host.unchanged:,} other queue managers of these clusters need no change"
 
 
-def _nearest(found: Advice) -> str:
+def _nearest(advice: Advice) -> str:
     """How far off the weights leave the host whose share they meet worst.
 
     All channels of a host are given one weight, so that several of them may do better.
     """
-    shares = found.shares
+    shares = advice.shares
     off = max(shares, key=lambda x: max(x["after"] / x["wanted"], x["wanted"] / x["after"]))
-    alike = "" if len(found.weights) == len(shares) else " that are alike on all channels of a host"
+    alike = (
+        "" if len(advice.weights) == len(shares) else " that are alike on all channels of a host"
+    )
     return (
         f"no weights{alike} give these shares: they are the nearest, and furthest off is "
         f"{off[c.DEST_QMGR]} with {off['after']:.2%}, not {off['wanted']:.2%}"
@@ -100,33 +102,33 @@ def _object(row: Row) -> str:
     return f"{row[c.OBJECT_NAME]}{' (queue manager alias)' if row[c.OBJECT_QMGR] else ''}"
 
 
-def _rendered(found: Advice) -> Iterator[RenderableType]:
-    put = found.put
-    yield f"{put.object_name} put at {put.qmgr}, snapshot {found.snapshot_id}"
+def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
+    put = advice.put
+    yield f"{put.object_name} put at {put.qmgr}, snapshot {advice.snapshot_id}"
     shares = [
         (x[c.DEST_QMGR], *(f"{x[name]:.2%}" for name in ("wanted", "before", "after")))
-        for x in found.shares
+        for x in advice.shares
     ]
     yield ""
     yield listing(("queue manager", "wanted", "now", "then"), shares, {"wanted", "now", "then"})
-    if found.error:
-        yield _nearest(found)
+    if advice.error:
+        yield _nearest(advice)
     weights = [
         (x[c.DEST_QMGR], x[c.CHANNEL], str(x[c.CLWLWGHT]), str(x["advised"]), str(x["step"]))
-        for x in found.weights
+        for x in advice.weights
     ]
     numbers = {"now", "CLWLWGHT", "step"}
     yield ""
     yield listing(("queue manager", "channel", "now", "CLWLWGHT", "step"), weights, numbers)
-    yield from ("", *(found.commands or ["nothing is to be changed"]))
-    if not found.others:
-        others = found.objects - 1
+    yield from ("", *(advice.commands or ["nothing is to be changed"]))
+    if not advice.others:
+        others = advice.objects - 1
         none = f"no other of {others:,} objects with these hosts changes its shares"
         yield none if others > 0 else "no other object has these hosts"
         return
-    moved = [(_object(x), f"{x['moved']:.2%}") for x in found.others[:_SHOWN]]
+    moved = [(_object(x), f"{x['moved']:.2%}") for x in advice.others[:_SHOWN]]
     yield ""
-    title = f"{len(found.others):,} of {found.objects - 1:,} other objects change as well"
+    title = f"{len(advice.others):,} of {advice.objects - 1:,} other objects change as well"
     yield listing(
         ("object", "of its messages elsewhere"), moved, {"of its messages elsewhere"}, title
     )

@@ -24,8 +24,8 @@ from clwl_spark.present.questions.rendering import (
     views_document,
 )
 from clwl_spark.present.questions.running import (
-    Answer,
     FolderLakeError,
+    QueryResult,
     ask,
     create_views,
     prepared,
@@ -50,14 +50,14 @@ def run(common: Common, options: AskWords) -> int:
     _check(options)
     question = _question(options)
     if options.sql:
-        return _printed(common, question)
+        return _print_sql(common, question)
     if options.create_views:
-        return _made_permanent(common)
+        return _make_permanent(common)
     if options.page is not None:
-        return _written(common, options.page, options.limit)
+        return _write_page(common, options.page, options.limit)
     if question is not None:
-        return _asked(common, question, options.limit)
-    return _listed(_screen(common), options)
+        return _answer_one(common, question, options.limit)
+    return _show_list(_screen(common), options)
 
 
 def _check(options: AskWords) -> None:
@@ -85,7 +85,7 @@ def _question(options: AskWords) -> Question | None:
     return None
 
 
-def _asked(common: Common, question: Question, limit: int) -> int:
+def _answer_one(common: Common, question: Question, limit: int) -> int:
     """Answer one question."""
     with at_work(
         "ask", common, needs=OUTCOMES.name, uses=Footprint(tables_of(question.sql))
@@ -103,7 +103,7 @@ def _prepared(lake: Lake, questions: Sequence[Question]) -> AbstractContextManag
     return prepared(lake, questions)
 
 
-def answer_table(answer: Answer) -> list[RenderableType]:
+def answer_table(answer: QueryResult) -> list[RenderableType]:
     """The question, its rows, and what to read from them."""
     rows = [
         [cell(x, value) for x, value in zip(answer.columns, row, strict=True)]
@@ -111,15 +111,15 @@ def answer_table(answer: Answer) -> list[RenderableType]:
     ]
     names = {name: name.replace("_", " ") for name in answer.columns}
     numbers = [names[name] for name in answer.numbers]
-    asked = answer.question.question
-    shown = listing(list(names.values()), rows, numbers, title=asked)
-    parts: list[RenderableType] = [shown] if rows else [Text(f"{asked} None.")]
+    title = answer.question.question
+    shown = listing(list(names.values()), rows, numbers, title=title)
+    parts: list[RenderableType] = [shown] if rows else [Text(f"{title} None.")]
     if answer.more:
         parts.append(Text(f"The first {len(rows):,} rows; more with --limit N", "dim"))
     return [*parts, Text(answer.question.answers, "dim")]
 
 
-def _written(common: Common, file: Path, limit: int) -> int:
+def _write_page(common: Common, file: Path, limit: int) -> int:
     """Answer all questions on one page."""
     questions = list(all_questions().values())
     with at_work(
@@ -128,12 +128,12 @@ def _written(common: Common, file: Path, limit: int) -> int:
         answers = []
         with (
             _prepared(work.lake, questions) as named,
-            work.screen.progress("asking") as tell,
+            work.screen.progress("asking") as on_progress,
         ):
             for done, question in enumerate(questions):
-                tell("questions", done, len(questions))
+                on_progress("questions", done, len(questions))
                 answers.append(ask(named, question, limit))
-            tell("questions", len(questions), len(questions))
+            on_progress("questions", len(questions), len(questions))
         text = page(work.lake.root, answers, all_views().values(), datetime.now(UTC))
         write_whole(file, text, "--page")
         rows = {x.question.name: len(x.rows) for x in answers}
@@ -142,7 +142,7 @@ def _written(common: Common, file: Path, limit: int) -> int:
     return 0
 
 
-def _made_permanent(common: Common) -> int:
+def _make_permanent(common: Common) -> int:
     """Make the views permanent."""
     settings = settings_of(common)
     if not settings.catalog:
@@ -154,7 +154,7 @@ def _made_permanent(common: Common) -> int:
     return 0
 
 
-def _printed(common: Common, question: Question | None) -> int:
+def _print_sql(common: Common, question: Question | None) -> int:
     """Print SQL for DuckDB as it is, to be piped."""
     lake = settings_of(common).lake
     script = views_script(lake) if question is None else question_script(question, lake)
@@ -165,7 +165,7 @@ def _printed(common: Common, question: Question | None) -> int:
     return 0
 
 
-def _listed(screen: Screen, options: AskWords) -> int:
+def _show_list(screen: Screen, options: AskWords) -> int:
     """List the views, or the questions."""
     if options.views:
         views = all_views()

@@ -15,7 +15,7 @@ from clwl_spark.present.conformity import page
 from clwl_spark.present.report.words import percent
 from clwl_spark.present.written import write_whole
 from clwl_spark.studies.conform.find import conform
-from clwl_spark.studies.conform.match import Wanted
+from clwl_spark.studies.conform.match import RecordFilter
 from clwl_spark.studies.conform.model import Conformity, Disagreement
 from clwl_spark.studies.conform.wording import end, narrowed, summary
 from clwl_spark.studies.moments import micros_if
@@ -26,46 +26,50 @@ from clwl_spark.tables import columns as c
 def run(common: Common, options: ConformWords) -> int:
     """Compare, tell, and return the exit code."""
     since, until = micros_if("--since", options.since), micros_if("--until", options.until)
-    wanted = Wanted(options.object_name, options.qmgr, since, until)
+    wanted = RecordFilter(options.object_name, options.qmgr, since, until)
     reads = (OUTCOMES.name, OBSERVED_ROUTES.name)
     with at_work("conform", common, needs=SNAPSHOTS.name, uses=Footprint(reads)) as work:
-        with work.screen.progress("conforming") as tell:
-            tell("records", 0, 1)
-            found = conform(work.lake, wanted, options.explained, work.settings.binding_ttl)
-            tell("records", 1, 1)
-        work.screen.document(found.to_json())
-        work.screen.show(*_parts(found, options.limit))
+        with work.screen.progress("conforming") as on_progress:
+            on_progress("records", 0, 1)
+            conformity = conform(work.lake, wanted, options.explained, work.settings.binding_ttl)
+            on_progress("records", 1, 1)
+        work.screen.document(conformity.to_json())
+        work.screen.show(*_parts(conformity, options.limit))
         if options.html is not None:
-            write_whole(options.html, page(found), "--html")
-    return _judged(found, options.fail_under)
+            write_whole(options.html, page(conformity), "--html")
+    return _exit_code(conformity, options.fail_under)
 
 
-def _judged(found: Conformity, least: float | None) -> int:
+def _exit_code(conformity: Conformity, least: float | None) -> int:
     """The exit code: 1 where less agrees than has to, or nothing can be compared."""
-    if least is None or (found.compared and found.agree / found.compared >= least):
+    if least is None or (conformity.compared and conformity.agree / conformity.compared >= least):
         return 0
-    share = f"{found.agree:,} of {found.compared:,} agree" if found.compared else "none is compared"
+    share = (
+        f"{conformity.agree:,} of {conformity.compared:,} agree"
+        if conformity.compared
+        else "none is compared"
+    )
     note(f"clwl: --fail-under {least:g}: {share}")
     return 1
 
 
-def _parts(found: Conformity, limit: int) -> list[RenderableType]:
+def _parts(conformity: Conformity, limit: int) -> list[RenderableType]:
     """What it comes to first, then where, then why."""
-    parts: list[RenderableType] = [Text(summary(found), style="bold")]
+    parts: list[RenderableType] = [Text(summary(conformity), style="bold")]
     for name, rows in (
-        ("queue manager", found.by_queue_manager),
-        ("object", found.by_object),
+        ("queue manager", conformity.by_queue_manager),
+        ("object", conformity.by_object),
     ):
         if rows:
-            parts += [Text(), _agreeing(rows, f"By {name}", limit)]
-    parts += _by_channel(found, limit)
-    parts += _not_compared(found)
-    for one in found.first_disagreements[:limit]:
+            parts += [Text(), _agreement_table(rows, f"By {name}", limit)]
+    parts += _by_channel(conformity, limit)
+    parts += _not_compared(conformity)
+    for one in conformity.first_disagreements[:limit]:
         parts += [Text(), *_disagreement(one)]
-    return [*parts, *_counts(found, limit)]
+    return [*parts, *_counts(conformity, limit)]
 
 
-def _agreeing(rows: Sequence[Mapping[str, Any]], title: str, limit: int) -> RenderableType:
+def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) -> RenderableType:
     names = [x for x in (c.QMGR, c.OBJECT_NAME) if x in rows[0]]
     words = {c.QMGR: "put on", c.OBJECT_NAME: "to"}
     numbers = ("compared", "agree", "share")
@@ -81,21 +85,21 @@ def _agreeing(rows: Sequence[Mapping[str, Any]], title: str, limit: int) -> Rend
     return listing((*(words[x] for x in names), *numbers), cells, numbers, title)
 
 
-def _by_channel(found: Conformity, limit: int) -> list[RenderableType]:
-    if not found.by_channel:
+def _by_channel(conformity: Conformity, limit: int) -> list[RenderableType]:
+    if not conformity.by_channel:
         return []
     numbers = ("foretold", "seen", "agree")
     cells = [
         (row[c.QMGR], row[c.CHANNEL], *(f"{row[x]:,}" for x in ("predicted", "seen", "agree")))
-        for row in found.by_channel[:limit]
+        for row in conformity.by_channel[:limit]
     ]
     return [Text(), listing(("put on", "channel", *numbers), cells, numbers, "By channel")]
 
 
-def _not_compared(found: Conformity) -> list[RenderableType]:
-    if not found.not_compared:
+def _not_compared(conformity: Conformity) -> list[RenderableType]:
+    if not conformity.not_compared:
         return []
-    cells = [(row[c.REASON], f"{row['n']:,}") for row in found.not_compared]
+    cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
     return [Text(), listing(("why", "records"), cells, ("records",), "Not compared")]
 
 
@@ -118,13 +122,13 @@ def _disagreement(one: Disagreement) -> list[RenderableType]:
     return [Text(title, style="bold"), *map(Text, lines)]
 
 
-def _counts(found: Conformity, limit: int) -> list[RenderableType]:
-    if not found.counts:
+def _counts(conformity: Conformity, limit: int) -> list[RenderableType]:
+    if not conformity.counts:
         return []
     numbers = ("counted", "foretold")
     cells = [
         (x[c.QMGR], x[c.CHANNEL], x["from"], x["to"], f"{x['counted']:,}", f"{x['predicted']:,}")
-        for x in found.counts[:limit]
+        for x in conformity.counts[:limit]
     ]
     heads = ("put on", "channel", "from", "to", *numbers)
     return [Text(), listing(heads, cells, numbers, "Counts of channels")]

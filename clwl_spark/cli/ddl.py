@@ -18,16 +18,16 @@ def run(common: Common, options: DdlWords) -> int:
     settings = settings_of(common)
     check_place(settings)
     place = settings.catalog or absolute(settings.lake)
-    found = create_statements(place, in_catalog=bool(settings.catalog))
+    creates = create_statements(place, in_catalog=bool(settings.catalog))
     altered = _altered(place, options, in_catalog=bool(settings.catalog))
     screen = screen_of(common, settings, "ddl")
-    made = create_schema(place) if settings.catalog else ""
+    schema_sql = create_schema(place) if settings.catalog else ""
     views = view_statements(place) if settings.catalog else {}
-    more = {"schema": made, "views": views} if settings.catalog else {}
-    screen.document({"lake": place, "ddl": found, "alter": altered, **more})
+    more = {"schema": schema_sql, "views": views} if settings.catalog else {}
+    screen.document({"lake": place, "ddl": creates, "alter": altered, **more})
     if not screen.as_json:
-        uses = [made, f"USE {name_in_catalog(*place.split('.'))}"] if made else []
-        texts = (*uses, *found.values(), *altered, *views.values())
+        uses = [schema_sql, f"USE {name_in_catalog(*place.split('.'))}"] if schema_sql else []
+        texts = (*uses, *creates.values(), *altered, *views.values())
         screen.out.write("".join(f"{sql};\n\n" for sql in texts))
     return 0
 

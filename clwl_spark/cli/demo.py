@@ -12,7 +12,7 @@ from rich.text import Text
 
 from clwl_spark import tables as schemas
 from clwl_spark.cli.commands.demo import DemoWords
-from clwl_spark.cli.ingest import ingest_table, tell_rejects
+from clwl_spark.cli.ingest import ingest_table, note_rejects
 from clwl_spark.cli.night import NIGHT, SCRIPT, change_for_tonight
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.route import summary_table
@@ -56,33 +56,33 @@ def run(common: Common, words: DemoWords) -> int:
     with at_work("demo", named, uses=Footprint(reads=(), routes={})) as work:
         started = time.monotonic()
         _refuse_other_lakes(work.lake)
-        document = _shown(work, words)
+        document = _run_demo(work, words)
         document["seconds"] = round(time.monotonic() - started, 3)
         work.screen.document(document)
     return 0
 
 
-def _shown(work: Work, words: DemoWords) -> dict[str, Any]:
+def _run_demo(work: Work, words: DemoWords) -> dict[str, Any]:
     """Ingest, put, route, refuse a change, explain; each shown, the whole as one document."""
     screen, lake, samples = work.screen, work.lake, samples_folder()
-    with screen.progress("demo") as tell:
-        tell("ingest", 0, 1)
+    with screen.progress("demo") as on_progress:
+        on_progress("ingest", 0, 1)
         when = IngestOptions(valid_from=VALID_FROM)
         ingested = ingest(lake, [samples / "topology"], SNAPSHOT, when).to_json()
-        tell("ingest", 1, 1)
+        on_progress("ingest", 1, 1)
         _put(lake, samples / "messages.csv")
         if words.two_days:
             _next_day(lake, samples)
         options = replace(route_options(work.settings), state_partitions=STATE_PARTITIONS)
-        summary = route(lake, options, tell)
-        tell("gates", 0, 1)
+        summary = route(lake, options, on_progress)
+        on_progress("gates", 0, 1)
         night = change_for_tonight(lake, samples / "change" / SCRIPT, SNAPSHOT)
-        tell("gates", 1, 1)
-        tell("report", 0, 1)
+        on_progress("gates", 1, 1)
+        on_progress("report", 0, 1)
         report = _report(work)
-        tell("report", 1, 1)
+        on_progress("report", 1, 1)
     explanation = explain(lake, ExplainRequest(qmgr=PUTTER, object_name=QUEUE))
-    tell_rejects(ingested)
+    note_rejects(ingested)
     screen.show(ingest_table(ingested), "")
     if summary.messages:
         screen.show(summary_table(summary), "")
@@ -92,7 +92,7 @@ def _shown(work: Work, words: DemoWords) -> dict[str, Any]:
     screen.show(render(explanation), "", *night.shown(), "", _tables(lake))
     if report is not None:
         screen.show("", f"Report, a page for a browser: {report}")
-    screen.show(_next(work, words))
+    screen.show(_next_steps(work, words))
     return {
         "lake": lake.root,
         "ingest": ingested,
@@ -145,7 +145,7 @@ def _tables(lake: Lake) -> Table:
     return table
 
 
-def _next(work: Work, words: DemoWords) -> Text:
+def _next_steps(work: Work, words: DemoWords) -> Text:
     """What to try next."""
     place, in_catalog = work.settings.lake or work.settings.catalog, work.lake.in_catalog
     names = {
@@ -159,6 +159,6 @@ def _next(work: Work, words: DemoWords) -> Text:
     lines += ["", "and", ""]
     lines += [f"  clwl explain {option} {place} --from {PUTTER} --object RECEIPT.PRINT"]
     if words.two_days:
-        asked = ("moved-traffic", f"shares-per-hour --object {QUEUE}")
-        lines += [f"  clwl ask {x} {option} {place}" for x in asked]
+        questions = ("moved-traffic", f"shares-per-hour --object {QUEUE}")
+        lines += [f"  clwl ask {x} {option} {place}" for x in questions]
     return Text("\n".join(lines))

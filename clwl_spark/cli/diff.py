@@ -19,34 +19,34 @@ _SHOWN: Final = 200
 def run(common: Common, options: DiffWords) -> int:
     """Compare the snapshots, and return the exit code."""
     with at_work("diff", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(WRITABLE)) as work:
-        found = d.compare(work.lake, options.before, options.after)
-        work.screen.document(found.to_json())
-        if not found.changes:
+        difference = d.compare(work.lake, options.before, options.after)
+        work.screen.document(difference.to_json())
+        if not difference.changes:
             work.screen.show(f"{options.before} and {options.after} have the same topology")
         else:
-            work.screen.show(counts_table(found), changes_table(found))
-            if (more := len(found.changes) - _SHOWN) > 0:
+            work.screen.show(counts_table(difference), changes_table(difference))
+            if (more := len(difference.changes) - _SHOWN) > 0:
                 work.screen.show(f"and {more:,} more; --json has them all")
     return 0
 
 
-def counts_table(found: d.Difference) -> Table:
+def counts_table(difference: d.SnapshotDiff) -> Table:
     """Rows added, removed and changed, by table."""
-    table = Table(title=f"{found.before} -> {found.after}", title_justify="left")
+    table = Table(title=f"{difference.before} -> {difference.after}", title_justify="left")
     table.add_column("Table")
     for name in ("added", "removed", "changed"):
         table.add_column(name.capitalize(), justify="right")
-    for name, counts in found.counts.items():
+    for name, counts in difference.counts.items():
         table.add_row(name, *(f"{count:,}" for count in counts.values()))
     return table
 
 
-def changes_table(found: d.Difference) -> Table:
+def changes_table(difference: d.SnapshotDiff) -> Table:
     """One line per attribute that changed."""
     table = Table()
     for name in ("Table", "Key", "Change", "Attribute", "Old", "New"):
         table.add_column(name, overflow="fold")
-    for change in found.changes[:_SHOWN]:
+    for change in difference.changes[:_SHOWN]:
         cells = (change[d.CHANGE], change[d.ATTRIBUTE], change[d.OLD], change[d.NEW])
         table.add_row(change[d.TABLE], _key(change), *map(_cell, cells))
     return table

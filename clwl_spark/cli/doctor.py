@@ -20,8 +20,8 @@ def run(common: Common) -> int:
     """Look at everything, report, and return the exit code."""
     screen = screen_of(common, settings_of(common), "doctor")
     with screen.others_to_stderr():
-        found = checks()
-        found += [check_embedded(), check_spark()]
-        screen.document(json.loads(doctor_report(found, as_json=True)))
-        screen.show(Text(doctor_report(found)))
-    return 0 if healthy(found) else SetupError.exit_code
+        findings = checks()
+        findings += [check_embedded(), check_spark()]
+        screen.document(json.loads(doctor_report(findings, as_json=True)))
+        screen.show(Text(doctor_report(findings)))
+    return 0 if healthy(findings) else SetupError.exit_code

@@ -60,7 +60,7 @@ from clwl_spark.cli.commands import (
     xmitq,
 )
 from clwl_spark.cli.exit_codes import INTERRUPTED, NOBODY_READS, TERMINATED, WRONG_USAGE
-from clwl_spark.cli.help_screen import Command, Group
+from clwl_spark.cli.help_screen import HelpCommand, HelpGroup
 from clwl_spark.cli.options import with_options
 from clwl_spark.errors import TaskError
 from clwl_spark.spark.signals import on_stop
@@ -113,7 +113,7 @@ PANELS: Final = {
 
 app = typer.Typer(
     name="clwl",
-    cls=Group,
+    cls=HelpGroup,
     rich_markup_mode="rich",
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
@@ -159,7 +159,7 @@ def task() -> None:
     """
     words = sys.argv[1:]
     if code := _guarded(words):
-        raise TaskError(f"clwl {_named(words)}ended with {code}: standard error says why")
+        raise TaskError(f"clwl {_command_name(words)}ended with {code}: standard error says why")
 
 
 def program() -> NoReturn:
@@ -181,10 +181,12 @@ def _guarded(words: Sequence[str]) -> int:
     """Run the words; whatever goes wrong becomes a sentence and an exit code."""
     try:
         with _ending_on_signals():
-            tree = _tree(_named(words[:1]).rstrip())
+            tree = _tree(_command_name(words[:1]).rstrip())
             return int(tree(words, prog_name="clwl", standalone_mode=False) or 0)
     except typer.TyperException as error:
-        _complain(f"{error.format_message().rstrip('. ')} (see `clwl {_named(words)}--help`)")
+        _complain(
+            f"{error.format_message().rstrip('. ')} (see `clwl {_command_name(words)}--help`)"
+        )
         return WRONG_USAGE
     except _StoppedError as stop:
         return TERMINATED if signal.SIGTERM in stop.args else INTERRUPTED
@@ -236,7 +238,7 @@ def _clwl(
 for _panel, _commands in PANELS.items():
     for _command in _commands:
         _name = _command.__name__.strip("_").replace("_", "-")
-        app.command(_name, cls=Command, rich_help_panel=_panel)(with_options(_command))
+        app.command(_name, cls=HelpCommand, rich_help_panel=_panel)(with_options(_command))
 
 
 def _report_failure(error: Exception, *, verbose: bool) -> int:
@@ -245,8 +247,8 @@ def _report_failure(error: Exception, *, verbose: bool) -> int:
     from clwl_spark.present.printable import printable
 
     if verbose:
-        told = without_secrets("".join(traceback.format_exception(error)))
-        sys.stderr.write(printable(told, "\t\n"))
+        stack = without_secrets("".join(traceback.format_exception(error)))
+        sys.stderr.write(printable(stack, "\t\n"))
     sentence, exit_code = failure(error)
     _complain(sentence)
     return exit_code
@@ -267,7 +269,7 @@ def _version() -> str:
         return "(not installed)"
 
 
-def _named(words: Sequence[str]) -> str:
+def _command_name(words: Sequence[str]) -> str:
     """The command among the words, for a hint; `''` if there is none."""
     names = {command.name for command in app.registered_commands}
     return next((f"{word} " for word in words if word in names), "")

@@ -24,14 +24,14 @@ def run(common: Common, options: ExplainWords) -> int:
     with at_work("explain", common, own, needs=schemas.SNAPSHOTS.name) as work:
         explanation = explain(work.lake, explain_request(options, work))
         work.screen.document(explanation.to_json())
-        work.screen.show(render(explanation), *_elsewhere(options, work, explanation))
+        work.screen.show(render(explanation), *_repository_hint(options, work, explanation))
     return 0
 
 
-def _elsewhere(options: ExplainWords, work: Work, found: Explanation) -> Iterator[str]:
+def _repository_hint(options: ExplainWords, work: Work, explanation: Explanation) -> Iterator[str]:
     """Of a name that the queue manager does not know: what else tells about it."""
-    plan = found.plan
-    if plan[c.REASON] not in UNKNOWN_NAMES or found.warnings:
+    plan = explanation.plan
+    if plan[c.REASON] not in UNKNOWN_NAMES or explanation.warnings:
         return
     words = ["--qmgr", options.qmgr]
     if options.at:
@@ -43,8 +43,8 @@ def _elsewhere(options: ExplainWords, work: Work, found: Explanation) -> Iterato
             return
         words += ["--at", moment_text(moment_at(pins[0].valid_from))]
     name = plan[c.RESOLVED_QMGR] or plan[c.RESOLVED_OBJECT] or options.object_name
-    told = work.command("repository", *words, "--object", name)
-    yield f"where {name} is, and why {options.qmgr} does not know of it: {told}"
+    command = work.command("repository", *words, "--object", name)
+    yield f"where {name} is, and why {options.qmgr} does not know of it: {command}"
 
 
 def explain_request(options: ExplainWords, work: Work) -> ExplainRequest:

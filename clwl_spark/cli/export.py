@@ -14,7 +14,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.snapshots.export import Exported, export
+from clwl_spark.snapshots.export import ExportSummary, export
 from clwl_spark.snapshots.inspection import WRITABLE
 
 
@@ -44,14 +44,14 @@ def run(common: Common, options: ExportWords) -> int:
     return 0
 
 
-def export_document(exported: Exported, options: ExportWords) -> dict[str, Any]:
+def export_document(exported: ExportSummary, options: ExportWords) -> dict[str, Any]:
     """The document of `clwl export --json`."""
     return {
         "snapshot_id": options.snapshot,
         "format": options.format,
         "files": [str(path) for path in exported.files],
         "rows": exported.rows,
-        "left_out": [asdict(found) for found in exported.left_out],
+        "left_out": [asdict(omission) for omission in exported.left_out],
     }
 
 

@@ -103,9 +103,9 @@ def refusals_named(command: str) -> Iterator[None]:
         text = str(error)
         if _OURS.search(text) or _advised(text):
             raise
-        said = _plain(_first_line(text))
+        cause = _without_java_noise(_first_line(text))
         raise errors.PlanRefusedError(
-            f"clwl {command}: engine embedded cannot work this out ({said}): run it again with "
+            f"clwl {command}: engine embedded cannot work this out ({cause}): run it again with "
             "--engine spark"
         ) from error
 
@@ -137,11 +137,11 @@ def _of_name(error: Exception) -> tuple[str, int] | None:
 
 def _of_disk(error: Exception) -> tuple[str, int] | None:
     """What a full disk is told by, or a place that is closed to this user; None = another error."""
-    said = _first_line(str(error))
+    cause = _first_line(str(error))
     if errors.is_full_disk(error):
-        return f"a disk is full ({said}): make room, and run the command again", ANYTHING_ELSE
+        return f"a disk is full ({cause}): make room, and run the command again", ANYTHING_ELSE
     if errors.is_cannot_write(error):
-        return f"access is refused ({said}): let this user read and write there", ANYTHING_ELSE
+        return f"access is refused ({cause}): let this user read and write there", ANYTHING_ELSE
     return None
 
 
@@ -169,7 +169,7 @@ def _of_spark(error: PySparkException | Py4JJavaError) -> tuple[str, int]:
 
 
 def _in_sparks_words(error: PySparkException | Py4JJavaError) -> str:
-    words = _plain(_first_line(str(error)))
+    words = _without_java_noise(_first_line(str(error)))
     if words.startswith("UNAVAILABLE: failed to connect"):
         return f"the Spark Connect server is gone ({words}): run the command again when it is back"
     condition = error.getCondition() if isinstance(error, PySparkException) else None
@@ -182,13 +182,13 @@ def _advised(text: str) -> tuple[str, int] | None:
     for pattern, advice, exit_code in _ADVICE:
         if named := re.search(rf"\b\w*({pattern})\w*", text):
             line = next(x for x in text.splitlines() if named.group() in x)
-            return f"{_plain(line)}: {advice}", exit_code
+            return f"{_without_java_noise(line)}: {advice}", exit_code
     return None
 
 
-def _of_worker(found: Sequence[tuple[str, str]]) -> tuple[str, int]:
+def _of_worker(matches: Sequence[tuple[str, str]]) -> tuple[str, int]:
     """An error of this package that a Python worker or a Java call wrapped into text."""
-    name, sentence = found[-1]
+    name, sentence = matches[-1]
     kind = getattr(errors, name, errors.ClwlError)
     return sentence.strip(), int(kind.exit_code)
 
@@ -206,7 +206,7 @@ def _is_lead_in(line: str) -> bool:
     return line.startswith("An error occurred while calling")
 
 
-def _plain(line: str) -> str:
+def _without_java_noise(line: str) -> str:
     """A line of Java without class names in front and SQLSTATE behind."""
     line = re.sub(r"^(: )?([\w$]+\.)+[\w$]+(Exception|Error): ", "", line.strip())
     return re.sub(r"\s*SQLSTATE: \w+.*$", "", line).rstrip(".: ")

@@ -31,13 +31,13 @@ def run(common: Common, options: GenerateWords) -> int:
         lake = work.lake
         _refuse_used(lake)
         lake.create((schemas.SNAPSHOTS, *schemas.TOPOLOGY, schemas.MESSAGES))
-        with work.screen.progress("generate") as tell:
-            tell("topology", 0, 1)
+        with work.screen.progress("generate") as on_progress:
+            on_progress("topology", 0, 1)
             write_topology(lake, topology(lake.spark, spec))
-            tell("topology", 1, 1)
-            tell("messages", 0, spec.messages)
+            on_progress("topology", 1, 1)
+            on_progress("messages", 0, spec.messages)
             lake.append(schemas.MESSAGES.name, messages(lake.spark, spec))
-            tell("messages", spec.messages, spec.messages)
+            on_progress("messages", spec.messages, spec.messages)
         summary: dict[str, Any] = {
             "lake": lake.root,
             "snapshots": spec.snapshots,

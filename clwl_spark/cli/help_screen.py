@@ -13,23 +13,23 @@ _PLACEHOLDERS: Final[Mapping[str, str]] = {
 }
 
 
-class Command(TyperCommand):
+class HelpCommand(TyperCommand):
     """A command whose help looks so."""
 
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401  (typer does not export the type)
         """All parameters, `--help` among them."""
-        return _shown(super().get_params(ctx), ctx)
+        return _with_placeholders(super().get_params(ctx), ctx)
 
 
-class Group(TyperGroup):
+class HelpGroup(TyperGroup):
     """The commands together; their help looks so, too."""
 
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401
         """The options of `clwl` itself."""
-        return _shown(super().get_params(ctx), ctx)
+        return _with_placeholders(super().get_params(ctx), ctx)
 
 
-def _shown(params: list[Any], ctx: Any) -> list[Any]:  # noqa: ANN401
+def _with_placeholders(params: list[Any], ctx: Any) -> list[Any]:  # noqa: ANN401
     """Options that name no placeholder of their own get that of their type."""
     for param in params:
         if isinstance(param, TyperOption) and param.metavar is None:

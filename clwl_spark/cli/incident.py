@@ -12,7 +12,7 @@ from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.studies.incident.find import incident, question_of
-from clwl_spark.studies.incident.model import Incident, Put, Way
+from clwl_spark.studies.incident.model import Incident, IncidentPut, IncidentWay
 from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS, TOPOLOGY_TABLES
 
@@ -22,61 +22,61 @@ def run(common: Common, options: IncidentWords) -> int:
     own = {"exit": options.exit}
     reads = (*TOPOLOGY_TABLES, OUTCOMES.name)
     with at_work("incident", common, own, needs=SNAPSHOTS.name, uses=Footprint(reads)) as work:
-        asked = WhichPuts(options.object_name, options.qmgr, options.object_type)
-        question = question_of(work.lake, asked, options.since, options.until)
+        puts = WhichPuts(options.object_name, options.qmgr, options.object_type)
+        question = question_of(work.lake, puts, options.since, options.until)
         ladder = work.routed_by()
-        found = incident(work.lake, question, ladder)
-        work.screen.document(found.to_json())
-        work.screen.show(*_parts(found, options.limit))
+        study = incident(work.lake, question, ladder)
+        work.screen.document(study.to_json())
+        work.screen.show(*_parts(study, options.limit))
     return 0
 
 
-def _parts(found: Incident, limit: int) -> list[RenderableType]:
+def _parts(study: Incident, limit: int) -> list[RenderableType]:
     """What a reader needs first comes first."""
-    lost = [(x, way) for x in found.puts for way in x.ways if way.is_lost]
-    parts: list[RenderableType] = [Text(_headline(found, len(lost)), style="bold")]
-    parts.append(Text(_snapshots(found), style="dim"))
-    for put in found.puts[:limit]:
+    lost = [(x, way) for x in study.puts for way in x.ways if way.is_lost]
+    parts: list[RenderableType] = [Text(_headline(study, len(lost)), style="bold")]
+    parts.append(Text(_snapshots(study), style="dim"))
+    for put in study.puts[:limit]:
         parts += [Text(), _ways(put)]
-    if len(found.puts) > limit:
-        parts.append(Text(f"and of {len(found.puts) - limit:,} puts more: see --json", style="dim"))
-    parts += _changes(found, limit)
-    return [*parts, *_stuck(found, limit), *_to_do(found)]
+    if len(study.puts) > limit:
+        parts.append(Text(f"and of {len(study.puts) - limit:,} puts more: see --json", style="dim"))
+    parts += _changes(study, limit)
+    return [*parts, *_stuck(study, limit), *_to_do(study)]
 
 
-def _stuck(found: Incident, limit: int) -> list[RenderableType]:
+def _stuck(study: Incident, limit: int) -> list[RenderableType]:
     """What waits, and what is bound."""
     parts: list[RenderableType] = []
-    if found.waiting:
+    if study.waiting:
         rows = [
             (x.qmgr, x.channel, x.status, x.xmitq, f"{x.messages:,}", f"{x.of_object:,}")
-            for x in found.waiting[:limit]
+            for x in study.waiting[:limit]
         ]
         names = ("on", "for", "status", "transmission queue", "messages", "of the object")
         parts += [Text(), listing(names, rows, names[-2:], "What waits")]
-    if found.bound:
+    if study.bound:
         lines = [
             (x.qmgr, x.object_name, x.dest_qmgr, x.channel, f"{x.messages:,}")
-            for x in found.bound[:limit]
+            for x in study.bound[:limit]
         ]
         heads = ("put on", "to", "bound to", "by", "messages")
         parts += [Text(), listing(heads, lines, ("messages",), "What is bound to the old way")]
     return parts
 
 
-def _to_do(found: Incident) -> list[RenderableType]:
+def _to_do(study: Incident) -> list[RenderableType]:
     """What to do, numbered."""
-    if not found.advice:
+    if not study.advice:
         return []
-    lines = [Text(f"  {at}. {x}") for at, x in enumerate(found.advice, 1)]
+    lines = [Text(f"  {at}. {x}") for at, x in enumerate(study.advice, 1)]
     return [Text(), Text("What to do", style="bold"), *lines]
 
 
-def _headline(found: Incident, lost: int) -> str:
-    waits = sum(x.of_object for x in found.waiting if x.is_down)
-    start = f"{found.object_name} since {found.since}: "
-    if failing := {x.reason_after for x in found.puts} - {0}:
-        start += "" if all(x.reason_after for x in found.puts) else "some "
+def _headline(study: Incident, lost: int) -> str:
+    waits = sum(x.of_object for x in study.waiting if x.is_down)
+    start = f"{study.object_name} since {study.since}: "
+    if failing := {x.reason_after for x in study.puts} - {0}:
+        start += "" if all(x.reason_after for x in study.puts) else "some "
         start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
     if not lost and not waits:
         return f"{start}no way is lost, and nothing waits for a channel that is down"
@@ -87,14 +87,14 @@ def _headline(found: Incident, lost: int) -> str:
 _BEFORE: Final = "; messages before are those of a time as long"
 
 
-def _snapshots(found: Incident) -> str:
-    if not found.between:
-        return f"snapshot {found.before} is in force all the time up to {found.until}{_BEFORE}"
-    more = f", {len(found.between):,} snapshots later" if len(found.between) > 1 else ""
-    return f"snapshot {found.before}, then {found.after}{more}, up to {found.until}{_BEFORE}"
+def _snapshots(study: Incident) -> str:
+    if not study.between:
+        return f"snapshot {study.before} is in force all the time up to {study.until}{_BEFORE}"
+    more = f", {len(study.between):,} snapshots later" if len(study.between) > 1 else ""
+    return f"snapshot {study.before}, then {study.after}{more}, up to {study.until}{_BEFORE}"
 
 
-def _ways(put: Put) -> RenderableType:
+def _ways(put: IncidentPut) -> RenderableType:
     """One put's ways before and after."""
     on = f" on {put.object_qmgr}" if put.object_qmgr else ""
     title = f"{put.qmgr} puts to {put.object_name}{on}"
@@ -121,30 +121,30 @@ def _ways(put: Put) -> RenderableType:
     return listing(("to", "channel", *numbers, "why"), rows, numbers, title)
 
 
-def _verdict(way: Way) -> str:
+def _verdict(way: IncidentWay) -> str:
     if way.verdict_after:
         return way.verdict_after if not way.verdict_before else f"as before: {way.verdict_after}"
     return f"new: before, {way.verdict_before}" if way.verdict_before else ""
 
 
-def _changes(found: Incident, limit: int) -> list[RenderableType]:
-    if not found.between:
+def _changes(study: Incident, limit: int) -> list[RenderableType]:
+    if not study.between:
         return []
-    rows = [_change(x) for x in found.changes[:limit]]
+    rows = [_change(x) for x in study.changes[:limit]]
     names = ("table", "of", "attribute", "before", "after")
     parts: list[RenderableType] = [Text()]
     if rows:
         parts.append(listing(names, rows, (), "What changed on these ways"))
     else:
         parts.append(Text("Nothing changed on these ways", style="bold"))
-    more = len(found.changes) - len(rows) + found.other_changes
+    more = len(study.changes) - len(rows) + study.other_changes
     if more:
-        told = f"{more:,} more, here or elsewhere: clwl diff {found.before} {found.after}"
-        parts.append(Text(told, style="dim"))
+        hint = f"{more:,} more, here or elsewhere: clwl diff {study.before} {study.after}"
+        parts.append(Text(hint, style="dim"))
     return parts
 
 
 def _change(change: Mapping[str, Any]) -> Sequence[str]:
-    of = " ".join(str(x) for x in change["key"].values() if x != "*")
+    key = " ".join(str(x) for x in change["key"].values() if x != "*")
     cells = (change["attribute"] or "", change["old"], change["new"])
-    return (change["table"], of, *("-" if x is None else str(x) for x in cells))
+    return (change["table"], key, *("-" if x is None else str(x) for x in cells))

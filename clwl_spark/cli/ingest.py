@@ -27,9 +27,9 @@ def run(common: Common, options: IngestWords) -> int:
     )
     uses = Footprint(writes=OF_SNAPSHOTS, is_much=may_be_large(options.paths))
     with at_work("ingest", common, uses=uses) as work:
-        with work.screen.progress("ingesting") as tell:
-            summary = ingest(work.lake, options.paths, options.snapshot, how, tell).to_json()
-        tell_rejects(summary)
+        with work.screen.progress("ingesting") as on_progress:
+            summary = ingest(work.lake, options.paths, options.snapshot, how, on_progress).to_json()
+        note_rejects(summary)
         structlog.get_logger().info(
             "ingested", snapshot_id=options.snapshot, rejects=len(summary["rejects"])
         )
@@ -60,7 +60,7 @@ def _add_changes(table: Table, changes: Mapping[str, Mapping[str, int]]) -> None
         table.add_row(name, *(f"{counts[word]:,}" for word in _CHANGES))
 
 
-def tell_rejects(summary: Mapping[str, Any]) -> None:
+def note_rejects(summary: Mapping[str, Any]) -> None:
     """One line on standard error for each piece that could not be used, or file passed over."""
     for reject in summary["rejects"]:
         text = " ".join(str(reject["text"]).split())
@@ -73,10 +73,10 @@ def tell_rejects(summary: Mapping[str, Any]) -> None:
         note(f"{x['file']}:{x['line']}: {x['text']} is an alias of a topic: {x['why']}")
     for table, count in summary["for_everybody"].items():
         note(f"as full repositories show them, for everybody: {count:,} in {table}")
-    for found in summary["disagreements"]:
-        of = f"{found['name']} of {found['qmgr']} in {found['cluster']}"
-        who, what = (", ".join(found[x]) for x in ("observers", "columns"))
-        note(f"{who} show {of} differently: {what}; no CLUSDATE tells which is newer")
+    for conflict in summary["disagreements"]:
+        subject = f"{conflict['name']} of {conflict['qmgr']} in {conflict['cluster']}"
+        who, what = (", ".join(conflict[x]) for x in ("observers", "columns"))
+        note(f"{who} show {subject} differently: {what}; no CLUSDATE tells which is newer")
     if summary["rebuilt"]:
         note(f"snapshot {summary['snapshot_id']} was made of its base anew, which has changed")
     for name in summary["stale"]:

@@ -17,26 +17,26 @@ from clwl_spark.tables import TABLES
 
 def run(common: Common, options: InitWords) -> int:
     """Make the tables, or print the SQL that makes them, and return the exit code."""
-    return ddl.run(common, DdlWords()) if options.ddl else _made(common)
+    return ddl.run(common, DdlWords()) if options.ddl else _create_lake(common)
 
 
-def _made(common: Common) -> int:
+def _create_lake(common: Common) -> int:
     with at_work("init", common, uses=Footprint(reads=())) as work:
-        made = create_tables(work.lake)
-        work.screen.document({"lake": work.lake.root, **to_json(made)})
-        work.screen.show(_table(work.lake.root, made))
+        creations = create_tables(work.lake)
+        work.screen.document({"lake": work.lake.root, **to_json(creations)})
+        work.screen.show(_table(work.lake.root, creations))
     return 0
 
 
-def _table(root: str, made: Sequence[Creation]) -> Table:
+def _table(root: str, creations: Sequence[Creation]) -> Table:
     """A line per table: whether it was made, and what it is for."""
-    rows = [(x.table, _done(x), TABLES[x.table].comment) for x in made]
-    new = sum(x.is_new for x in made)
-    title = f"{new} tables made in {root}, {len(made) - new} were there"
+    rows = [(x.table, _status_text(x), TABLES[x.table].comment) for x in creations]
+    new = sum(x.is_new for x in creations)
+    title = f"{new} tables made in {root}, {len(creations) - new} were there"
     return listing(("Table", "", "What a row is"), rows, title=title)
 
 
-def _done(creation: Creation) -> str:
+def _status_text(creation: Creation) -> str:
     if creation.is_new:
         return "made"
     return f"was there, gets {', '.join(creation.added)}" if creation.added else "was there"

@@ -34,28 +34,30 @@ def run(common: Common, options: InsightsWords) -> int:
         snapshot_id = asked_snapshot(work.lake, options)
         ladder = work.ladder()
         topology = consistent_topology(work.lake, [snapshot_id], checkpoint)
-        with work.screen.progress("insights") as tell:
-            tell("requests", 0, 1)
+        with work.screen.progress("insights") as on_progress:
+            on_progress("requests", 0, 1)
             views = own_views(work.lake, snapshot_id)
-            found = insights(traffic_of_lake(work.lake, snapshot_id), topology, ladder, views)
-            tell("requests", 1, 1)
-        work.screen.document({"snapshot_id": snapshot_id, **found.to_json()})
-        work.screen.show(*parts(found, snapshot_id, ladder.algorithm, options.limit))
-        if found.views:
-            told = work.command("repository", "--qmgr", found.views[0][c.OBSERVER])
-            work.screen.show(f"which differ of the first view, and why: {told}")
-        work.screen.show(*_failing(found, snapshot_id, work, options.limit))
+            findings = insights(traffic_of_lake(work.lake, snapshot_id), topology, ladder, views)
+            on_progress("requests", 1, 1)
+        work.screen.document({"snapshot_id": snapshot_id, **findings.to_json()})
+        work.screen.show(*parts(findings, snapshot_id, ladder.algorithm, options.limit))
+        if findings.views:
+            command = work.command("repository", "--qmgr", findings.views[0][c.OBSERVER])
+            work.screen.show(f"which differ of the first view, and why: {command}")
+        work.screen.show(*_failing(findings, snapshot_id, work, options.limit))
     return 0
 
 
-def _failing(found: Insights, snapshot_id: str, work: Work, limit: int) -> Iterator[RenderableType]:
+def _failing(
+    findings: Insights, snapshot_id: str, work: Work, limit: int
+) -> Iterator[RenderableType]:
     """Requests that fail, and what tells why; nothing where none does."""
-    if not found.failing:
+    if not findings.failing:
         return
-    rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in found.failing]
+    rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in findings.failing]
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGES_OF)
     yield from _part("Messages that fail", rows, names, "", limit)
-    first = found.failing[0]
+    first = findings.failing[0]
     words = ["--from", first[c.QMGR], "--object", first[c.OBJECT_NAME]]
     words += ["--object-qmgr", first[c.OBJECT_QMGR]] if first[c.OBJECT_QMGR] else []
     words += ["--object-type", first[c.OBJECT_TYPE]] if first[c.OBJECT_TYPE] != _QUEUE else []
@@ -63,55 +65,55 @@ def _failing(found: Insights, snapshot_id: str, work: Work, limit: int) -> Itera
     yield f"why the first does: {work.command('explain', *words, '--snapshot', snapshot_id)}"
     if first[c.REASON] in UNKNOWN_NAMES:
         name = first[c.OBJECT_QMGR] or first[c.OBJECT_NAME]
-        told = work.command("repository", "--qmgr", first[c.QMGR], "--object", name)
-        yield f"what {first[c.QMGR]} knows: {told}"
+        command = work.command("repository", "--qmgr", first[c.QMGR], "--object", name)
+        yield f"what {first[c.QMGR]} knows: {command}"
 
 
 def parts(
-    found: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
+    findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
 ) -> list[RenderableType]:
     """A part for each question, with an answer also where there is nothing to tell."""
-    asked = (c.QMGR, c.OBJECT_NAME)
-    rules = [{**row, "rule": _rule(row["rule"])} for row in found.deciding]
-    idle = [row for row in found.idle if not row["messages_decided"]]
+    put_columns = (c.QMGR, c.OBJECT_NAME)
+    rules = [{**row, "rule": _rule(row["rule"])} for row in findings.deciding]
+    idle = [row for row in findings.idle if not row["messages_decided"]]
     other = "MQ 9" if algorithm is Algorithm.V7 else "MQ 7"
-    told = (
+    sections = (
         ("Which rule decides how much traffic", rules, ("rule", MESSAGES_OF, "requests"), ""),
         (
             "Attributes that are set and decide nothing",
             idle,
             ("attribute", "set_on"),
-            _no_idle(found.idle),
+            _no_idle(findings.idle),
         ),
         (
             "Queues with several hosts whose messages hang on one",
-            found.illusions,
-            (*asked, "hosts", "why", MESSAGES_OF),
+            findings.illusions,
+            (*put_columns, "hosts", "why", MESSAGES_OF),
             "none",
         ),
         (
             "Own views that differ from what owners define",
-            found.views,
+            findings.views,
             (c.OBSERVER, "table", "differs", "unknown", "absent"),
             "none; nothing is absent from them either",
         ),
         (
             f"What {other} would send otherwise",
-            found.releases,
-            (*asked, MESSAGES_OF, "moved"),
+            findings.releases,
+            (*put_columns, MESSAGES_OF, "moved"),
             "nothing, by its rules",
         ),
         (
             f"What the balancing of {other} would send otherwise over the same routes",
-            found.balancing,
-            (*asked, MESSAGES_OF, "moved"),
+            findings.balancing,
+            (*put_columns, MESSAGES_OF, "moved"),
             f"nothing (of the {SENDERS} queue managers that put most)",
         ),
     )
     shown: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]
-    for title, rows, names, nothing in told:
+    for title, rows, names, nothing in sections:
         shown += _part(title, rows, names, nothing, limit)
-    if not all(x["is_exact"] for x in found.balancing[:limit]):
+    if not all(x["is_exact"] for x in findings.balancing[:limit]):
         shown.append("these are estimates: the choices did not repeat soon enough to be exact")
     return shown
 

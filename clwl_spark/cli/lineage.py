@@ -15,7 +15,7 @@ import structlog
 
 from clwl_spark.delta.files import newest_version
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.used import Used, noted
+from clwl_spark.delta.used import TableAccess, noted
 from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import TABLES
 
@@ -40,19 +40,19 @@ def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]
     Raises:
         ImportError: the client is not installed.
     """
-    told = _Told(command, lake, tuple(dict.fromkeys(reads)))
-    told.start()
+    emitter = _Emitter(command, lake, tuple(dict.fromkeys(reads)))
+    emitter.start()
     with noted() as used:
         try:
             yield
         except BaseException as error:
             # A signal ends a command with what is no Exception.
-            told.end("FAIL" if isinstance(error, Exception) else "ABORT", used)
+            emitter.end("FAIL" if isinstance(error, Exception) else "ABORT", used)
             raise
-    told.end("COMPLETE", used)
+    emitter.end("COMPLETE", used)
 
 
-class _Told:
+class _Emitter:
     """The events of one run of a command."""
 
     def __init__(self, command: str, lake: Lake, reads: tuple[str, ...]) -> None:
@@ -69,7 +69,7 @@ class _Told:
     def start(self) -> None:
         self._emit("START", self._reads, ())
 
-    def end(self, state: str, used: Used) -> None:
+    def end(self, state: str, used: TableAccess) -> None:
         lake, after = self._lake, _versions(self._lake)
         new = [x for x, version in after.items() if version != self._before.get(x)]
         # Spark's commits are not told from those of other writers.
@@ -88,8 +88,8 @@ class _Told:
             run=ol.Run(runId=self._run_id),
             job=ol.Job(namespace=_NAMESPACE, name=self._job),
             producer=_PRODUCER + importlib.metadata.version("clwl-spark"),
-            inputs=[ol.InputDataset(*_named(self._lake, x)) for x in read if self._is(x)],
-            outputs=[ol.OutputDataset(*_named(self._lake, x)) for x in written],
+            inputs=[ol.InputDataset(*_dataset_name(self._lake, x)) for x in read if self._is(x)],
+            outputs=[ol.OutputDataset(*_dataset_name(self._lake, x)) for x in written],
         )
         try:
             self._client.emit(event)
@@ -112,7 +112,7 @@ def _versions(lake: Lake) -> Mapping[str, int | None]:
     return {x: newest_version(lake.path(x)) for x in names}
 
 
-def _named(lake: Lake, table: str) -> tuple[str, str]:
+def _dataset_name(lake: Lake, table: str) -> tuple[str, str]:
     """A table by OpenLineage's rules: the namespace of its store, and its name there."""
     if lake.in_catalog:
         return "catalog", f"{lake.root}.{table}"

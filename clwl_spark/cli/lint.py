@@ -14,7 +14,7 @@ from clwl_spark.checks.quality.judge import (
 )
 from clwl_spark.checks.quality.page import page
 from clwl_spark.checks.quality.rendering import explained, report_table, rule_list
-from clwl_spark.checks.quality.results import Report, Scope, Verdict
+from clwl_spark.checks.quality.results import Scope, ValidationReport, Verdict
 from clwl_spark.checks.quality.suites import Gates, load_gates
 from clwl_spark.checks.quality.views import read_rows
 from clwl_spark.cli.commands.lint import LintWords
@@ -32,7 +32,7 @@ def run(common: Common, options: LintWords) -> int:
     """Advise, and return the exit code."""
     gates = load_gates(Scope.TOPOLOGY, options.gates).only_lint()
     if options.rules:
-        return _listed(common, gates)
+        return _list_rules(common, gates)
     with at_work("lint", common, needs=SNAPSHOTS.name, uses=Footprint(scans_messages=True)) as work:
         report = advice(work.lake, options.snapshot, gates)
         if options.html is not None:
@@ -44,7 +44,7 @@ def run(common: Common, options: LintWords) -> int:
     return int(report.failed or advised)
 
 
-def advice(lake: Lake, snapshot_id: str | None, gates: Gates) -> Report:
+def advice(lake: Lake, snapshot_id: str | None, gates: Gates) -> ValidationReport:
     """What the rules of design say of a snapshot; nothing is written."""
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
@@ -54,11 +54,13 @@ def advice(lake: Lake, snapshot_id: str | None, gates: Gates) -> Report:
     finally:
         judged.close()
     now = datetime.now(UTC)
-    report = Report(uuid.uuid4().hex, Scope.TOPOLOGY, head.snapshot_id, now, tuple(results))
+    report = ValidationReport(
+        uuid.uuid4().hex, Scope.TOPOLOGY, head.snapshot_id, now, tuple(results)
+    )
     return replace(report, seconds=round(time.monotonic() - started, 3))
 
 
-def _listed(common: Common, gates: Gates) -> int:
+def _list_rules(common: Common, gates: Gates) -> int:
     """The rules themselves."""
     screen = screen_of(common, settings_of(common), "lint")
     screen.document(

@@ -13,7 +13,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.snapshots.reading import may_be_large
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.load_file import FileOptions
 from clwl_spark.studies.load.mapping import read_maps, save_map
 from clwl_spark.studies.load.options import bounds_of, timeline_of, zone_named
 from clwl_spark.studies.load.run import load
@@ -28,7 +28,7 @@ _SHOWN: Final = 20
 
 def run(common: Common, options: LoadWords) -> int:
     """Load the files, name what was not usable, and return the exit code."""
-    how = LoadOptions(
+    how = FileOptions(
         read_maps(options.map),
         Reading(options.observer, zone_named(options.time_zone)),
         options.strict,
@@ -40,14 +40,14 @@ def run(common: Common, options: LoadWords) -> int:
     if not options.paths and options.timeline is None and not options.synthesize:
         raise UsageError("load what? give PATH: files of puts or of records, or folders of them")
     with at_work("load", common, uses=_footprint(options)) as work:
-        with work.screen.progress("loading") as tell:
+        with work.screen.progress("loading") as on_progress:
             wanted = timeline_of(options.timeline, options.step)
             line = None if wanted is None else begin_timeline(work.lake, wanted)
-            summary = load(work.lake, options.paths, how, tell, line)
+            summary = load(work.lake, options.paths, how, on_progress, line)
         if options.save_map is not None:
             why = save_map(options.save_map, summary.mappings)
             note(f"--save-map {options.save_map}: {why}" if why else f"{options.save_map} written")
-        _tell(summary)
+        _note_summary(summary)
         work.screen.document(summary.to_json())
         work.screen.show(_table(summary), *_mappings(summary.mappings))
     return 0
@@ -64,7 +64,7 @@ def _footprint(options: LoadWords) -> Footprint:
     )
 
 
-def _tell(summary: LoadSummary) -> None:
+def _note_summary(summary: LoadSummary) -> None:
     """One line on standard error for each piece that was not usable; and what may surprise."""
     for reject in summary.rejects[:_SHOWN]:
         note(f"{reject.file}:{reject.line}: {reject.reason}: {reject.text}")
@@ -78,7 +78,7 @@ def _tell(summary: LoadSummary) -> None:
             "when they were loaded: the same files do not bring them again, whatever the options; "
             "give those lines, corrected, in a file of their own (table load_rejects has them)"
         )
-    _tell_of_counters(summary)
+    _note_counters(summary)
     if summary.outside:
         note(f"{summary.outside:,} rows are not between the moments given: they are left out")
     if summary.guessed:
@@ -91,12 +91,12 @@ def _tell(summary: LoadSummary) -> None:
             f"{summary.late:,} messages were put before ones that the lake has: they come behind "
             "them"
         )
-    _tell_trace(summary.trace)
+    _note_trace(summary.trace)
     if summary.timeline is not None:
-        _tell_timeline(summary.timeline)
+        _note_timeline(summary.timeline)
 
 
-def _tell_timeline(line: TimelineSummary) -> None:
+def _note_timeline(line: TimelineSummary) -> None:
     """What may surprise in a timeline."""
     if line.elsewhere:
         note(
@@ -115,7 +115,7 @@ def _tell_timeline(line: TimelineSummary) -> None:
         )
 
 
-def _tell_trace(notes: TraceNotes) -> None:
+def _note_trace(notes: TraceNotes) -> None:
     """What may surprise in activity trace."""
     if notes.repeated:
         note(f"{notes.repeated:,} puts came again, in these files or after an earlier load: each "
@@ -132,7 +132,7 @@ def _tell_trace(notes: TraceNotes) -> None:
         )
 
 
-def _tell_of_counters(summary: LoadSummary) -> None:
+def _note_counters(summary: LoadSummary) -> None:
     """Why counters that were read gave no count."""
     if summary.read_once:
         note(
@@ -170,10 +170,10 @@ def _table(summary: LoadSummary) -> Table:
     return table
 
 
-def _mappings(found: Mapping[str, Mapping[str, str]]) -> list[str]:
+def _mappings(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:
     """Which field was taken for which column, each mapping once."""
     by_mapping: dict[tuple[tuple[str, str], ...], str] = {}
-    for file, fields in found.items():
+    for file, fields in mappings.items():
         named = tuple((column, name) for column, name in fields.items() if column != name)
         by_mapping.setdefault(named, file)
     return [

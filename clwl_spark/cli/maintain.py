@@ -24,24 +24,24 @@ def run(common: Common, options: MaintainWords) -> int:
     """Maintain the lake, and return the exit code."""
     keep = read_keep(options.keep)
     with at_work("maintain", common, needs=SNAPSHOTS.name, uses=Footprint(reads=())) as work:
-        with work.screen.progress("maintain") as tell:
-            found = maintain(work.lake, keep, dry_run=options.dry_run, tell=tell)
-        said = {"lake": work.lake.root, "keep": options.keep, "dry_run": options.dry_run}
-        structlog.get_logger().info("maintained", **said, bytes_freed=found.bytes_freed)
-        work.screen.document({**said, **found.to_json()})
-        work.screen.show(_table(found, dry_run=options.dry_run), *_notes(found))
+        with work.screen.progress("maintain") as on_progress:
+            upkeep = maintain(work.lake, keep, dry_run=options.dry_run, on_progress=on_progress)
+        context = {"lake": work.lake.root, "keep": options.keep, "dry_run": options.dry_run}
+        structlog.get_logger().info("maintained", **context, bytes_freed=upkeep.bytes_freed)
+        work.screen.document({**context, **upkeep.to_json()})
+        work.screen.show(_table(upkeep, dry_run=options.dry_run), *_notes(upkeep))
     return 0
 
 
-def _table(found: Upkeep, *, dry_run: bool) -> Table:
+def _table(upkeep: Upkeep, *, dry_run: bool) -> Table:
     """A line per table in which there is something to do, and the totals."""
-    rows = [_row(x) for x in found.tables if _is_done(x)]
-    if found.checkpoints:
-        size = f"{found.checkpoint_bytes:,}"
-        rows.append([f"{len(found.checkpoints)} old checkpoints", "", "", "", "", "", size, ""])
+    rows = [_row(x) for x in upkeep.tables if _is_done(x)]
+    if upkeep.checkpoints:
+        size = f"{upkeep.checkpoint_bytes:,}"
+        rows.append([f"{len(upkeep.checkpoints)} old checkpoints", "", "", "", "", "", size, ""])
     summed = ("files_before", "files_after", "files_deleted", "orphans", "log_files_deleted")
-    totals = [f"{found.total(x):,}" for x in summed]
-    rows.append([f"all {len(found.tables)} tables", *totals, f"{found.bytes_freed:,}", ""])
+    totals = [f"{upkeep.total(x):,}" for x in summed]
+    rows.append([f"all {len(upkeep.tables)} tables", *totals, f"{upkeep.bytes_freed:,}", ""])
     title = "Would be done" if dry_run else "Done"
     return listing(("Table", *_NUMBERS, "Log checkpoint"), rows, _NUMBERS, title)
 
@@ -65,10 +65,10 @@ def _row(table: TableUpkeep) -> list[str]:
     return [table.table, *shown, "" if version is None else f"version {version}"]
 
 
-def _notes(found: Upkeep) -> Iterator[Text]:
+def _notes(upkeep: Upkeep) -> Iterator[Text]:
     """A line for each reason to leave something undone, with the tables that it is true of."""
     tables = defaultdict(list)
-    for table in found.tables:
+    for table in upkeep.tables:
         if table.note:
             tables[table.note].append(table.table)
     for note, names in tables.items():

@@ -35,13 +35,13 @@ def run(common: Common, options: MetricsWords) -> int:
         if address is not None:
             _serve(work, *address)
             return 0
-        found = read_figures(work.lake)
-        text = _text(found, work.lake.root, options.format)
+        figures = read_figures(work.lake)
+        text = _text(figures, work.lake.root, options.format)
         if options.out is not None:
             write_whole(options.out, text, "--out")
         elif not common.as_json:
             work.screen.write(text)
-        work.screen.document({"at": found.at.isoformat(), **_document(found)})
+        work.screen.document({"at": figures.at.isoformat(), **_document(figures)})
     return 0
 
 
@@ -81,20 +81,20 @@ def _refusing(answer: _App) -> _App:
             return answer(environ, start)
         except Exception as error:  # noqa: BLE001  (the next scrape may find a lake again)
             sentence, _ = failure(error)
-            said = without_secrets(sentence)
-        note(f"clwl: {said}")
+            reason = without_secrets(sentence)
+        note(f"clwl: {reason}")
         start("503 Service Unavailable", [("Content-Type", "text/plain; charset=utf-8")])
-        return [f"{said}\n".encode()]
+        return [f"{reason}\n".encode()]
 
     return answered
 
 
-def _text(found: Figures, lake: str, wanted: MetricsFormat) -> str:
+def _text(figures: Figures, lake: str, wanted: MetricsFormat) -> str:
     if wanted is MetricsFormat.PROMETHEUS:
-        return prometheus_text(found)
-    return json.dumps(otlp(found, lake), ensure_ascii=False) + "\n"
+        return prometheus_text(figures)
+    return json.dumps(otlp(figures, lake), ensure_ascii=False) + "\n"
 
 
-def _document(found: Figures) -> dict[str, object]:
+def _document(figures: Figures) -> dict[str, object]:
     """The figures of `clwl metrics --json`."""
-    return {"figures": [asdict(x) for x in found.figures]}
+    return {"figures": [asdict(x) for x in figures.figures]}

@@ -10,7 +10,7 @@ from rich.text import Text
 
 from clwl_spark.checks.quality.page import sentence
 from clwl_spark.checks.quality.rendering import explained
-from clwl_spark.checks.quality.results import Report, Severity, Verdict
+from clwl_spark.checks.quality.results import Severity, ValidationReport, Verdict
 from clwl_spark.checks.quality.validate import validate_snapshot
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import SnapshotStatus
@@ -27,7 +27,7 @@ _WHOSE: Final = "SHOP3"
 class Night:
     """What became of the change; `report` is None where an earlier demo judged it."""
 
-    report: Report | None
+    report: ValidationReport | None
 
     def to_json(self) -> dict[str, Any]:
         """Its part of the document of `clwl demo --json`."""
@@ -59,6 +59,6 @@ def change_for_tonight(lake: Lake, script: Path, base: str) -> Night:
     return Night(validate_snapshot(lake, NIGHT))
 
 
-def _refusing(report: Report) -> Report:
+def _refusing(report: ValidationReport) -> ValidationReport:
     """Only what keeps the snapshot away."""
     return replace(report, results=tuple(report.having(Verdict.FAILED, Severity.ERROR)))

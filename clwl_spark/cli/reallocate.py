@@ -11,7 +11,7 @@ from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
 from clwl_spark.studies.moments import micros_if, micros_of
-from clwl_spark.studies.reallocate.events import ChannelEvent, check_told, read_events
+from clwl_spark.studies.reallocate.events import ChannelEvent, check_who_waits, read_events
 from clwl_spark.studies.reallocate.run import WRITTEN, ReallocationSummary, reallocate
 from clwl_spark.tables import ROUTED
 from clwl_spark.tables.moments import moment_at, moment_text
@@ -29,8 +29,8 @@ def run(common: Common, options: ReallocateWords) -> int:
         summary = reallocate(work.lake, events, work.routed_by())
         structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
         work.screen.document(summary.to_json())
-        told = own_opens_told(own_opens(work.lake))
-        work.screen.show(events_table(summary), *notes(summary), *told)
+        open_notes = own_opens_told(own_opens(work.lake))
+        work.screen.show(events_table(summary), *notes(summary), *open_notes)
     return 0
 
 
@@ -54,10 +54,10 @@ def events_table(summary: ReallocationSummary) -> Table:
 
 def notes(summary: ReallocationSummary) -> list[str]:
     """What is to be said of events: where none waits, and where some are missing."""
-    told = [x.note for x in summary.events if x.note]
-    if len(told) > _SHOWN:
-        told = [*told[:_SHOWN], f"and of {len(told) - _SHOWN:,} events more: see --json"]
-    return ["", *told] if told else []
+    lines = [x.note for x in summary.events if x.note]
+    if len(lines) > _SHOWN:
+        lines = [*lines[:_SHOWN], f"and of {len(lines) - _SHOWN:,} events more: see --json"]
+    return ["", *lines] if lines else []
 
 
 def _single(options: ReallocateWords) -> ChannelEvent | None:
@@ -80,5 +80,5 @@ def _single(options: ReallocateWords) -> ChannelEvent | None:
     when = micros_of("--at", at)
     since = micros_if("--since", options.since)
     event = ChannelEvent(qmgr, channel, status.upper(), when, since, options.backlog)
-    check_told(event.at, event.since, event.backlog)
+    check_who_waits(event.at, event.since, event.backlog)
     return event

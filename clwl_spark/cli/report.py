@@ -21,23 +21,23 @@ def run(common: Common, options: ReportWords) -> int:
     started = time.monotonic()
     refuse_file(options.out)  # before Spark starts
     with at_work("report", common, needs=OUTCOMES.name, uses=Footprint(_READ)) as work:
-        file, data, found = write_report(work.lake, options.out, route_options(work.settings))
+        file, data, surprises = write_report(work.lake, options.out, route_options(work.settings))
         work.screen.document(
             {
                 "report": str(file),
                 "outcomes": data.head.outcomes,
-                "surprises": [x.to_json() for x in found],
+                "surprises": [x.to_json() for x in surprises],
                 "conformity": _agreement(data.conformity),
                 "seconds": round(time.monotonic() - started, 3),
             }
         )
-        lines = [f"  {at}. {x.sentence}" for at, x in enumerate(found[:_SHOWN], 1)]
-        work.screen.show(sentence(data, found), *lines, f"Report: {file}")
+        lines = [f"  {at}. {x.sentence}" for at, x in enumerate(surprises[:_SHOWN], 1)]
+        work.screen.show(sentence(data, surprises), *lines, f"Report: {file}")
     return 0
 
 
-def _agreement(found: Conformity | None) -> dict[str, int] | None:
+def _agreement(conformity: Conformity | None) -> dict[str, int] | None:
     """How many records were seen and compared, and how many of these agree; None = no records."""
-    if found is None:
+    if conformity is None:
         return None
-    return {"seen": found.seen, "compared": found.compared, "agree": found.agree}
+    return {"seen": conformity.seen, "compared": conformity.compared, "agree": conformity.agree}

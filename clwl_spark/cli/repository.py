@@ -51,10 +51,10 @@ def _show_view(common: Common, options: RepositoryWords) -> None:
 
 
 def _next_steps(
-    work: Work, view: RepositoryView, asked: tuple[str, str | None], moment: Sequence[str]
+    work: Work, view: RepositoryView, subject: tuple[str, str | None], moment: Sequence[str]
 ) -> Iterator[str]:
     """What to look at next, of an object that is asked about and is not known, or of all."""
-    qmgr, object_name = asked
+    qmgr, object_name = subject
     if object_name is None:
         if view.missing:
             words = ["--qmgr", qmgr, "--object", view.missing[0][NAME], *moment]
@@ -75,11 +75,11 @@ def _show_story(screen: Screen, options: RepositoryWords, story: Story) -> None:
     """Simulated knowledge, of one queue manager or all."""
     until = None if options.at is None else _time(options.at, story)
     cluster = play(story, until)
-    asked = options.qmgr
-    names = [asked] if asked else sorted({node.name for node in cluster.alive()})
-    found = [knowledge_of(cluster, name, options.object_name) for name in names]
-    screen.document(story_json(cluster, found))
-    screen.show(render_story(cluster, found))
+    qmgr = options.qmgr
+    names = [qmgr] if qmgr else sorted({node.name for node in cluster.alive()})
+    knowledge = [knowledge_of(cluster, name, options.object_name) for name in names]
+    screen.document(story_json(cluster, knowledge))
+    screen.show(render_story(cluster, knowledge))
 
 
 def _show_costs(screen: Screen, options: RepositoryWords) -> None:

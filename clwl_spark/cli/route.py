@@ -52,12 +52,14 @@ def run(common: Common, options: RouteWords) -> int:
     if options.hops is not None:
         check_hops(hops)
     written = (*BESIDE_OUTCOMES, *(_OF_HOPS if hops else ()))
-    uses = Footprint(writes=written, routes=_suiting(common, options), is_much=options.follow)
+    uses = Footprint(
+        writes=written, routes=_session_settings(common, options), is_much=options.follow
+    )
     with at_work("route", common, own, needs=MESSAGES.name, uses=uses) as work:
-        return _follow(work, hops) if options.follow else _once(work, hops)
+        return _follow(work, hops) if options.follow else _route_once(work, hops)
 
 
-def _suiting(common: Common, options: RouteWords) -> Mapping[str, str]:
+def _session_settings(common: Common, options: RouteWords) -> Mapping[str, str]:
     """What suits a session that routes many messages once; {} = the defaults.
 
     Hops are worked out by Spark, row by row: there Java's second compiler pays.
@@ -91,17 +93,17 @@ def summary_table(summary: RunSummary) -> Table:
     return table
 
 
-def _once(work: Work, hops: int) -> int:
+def _route_once(work: Work, hops: int) -> int:
     """Route what is there, and on for so many hops; 0 = the first put alone."""
     options = route_options(work.settings)
-    with work.screen.progress("route") as tell:
-        summary = route(work.lake, options, tell)
+    with work.screen.progress("route") as on_progress:
+        summary = route(work.lake, options, on_progress)
         if hops:
-            follow_messages(work.lake, options, hops, tell)
+            follow_messages(work.lake, options, hops, on_progress)
     _log(summary)
     figures = hop_figures(work.lake) if hops else []
     document = summary.to_json() | ({"hops": figures} if hops else {})
-    quarantined = [{"snapshot_id": x, "used": used} for x, used in _tell_quarantined(work)]
+    quarantined = [{"snapshot_id": x, "used": used} for x, used in _warn_quarantined(work)]
     work.screen.document(document | {"quarantined": quarantined})
     work.screen.show(
         summary_table(summary),
@@ -111,39 +113,39 @@ def _once(work: Work, hops: int) -> int:
     return 0
 
 
-def _tell_quarantined(work: Work, told: Sequence[_Passed] = ()) -> list[_Passed]:
+def _warn_quarantined(work: Work, reported: Sequence[_Passed] = ()) -> list[_Passed]:
     """Say which newer snapshots a gate keeps away, and what routing goes on with; each once."""
     is_there = work.lake.exists(SNAPSHOTS.name)
-    found = snapshot_catalog(work.lake).passed_over() if is_there else []
-    for snapshot_id, used in (x for x in found if x not in told):
+    quarantined = snapshot_catalog(work.lake).passed_over() if is_there else []
+    for snapshot_id, used in (x for x in quarantined if x not in reported):
         structlog.get_logger().warning("quarantined", snapshot_id=snapshot_id, used=used)
         instead = f"routing goes on with {used}" if used else "no valid one is in force before it"
         work.screen.show(
             Text(f"Snapshot {snapshot_id} is QUARANTINED, {instead} (why: clwl validate --explain)")
         )
-    return found
+    return quarantined
 
 
 def _follow(work: Work, hops: int) -> int:
     """Route what comes, until a signal; a table or log line per run, the totals at the end."""
     totals: dict[str, Any] = {"runs": 0, **dict.fromkeys(_COUNTS, 0)}
     options = route_options(work.settings)
-    told = _tell_quarantined(work)
-    with _stopped_by_signals() as stopped, work.screen.progress("route") as tell:
+    reported = _warn_quarantined(work)
+    with _stopped_by_signals() as stopped, work.screen.progress("route") as on_progress:
         if hops:
-            follow_messages(work.lake, options, hops, tell)
+            follow_messages(work.lake, options, hops, on_progress)
         runs = follow(
             work.lake,
             options,
             poll_seconds=work.settings.poll.total_seconds(),
             stop=stopped.is_set,
-            progress=tell,
+            progress=on_progress,
         )
         for summary in runs:
             if hops:
-                follow_messages(work.lake, options, hops, tell, is_repeated=True)
+                follow_messages(work.lake, options, hops, on_progress, is_repeated=True)
             _log(summary)
-            told = _tell_quarantined(work, told)
+            reported = _warn_quarantined(work, reported)
             work.screen.show(summary_table(summary))
             totals["runs"] += 1
             for name in _COUNTS:

@@ -14,7 +14,7 @@ from rich.console import Console, RenderableType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
 
 from clwl_spark.logs import OnProgress
-from clwl_spark.present.printable import PIPED_WIDTH, Printable, printable
+from clwl_spark.present.printable import PIPED_WIDTH, SafeRenderable, printable
 
 _TAB: Final = "\t"
 _CONTROLS: Final = re.compile("[\x7f-\x9f]")
@@ -43,7 +43,7 @@ class Screen:
             return
         console = _console(self.out)
         for part in parts:
-            console.print(Printable(part))
+            console.print(SafeRenderable(part))
 
     def document(self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]) -> None:
         """Print the result's JSON document, with `--json`; each says which engine answered."""
@@ -86,12 +86,12 @@ class Screen:
         ) as bars:
             tasks: dict[str, Any] = {}
 
-            def tell(stage: str, done: int, total: int) -> None:
+            def on_progress(stage: str, done: int, total: int) -> None:
                 if stage not in tasks:
                     tasks[stage] = bars.add_task(stage, total=total or None)
                 bars.update(tasks[stage], completed=done, total=total or None)
 
-            yield tell
+            yield on_progress
 
 
 def note(line: str) -> None:
@@ -103,10 +103,10 @@ def _logged(event: str) -> OnProgress:
     """Progress as log lines."""
     logger = structlog.get_logger()
 
-    def tell(stage: str, done: int, total: int) -> None:
+    def on_progress(stage: str, done: int, total: int) -> None:
         logger.info(event, stage=stage, done=done, total=total)
 
-    return tell
+    return on_progress
 
 
 def _console(out: TextIO) -> Console:

@@ -16,7 +16,7 @@ def run(common: Common, options: SeparationWords) -> int:
         question = SeparationQuestion(
             snapshot_id, options.qmgr or "", options.objects, options.limit
         )
-        found = separation_of(work.lake, question, Ladder(work.semantics()))
-        work.screen.document(found.to_json())
-        work.screen.show(render(found))
+        separation = separation_of(work.lake, question, Ladder(work.semantics()))
+        work.screen.document(separation.to_json())
+        work.screen.show(render(separation))
     return 0

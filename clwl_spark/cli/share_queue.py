@@ -35,8 +35,8 @@ def run(common: Common, options: ShareQueueWords) -> int:
     if not is_named:
         raise UsageError("--lake: name what to look up there with --group QSG and --queue Q")
     with at_work("share-queue", common, needs="snapshots") as work:
-        found = members_of(work.lake, entries["name"], entries["queue"], options.snapshot)
-        _simulate(work.screen, entries | {_MEMBERS: _those(found, entries)}, options)
+        members = members_of(work.lake, entries["name"], entries["queue"], options.snapshot)
+        _simulate(work.screen, entries | {_MEMBERS: _member_entries(members, entries)}, options)
     return 0
 
 
@@ -93,24 +93,24 @@ def _change_members(
         member.update(_not_none(options, ("service_ms",)))
 
 
-def _those(found: Sequence[str], entries: Entries) -> list[Entries]:
+def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
     """The members that the lake has, with what is told of them."""
     known = {str(member.get("name")): member for member in entries[_MEMBERS]}
-    strange = next((name for name in known if name not in found), None)
+    strange = next((name for name in known if name not in members), None)
     if strange is not None:
         raise SharingGroupError(
-            f"{strange} is no queue manager of {entries['name']} ({', '.join(found)}): "
+            f"{strange} is no queue manager of {entries['name']} ({', '.join(members)}): "
             "leave it out or correct the name"
         )
-    return [known.get(name, {"name": name}) for name in found]
+    return [known.get(name, {"name": name}) for name in members]
 
 
 def _tables(entries: Entries, key: str, options: ShareQueueWords) -> list[Entries]:
     """The file's tables of that name."""
-    found = entries.get(key, [])
-    if not isinstance(found, list) or not all(isinstance(x, dict) for x in found):
+    tables = entries.get(key, [])
+    if not isinstance(tables, list) or not all(isinstance(x, dict) for x in tables):
         raise SharingGroupError(f"{options.scenario}: {key}: write each as a table [[{key}]]")
-    return found
+    return tables
 
 
 def _pairs(

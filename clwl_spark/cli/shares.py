@@ -19,7 +19,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import Balance, alike, balance
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
-from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_of_lake
+from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_of_lake
 from clwl_spark.studies.sweep.sweep import base_of
 from clwl_spark.tables import SNAPSHOTS, TOPOLOGY_TABLES, WITH_MESSAGES
 from clwl_spark.tables import columns as c
@@ -42,16 +42,16 @@ def run(common: Common, options: SharesWords) -> int:
             return 0
         known = names_defined(topology)
         check_qmgr(puts[0].qmgr, known, snapshot_id)
-        found = balance(puts, snapshot_id, topology, ladder)
-        work.screen.document({"snapshot_id": snapshot_id, **found.to_json()})
-        work.screen.show(*_balance(found, puts[0].qmgr, snapshot_id))
+        shares = balance(puts, snapshot_id, topology, ladder)
+        work.screen.document({"snapshot_id": snapshot_id, **shares.to_json()})
+        work.screen.show(*_balance(shares, puts[0].qmgr, snapshot_id))
     return 0
 
 
-def _puts(options: SharesWords) -> list[Puts]:
+def _puts(options: SharesWords) -> list[PutVolume]:
     """What is put, each object once."""
-    asked = bool(options.objects) and options.qmgr is not None
-    if asked == options.traffic or (options.traffic and (options.objects or options.qmgr)):
+    has_puts = bool(options.objects) and options.qmgr is not None
+    if has_puts == options.traffic or (options.traffic and (options.objects or options.qmgr)):
         raise UsageError(
             "say whose shares: --from QM with --object O for each object, or --traffic for the "
             "messages of the lake"
@@ -60,7 +60,7 @@ def _puts(options: SharesWords) -> list[Puts]:
     for words in options.objects:
         name, messages = _object(words)
         counts[name] += messages
-    return [Puts(options.qmgr or "", x, messages=float(n)) for x, n in counts.items()]
+    return [PutVolume(options.qmgr or "", x, messages=float(n)) for x, n in counts.items()]
 
 
 def _object(words: str) -> tuple[str, int]:
@@ -72,11 +72,11 @@ def _object(words: str) -> tuple[str, int]:
     return name, int(count)
 
 
-def _balance(found: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
+def _balance(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
     """Routes of each object, then the sums."""
-    several = len(found.requests) > 1
+    several = len(shares.requests) > 1
     rows, parts = [], []
-    for request in found.requests:
+    for request in shares.requests:
         name = str(request[c.OBJECT_NAME])
         if request[c.REASON] != 0:
             text = REASON_TEXTS.get(request[c.REASON], "")
@@ -92,9 +92,9 @@ def _balance(found: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType
     if rows:
         shown += ["", listing(headings, rows, numbers)]
     if several:
-        shown += ["", _sums(found.queue_managers, "queue manager")]
-        shown += ["", _sums(found.channels, "channel")]
-    return [*shown, *_notes(found)]
+        shown += ["", _sums(shares.queue_managers, "queue manager")]
+        shown += ["", _sums(shares.channels, "channel")]
+    return [*shown, *_notes(shares)]
 
 
 def _route(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
@@ -109,27 +109,27 @@ def _route(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
     return (*cells, f"{route[EXPECTED_SHARE]:.2%}") if several else cells
 
 
-def _sums(rows: Any, of: str) -> RenderableType:  # noqa: ANN401  (rows of one shape or another)
+def _sums(rows: Any, grouping: str) -> RenderableType:  # noqa: ANN401  (rows of one shape or another)
     cells = [
         (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
         for row in sorted(rows, key=lambda row: -row[SHARE])
     ]
-    return listing((f"all, by {of}", "share"), cells, {"share"})
+    return listing((f"all, by {grouping}", "share"), cells, {"share"})
 
 
-def _notes(found: Balance) -> list[RenderableType]:
+def _notes(shares: Balance) -> list[RenderableType]:
     """What is easily misread."""
     notes: list[RenderableType] = []
     weights = {
         f"{x[c.CHANNEL]} ({x[c.CLWLWGHT]})": x[c.CLWLWGHT]
-        for request in found.requests
+        for request in shares.requests
         for x in request["routes"]
     }
     notes += [
         f"{', '.join(names)} count alike: only the whole part of 1000 / CLWLWGHT counts"
         for names in alike(weights)
     ]
-    if not found.is_exact:
+    if not shares.is_exact:
         notes.append("the choices did not repeat soon enough to be exact: the shares are counted")
     return notes
 
@@ -143,19 +143,19 @@ def _show_traffic(work: Work, snapshot_id: str, ladder: Ladder) -> None:
     ends = ends.withColumn(c.CHANNEL, taken_channel())
     goes = ends.where(F.col(c.REASON) == 0)
     remote = goes.where(F.col(c.CHANNEL).isNotNull())
-    found = {
+    loads = {
         "queue_managers": _expected(goes, (c.DEST_QMGR,)),
         "channels": _expected(remote, (c.DEST_QMGR, c.CHANNEL)),
         "requests": _expected(
             ends, (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, c.DEST_QMGR, c.CHANNEL)
         ),
     }
-    work.screen.document({"snapshot_id": snapshot_id, "messages": total, **found})
+    work.screen.document({"snapshot_id": snapshot_id, "messages": total, **loads})
     title = f"{total:,.0f} messages on snapshot {snapshot_id}, each object by itself"
     for key, heading in (("queue_managers", "queue manager"), ("channels", "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
-            for row in found[key][:_SHOWN]
+            for row in loads[key][:_SHOWN]
         ]
         headings = (heading, "expected messages", "share")
         work.screen.show(title, listing(headings, rows, headings[1:]))
@@ -165,6 +165,6 @@ def _show_traffic(work: Work, snapshot_id: str, ladder: Ladder) -> None:
 def _expected(ends: Any, keys: tuple[str, ...]) -> list[Row]:  # noqa: ANN401  (a DataFrame)
     """Expected messages by some columns, most first, with their share."""
     rows = ends.groupBy(*keys).agg(F.sum("expected").alias("expected"))
-    found = [row.asDict() for row in rows.orderBy(F.desc("expected"), *keys).collect()]
-    whole = sum(row["expected"] for row in found) or 1.0
-    return [{**row, SHARE: row["expected"] / whole} for row in found if row["expected"]]
+    sums = [row.asDict() for row in rows.orderBy(F.desc("expected"), *keys).collect()]
+    whole = sum(row["expected"] for row in sums) or 1.0
+    return [{**row, SHARE: row["expected"] / whole} for row in sums if row["expected"]]

@@ -16,8 +16,8 @@ from clwl_spark.routing.ledger.repair import repair
 from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import BESIDE_OUTCOMES
-from clwl_spark.routing.state.memory_file import Moved, export_memory, import_memory
-from clwl_spark.routing.state.remembered import Remembered, list_memories
+from clwl_spark.routing.state.memory_file import MemoryTransfer, export_memory, import_memory
+from clwl_spark.routing.state.remembered import QmgrMemory, list_memories
 from clwl_spark.tables import MESSAGES
 
 _NUMBERS: Final = (
@@ -60,42 +60,46 @@ def _refuse_misfits(options: StateWords) -> None:
 
 
 def _list(work: Work, options: StateWords) -> int:
-    found = list_memories(work.lake, options.qmgr)
-    if not found:
+    memories = list_memories(work.lake, options.qmgr)
+    if not memories:
         # Nothing was routed; or the folder is no lake.
         work.lake.expect(MESSAGES.name)
-    work.screen.document({"lake": work.lake.root, "queue_managers": [x.to_json() for x in found]})
-    work.screen.show(_memories_table(found))
+    work.screen.document(
+        {"lake": work.lake.root, "queue_managers": [x.to_json() for x in memories]}
+    )
+    work.screen.show(_memories_table(memories))
     return 0
 
 
 def _verify(work: Work, _options: StateWords) -> int:
     """Verify the memory; 1 = it is not what the outcomes lead to."""
-    with work.screen.progress("verify") as tell:
-        found = verify(work.lake, tell)
-    work.screen.document({"lake": work.lake.root, **found.to_json()})
-    rows = [[x.qmgr, x.what, x.remembered, x.replayed] for x in found.differences]
+    with work.screen.progress("verify") as on_progress:
+        verdict = verify(work.lake, on_progress)
+    work.screen.document({"lake": work.lake.root, **verdict.to_json()})
+    rows = [[x.qmgr, x.what, x.remembered, x.replayed] for x in verdict.differences]
     headings = ("Queue manager", "What", "Remembered", "Outcomes lead to")
-    compared = f"{found.queue_managers} queue manager(s), {found.outcomes:,} outcomes"
-    title = f"{len(rows)} difference(s); compared: {compared}, {found.bindings:,} bindings"
-    untold = [Text(f"{qmgr}: cannot be told, {why}") for qmgr, why in found.untold.items()]
+    compared = f"{verdict.queue_managers} queue manager(s), {verdict.outcomes:,} outcomes"
+    title = f"{len(rows)} difference(s); compared: {compared}, {verdict.bindings:,} bindings"
+    untold = [Text(f"{qmgr}: cannot be told, {why}") for qmgr, why in verdict.untold.items()]
     work.screen.show(listing(headings, rows, title=title) if rows else Text(title), *untold)
     return 1 if rows else 0
 
 
 def _repair(work: Work, _options: StateWords) -> int:
-    with work.screen.progress("repair") as tell:
-        found = repair(work.lake, route_options(work.settings), tell)
-    work.screen.document({"lake": work.lake.root, "repaired": [x.to_json() for x in found]})
-    rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in found]
-    headings, title = ("Batch", "Messages", "Tables"), f"{len(found)} batch(es) routed again"
+    with work.screen.progress("repair") as on_progress:
+        batches = repair(work.lake, route_options(work.settings), on_progress)
+    work.screen.document({"lake": work.lake.root, "repaired": [x.to_json() for x in batches]})
+    rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in batches]
+    headings, title = ("Batch", "Messages", "Tables"), f"{len(batches)} batch(es) routed again"
     work.screen.show(listing(headings, rows, headings[:2], title))
     return 0
 
 
 def _export(work: Work, options: StateWords) -> int:
     moved = export_memory(work.lake, _file(options))
-    return _tell(work, moved, f"{moved.queue_managers} queue manager(s) written to {moved.file}")
+    return _show_moved(
+        work, moved, f"{moved.queue_managers} queue manager(s) written to {moved.file}"
+    )
 
 
 def _import(work: Work, options: StateWords) -> int:
@@ -103,14 +107,14 @@ def _import(work: Work, options: StateWords) -> int:
     moved = import_memory(
         work.lake, _file(options), replace=options.replace, wanted=settings.wanted
     )
-    said = f"{moved.queue_managers} queue manager(s) remember what {moved.file} says"
+    sentence = f"{moved.queue_managers} queue manager(s) remember what {moved.file} says"
     gone = f"; what {moved.replaced} remembered before is given up" if moved.replaced else ""
-    return _tell(work, moved, said + gone)
+    return _show_moved(work, moved, sentence + gone)
 
 
-def _tell(work: Work, moved: Moved, said: str) -> int:
+def _show_moved(work: Work, moved: MemoryTransfer, sentence: str) -> int:
     work.screen.document({"lake": work.lake.root, **moved.to_json()})
-    work.screen.show(Text(said))
+    work.screen.show(Text(sentence))
     return 0
 
 
@@ -119,19 +123,19 @@ def _file(options: StateWords) -> Path:
     return Path(options.file or "")
 
 
-def _memories_table(found: Sequence[Remembered]) -> Table:
+def _memories_table(memories: Sequence[QmgrMemory]) -> Table:
     """A line per queue manager."""
     rows = []
-    for one in found:
-        told = one.to_json()
+    for one in memories:
+        document = one.to_json()
         rows.append(
             [
                 one.qmgr,
                 f"{one.choices:,}",
                 f"{one.channels:,}",
                 f"{one.bindings:,}",
-                told["oldest"] or "",
-                told["newest"] or "",
+                document["oldest"] or "",
+                document["newest"] or "",
                 "" if one.highest_put_seq is None else f"{one.highest_put_seq}",
                 f"{len(one.brought):,}",
                 f"{one.bytes:,}",
@@ -139,7 +143,7 @@ def _memories_table(found: Sequence[Remembered]) -> Table:
             ]
         )
     headings = ("Queue manager", *_NUMBERS[:3], "Oldest binding", "Newest binding", *_NUMBERS[3:])
-    title = f"{len(found)} queue manager(s) remember"
+    title = f"{len(memories)} queue manager(s) remember"
     return listing(headings, rows, _NUMBERS, title)
 
 

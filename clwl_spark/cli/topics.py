@@ -18,9 +18,9 @@ def run(common: Common, options: TopicsWords) -> int:
     with at_work(
         "topics", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(writes=saved)
     ) as work:
-        found = design_of(work.lake, question)
+        design = design_of(work.lake, question)
         if options.save:
-            save(work.lake, found.snapshot_id)
-        work.screen.document(found.to_json())
-        work.screen.show(render(found))
+            save(work.lake, design.snapshot_id)
+        work.screen.document(design.to_json())
+        work.screen.show(render(design))
     return 0

@@ -23,9 +23,9 @@ def run(common: Common, options: TraceWords) -> int:
     if options.object_type == ObjectType.TOPIC:
         check_topic_string(options.object_name)
     with at_work("trace", common, own, needs=schemas.SNAPSHOTS.name) as work:
-        found = trace(work.lake, _request(options, work, links))
-        work.screen.document(found.to_json())
-        work.screen.show(render(found))
+        journey = trace(work.lake, _request(options, work, links))
+        work.screen.document(journey.to_json())
+        work.screen.show(render(journey))
     return 0
 
 

@@ -18,15 +18,15 @@ from clwl_spark.tables import SNAPSHOTS
 def run(common: Common, options: UpgradeWords) -> int:
     """Upgrade the tables, or tell what would be done, and return the exit code."""
     with at_work("upgrade", common, needs=SNAPSHOTS.name, uses=Footprint(reads=())) as work:
-        found = upgrade_tables([work.lake, *later_hops(work.lake)], dry_run=options.dry_run)
-        if not found:
+        tables = upgrade_tables([work.lake, *later_hops(work.lake)], dry_run=options.dry_run)
+        if not tables:
             raise MissingLakeError(SNAPSHOTS.name, f"lake {work.lake.root}")
-        lacking = [x for x in found if x.columns or x.checks]
-        said = {"lake": work.lake.root, "dry_run": options.dry_run, "there": len(found)}
-        structlog.get_logger().info("upgraded", **said, changed=len(lacking))
-        work.screen.document({**said, "tables": [asdict(x) for x in lacking]})
+        lacking = [x for x in tables if x.columns or x.checks]
+        context = {"lake": work.lake.root, "dry_run": options.dry_run, "there": len(tables)}
+        structlog.get_logger().info("upgraded", **context, changed=len(lacking))
+        work.screen.document({**context, "tables": [asdict(x) for x in lacking]})
         would = "would be changed" if options.dry_run else "changed"
-        title = f"{len(lacking)} of {len(found)} tables {would}"
+        title = f"{len(lacking)} of {len(tables)} tables {would}"
         rows = [(x.table, ", ".join(x.columns), ", ".join(x.checks)) for x in lacking]
         named = ("Table", "Columns", "CHECKs")
         work.screen.show(listing(named, rows, title=title) if rows else Text(title))

@@ -6,7 +6,7 @@ from clwl_spark.checks.quality.hook import run_hook, words_of
 from clwl_spark.checks.quality.judge import refuse_broken
 from clwl_spark.checks.quality.page import page, sentence
 from clwl_spark.checks.quality.rendering import explained, report_table
-from clwl_spark.checks.quality.results import Report
+from clwl_spark.checks.quality.results import ValidationReport
 from clwl_spark.checks.quality.validate import ValidateOptions, validate_outcomes, validate_snapshot
 from clwl_spark.cli.commands.validate import ValidateWords
 from clwl_spark.cli.options import Common
@@ -30,22 +30,22 @@ def run(common: Common, options: ValidateWords) -> int:
     _check(options)
     heads = () if options.outcomes or options.observed else (SNAPSHOTS.name,)
     written = (GATE_RESULTS.name, GATE_FAILURES.name, *heads)
-    uses = Footprint(_read(options), written, scans_messages=bool(heads))
+    uses = Footprint(_tables_read(options), written, scans_messages=bool(heads))
     with at_work("validate", common, needs=SNAPSHOTS.name, uses=uses) as work:
-        with work.screen.progress("validating") as tell:
-            tell("gates", 0, 1)
-            report = _judged(work, options)
-            tell("gates", 1, 1)
-        tell_report(work, report, explain=options.explain)
+        with work.screen.progress("validating") as on_progress:
+            on_progress("gates", 0, 1)
+            report = _run_gates(work, options)
+            on_progress("gates", 1, 1)
+        show_report(work, report, explain=options.explain)
         _write(report, options)
-        _call(report, options, work.lake.root)
+        _run_on_failure(report, options, work.lake.root)
     if report.failed:
         return 1
     refuse_broken(report.results)
     return 0
 
 
-def tell_report(work: Work, report: Report, *, explain: bool) -> None:
+def show_report(work: Work, report: ValidationReport, *, explain: bool) -> None:
     """Show a report, and log what it comes to."""
     structlog.get_logger().info(
         "validated", subject=report.subject, status=report.status, seconds=report.seconds
@@ -58,7 +58,7 @@ def tell_report(work: Work, report: Report, *, explain: bool) -> None:
         note(f"clwl: {report.subject}: {sentence(report)}")
 
 
-def _judged(work: Work, options: ValidateWords) -> Report:
+def _run_gates(work: Work, options: ValidateWords) -> ValidationReport:
     how = ValidateOptions(
         tuple(options.gates),
         data_docs=options.data_docs,
@@ -74,7 +74,7 @@ def _judged(work: Work, options: ValidateWords) -> Report:
     return validate_snapshot(work.lake, options.snapshot, how)
 
 
-def _read(options: ValidateWords) -> list[str]:
+def _tables_read(options: ValidateWords) -> list[str]:
     """Names of the tables whose rows are judged."""
     if options.observed:
         return [table.name for table in (MESSAGES, OUTCOMES, OBSERVED_ROUTES)]
@@ -91,13 +91,13 @@ def _check(options: ValidateWords) -> None:
         words_of(options.on_failure)
 
 
-def _write(report: Report, options: ValidateWords) -> None:
+def _write(report: ValidationReport, options: ValidateWords) -> None:
     """Write the page that is asked for."""
     if options.html is not None:
         write_whole(options.html, page(report), "--html")
 
 
-def _call(report: Report, options: ValidateWords, lake: str) -> None:
+def _run_on_failure(report: ValidationReport, options: ValidateWords, lake: str) -> None:
     """Run the command for failures, if there is one; its own failure changes no exit code."""
     if options.on_failure is None or not (report.failed or report.broken):
         return

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from clwl_spark.cli.advise import needed
+from clwl_spark.cli.advise import new_host_lines
 from clwl_spark.cli.commands.what_if import WhatIfWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
@@ -18,8 +18,8 @@ from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.defined import check_qmgr, names_defined
-from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts, traffic_from, traffic_of_lake
-from clwl_spark.studies.sweep.outages import Outage, Part
+from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_from, traffic_of_lake
+from clwl_spark.studies.sweep.outages import SWEPT_KINDS, Outage
 from clwl_spark.studies.sweep.survival import (
     Survival,
     copies_of,
@@ -28,7 +28,6 @@ from clwl_spark.studies.sweep.survival import (
     waiting_already,
 )
 from clwl_spark.studies.sweep.sweep import base_of
-from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.studies.what_if.changed import Sides, changed_by_words, changed_to
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE
 from clwl_spark.studies.what_if.new_hosts import MOST_HOSTS
@@ -37,13 +36,6 @@ from clwl_spark.studies.what_if.words import understood
 from clwl_spark.tables import ROUTED, SNAPSHOTS, TOPOLOGY_TABLES, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 
-_PARTS: Final = {
-    Swept.CHANNELS: (Part.CHANNEL,),
-    Swept.QUEUE_MANAGERS: (Part.QMGR,),
-    Swept.CLUSTERS: (Part.CLUSTER,),
-    Swept.ALL: tuple(Part),
-}
-
 
 def run(common: Common, options: WhatIfWords) -> int:
     """Answer, and return the exit code."""
@@ -51,31 +43,38 @@ def run(common: Common, options: WhatIfWords) -> int:
     changes = [understood(words) for words in options.change]
     own = {"exit": options.exit}
     with at_work(
-        "what-if", common, own, needs=SNAPSHOTS.name, uses=Footprint(_read(options))
+        "what-if", common, own, needs=SNAPSHOTS.name, uses=Footprint(_tables_read(options))
     ) as work:
         snapshot_id = asked_snapshot(work.lake, options)
         if options.sweep:
             _sweep(work, options, snapshot_id)
             return 0
-        with work.screen.progress("what-if") as tell:
+        with work.screen.progress("what-if") as on_progress:
             if options.to is not None:
                 sides = changed_to(work.lake, snapshot_id, chosen_snapshot(work.lake, options.to))
             else:
                 sides = changed_by_words(work.lake, snapshot_id, changes, options.script)
             answer = what_if(
-                work.lake, snapshot_id, _change_texts(options), sides, _how(work), tell
+                work.lake,
+                snapshot_id,
+                _change_texts(options),
+                sides,
+                _lake_options(work),
+                on_progress,
             )
         work.screen.document(answer.to_json())
-        told = own_opens_told(own_opens(work.lake))
-        work.screen.show(*_answer(answer, sides, options.limit), *told)
+        open_notes = own_opens_told(own_opens(work.lake))
+        work.screen.show(*_answer(answer, sides, options.limit), *open_notes)
         for x in answer.new_hosts:
-            work.screen.show("", f"{x.new} as another host of {x.place.object_name}:", *needed(x))
+            work.screen.show(
+                "", f"{x.new} as another host of {x.place.object_name}:", *new_host_lines(x)
+            )
         if len(answer.new_hosts) == MOST_HOSTS:
             work.screen.show(f"{MOST_HOSTS} new hosts are told at most: see clwl advise --add-host")
     return 0
 
 
-def _read(options: WhatIfWords) -> tuple[str, ...]:
+def _tables_read(options: WhatIfWords) -> tuple[str, ...]:
     """Tables whose rows count; the lake's outcomes stand for those that a change is routed to."""
     if not options.sweep:
         return ROUTED
@@ -102,43 +101,43 @@ def _change_texts(options: WhatIfWords) -> tuple[str, ...]:
     return (*(str(x) for x in options.script), *options.change)
 
 
-def _how(work: Work) -> Any:  # noqa: ANN401
+def _lake_options(work: Work) -> Any:  # noqa: ANN401
     return of_lake(route_options(work.settings), work.lake)
 
 
 def _answer(answer: WhatIf, sides: Sides, limit: int) -> list[RenderableType]:
     """A sentence, and what moves."""
-    found = answer.moves
+    moves = answer.moves
     lines = [f"What if: {'; '.join(answer.said)}", *_sentences(answer, sides)]
-    via = [c.VIA] if any(x[c.VIA] == Via.CLUSTER for x in found.stranded) else []
+    via = [c.VIA] if any(x[c.VIA] == Via.CLUSTER for x in moves.stranded) else []
     tables = [
-        _compared("queue manager", found.by_qmgr, (c.DEST_QMGR,), limit),
-        _compared("channel", found.by_channel, (c.CHANNEL, c.DEST_QMGR), limit),
+        _compared("queue manager", moves.by_qmgr, (c.DEST_QMGR,), limit),
+        _compared("channel", moves.by_channel, (c.CHANNEL, c.DEST_QMGR), limit),
         _compared(
-            "object", found.by_object, (c.QMGR, c.OBJECT_NAME, c.DEST_QMGR, c.CHANNEL), limit
+            "object", moves.by_object, (c.QMGR, c.OBJECT_NAME, c.DEST_QMGR, c.CHANNEL), limit
         ),
-        _compared("failing", found.by_reason, (c.QMGR, c.OBJECT_NAME, c.REASON), limit),
-        _compared("stranded", found.stranded, (c.QMGR, c.OBJECT_NAME, *via), limit),
+        _compared("failing", moves.by_reason, (c.QMGR, c.OBJECT_NAME, c.REASON), limit),
+        _compared("stranded", moves.stranded, (c.QMGR, c.OBJECT_NAME, *via), limit),
     ]
     return ["\n".join(lines), *(part for table in tables for part in table)]
 
 
 def _sentences(answer: WhatIf, sides: Sides) -> list[str]:
-    found = answer.moves
-    share = found.moved / found.before if found.before else 0.0
-    stranded = f"requests that lose their last route {len(found.stranded):,}"
-    waiting = f"waiting for a channel that is down {_pair(found.waiting)}"
-    elsewhere = f"{found.moved:,} ({share:.1%}) go elsewhere"
-    told = [
-        f"the lake's messages in snapshot {answer.snapshot_id}: {found.before:,} outcomes, "
+    moves = answer.moves
+    share = moves.moved / moves.before if moves.before else 0.0
+    stranded = f"requests that lose their last route {len(moves.stranded):,}"
+    waiting = f"waiting for a channel that is down {_pair(moves.waiting)}"
+    elsewhere = f"{moves.moved:,} ({share:.1%}) go elsewhere"
+    lines = [
+        f"the lake's messages in snapshot {answer.snapshot_id}: {moves.before:,} outcomes, "
         + elsewhere,
-        f"failed {_pair(found.failed)}, {waiting}, {stranded}",
+        f"failed {_pair(moves.failed)}, {waiting}, {stranded}",
     ]
     if sides.down:
-        lost = found.before - found.after
-        told.append(f"not put any more on {', '.join(sorted(sides.down))}: {lost:,} outcomes")
-    told += _busiest(found.busiest)
-    return told
+        lost = moves.before - moves.after
+        lines.append(f"not put any more on {', '.join(sorted(sides.down))}: {lost:,} outcomes")
+    lines += _busiest(moves.busiest)
+    return lines
 
 
 def _busiest(sides: tuple[dict[str, Any] | None, dict[str, Any] | None]) -> list[str]:
@@ -148,8 +147,8 @@ def _busiest(sides: tuple[dict[str, Any] | None, dict[str, Any] | None]) -> list
         return []
     if then is not None and now is not None and _channel(then) == _channel(now):
         return [f"busiest channel before and after: {_loads(now)}"]
-    told = ["none" if row is None else _loads(row) for row in sides]
-    return [f"busiest channel before: {told[0]}; after: {told[1]}"]
+    loads = ["none" if row is None else _loads(row) for row in sides]
+    return [f"busiest channel before: {loads[0]}; after: {loads[1]}"]
 
 
 def _channel(row: dict[str, Any]) -> tuple[str, str]:
@@ -208,19 +207,19 @@ def _sweep(work: Work, options: WhatIfWords, snapshot_id: str) -> None:
     traffic = (
         traffic_from(lake.spark, snapshot_id, puts) if puts else traffic_of_lake(lake, snapshot_id)
     )
-    with work.screen.progress("sweep") as tell:
-        tell("planning", 0, 1)
+    with work.screen.progress("sweep") as on_progress:
+        on_progress("planning", 0, 1)
         base = base_of(traffic, topology, ladder)
-        parts = [part for swept in options.sweep for part in _PARTS[swept]]
+        parts = [part for swept in options.sweep for part in SWEPT_KINDS[swept]]
         cases = [(outage,) for outage in base.channels.outages(dict.fromkeys(parts))]
-        tell("planning", 1, 1)
-        tell("cases", 0, len(cases))
-        found = survivals(base, cases)
-        tell("cases", len(cases), len(cases))
+        on_progress("planning", 1, 1)
+        on_progress("cases", 0, len(cases))
+        ranking = survivals(base, cases)
+        on_progress("cases", len(cases), len(cases))
         already, failing = waiting_already(base), failing_already(base)
         total = float(base.plans.groupBy().sum(MESSAGES_OF).collect()[0][0] or 0.0)
         copies = copies_of(base)
-    found = sorted(found, key=lambda x: x.cost)
+    ranking = sorted(ranking, key=lambda x: x.cost)
     work.screen.document(
         {
             "snapshot_id": snapshot_id,
@@ -228,33 +227,33 @@ def _sweep(work: Work, options: WhatIfWords, snapshot_id: str) -> None:
             "copies": copies,
             "waiting_already": {"messages": already[0], "requests_stranded": already[1]},
             "failing_already": failing,
-            "cases": [x.to_json() for x in found],
+            "cases": [x.to_json() for x in ranking],
         }
     )
-    told = [_summary(found, total, snapshot_id)]
+    lines = [_summary(ranking, total, snapshot_id)]
     if already[0]:
-        told.append(
+        lines.append(
             f"{already[0]:,.0f} messages wait for channels that are down as it is; requests that "
             f"are stranded already: {already[1]:,}"
         )
     if failing:
-        told.append(f"{failing:,.0f} messages end with an MQRC as it is")
-    work.screen.show("\n".join(told), *_survivals(found, (total, copies), options))
+        lines.append(f"{failing:,.0f} messages end with an MQRC as it is")
+    work.screen.show("\n".join(lines), *_survivals(ranking, (total, copies), options))
 
 
-def _puts(words: str) -> Puts:
+def _puts(words: str) -> PutVolume:
     """`QM:OBJECT=N`."""
     qmgr, colon, rest = words.partition(":")
     name, equals, number = rest.rpartition("=")
     name, count = (name, number) if equals else (rest, "1")
     if not qmgr or not colon or not name or not count.isdecimal() or not int(count):
         raise UsageError(f"--put {words}: say QM:OBJECT or QM:OBJECT=MESSAGES, as in QM1:ORDERS=3")
-    return Puts(qmgr, name, messages=float(count))
+    return PutVolume(qmgr, name, messages=float(count))
 
 
-def _summary(found: Sequence[Survival], total: float, snapshot_id: str) -> str:
-    single = [x for x in found if x.requests_stranded]
-    words = f"snapshot {snapshot_id}, {len(found)} cases, {total:,.0f} messages: "
+def _summary(ranking: Sequence[Survival], total: float, snapshot_id: str) -> str:
+    single = [x for x in ranking if x.requests_stranded]
+    words = f"snapshot {snapshot_id}, {len(ranking)} cases, {total:,.0f} messages: "
     if not single:
         return words + "no single failure takes a request's last route"
     named = ", ".join(_name(x.case[0]) for x in single[:5])
@@ -267,14 +266,14 @@ def _name(outage: Outage) -> str:
 
 
 def _survivals(
-    found: Sequence[Survival], of: tuple[float, float], options: WhatIfWords
+    ranking: Sequence[Survival], totals: tuple[float, float], options: WhatIfWords
 ) -> list[RenderableType]:
-    """A line for each case, below a line that says what they are; `of` = all puts, all copies."""
+    """A line for each case, below one that says what they are; `totals` = all puts, copies."""
     headings = (
         "without", "waits", "not put", "moves", "stranded requests", "busiest channel then",
         "load", "was",
     )  # fmt: skip
-    puts, copies = (x or 1.0 for x in of)
+    puts, copies = (x or 1.0 for x in totals)
     rows = [
         (
             _name(x.case[0]),
@@ -286,9 +285,9 @@ def _survivals(
             f"{x.busiest_after:,.0f}",
             f"{x.busiest_before:,.0f}",
         )
-        for x in found[: options.limit]
+        for x in ranking[: options.limit]
     ]
-    more = f"; the first {options.limit} of {len(found)}" if len(found) > options.limit else ""
+    more = f"; the first {options.limit} of {len(ranking)}" if len(ranking) > options.limit else ""
     title = f"Each alone taken away: what its messages do{more}"
     numbers = {x for x in headings if x not in headings[0::5]}
     return [f"\n{title}", listing(headings, rows, numbers)]

@@ -21,18 +21,18 @@ def run(common: Common, options: WhereWords) -> int:
     """Tell where the message is, and return the exit code."""
     wanted = wanted_of(options.message, options.qmgr, options.at, options.since, options.backlog)
     with at_work("where", common, needs=schemas.SNAPSHOTS.name, uses=Footprint(ROUTED)) as work:
-        found = where_is(work.lake, wanted, semantics_of(work.lake).edition)
-        work.screen.document(found)
-        work.screen.show(*(_message(x) for x in found))
+        messages = where_is(work.lake, wanted, semantics_of(work.lake).edition)
+        work.screen.document(messages)
+        work.screen.show(*(_message(x) for x in messages))
     return 0
 
 
-def _message(found: Mapping[str, Any]) -> RenderableType:
+def _message(message: Mapping[str, Any]) -> RenderableType:
     """A message for a reader."""
-    put = f"{found['qmgr']}:{found['put_seq']}, put {found['put_time']} to {found['object_name']}"
-    parts: list[RenderableType] = [Text(f"{put}: {found['summary']}", style="bold")]
-    word = "from" if found["object_type"] == ObjectType.TOPIC else "on"
-    for hop in found["hops"]:
+    put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
+    parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
+    word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
+    for hop in message["hops"]:
         on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
         parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{on}: {hop['way']}"))
         parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))

@@ -32,7 +32,7 @@ from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.logs import start_logs
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.engines.fitness import Waiting, waiting_messages
+from clwl_spark.routing.engines.fitness import Workload, waiting_messages
 from clwl_spark.routing.engines.workers import start_soon
 from clwl_spark.routing.ledger.runs import newest_run
 from clwl_spark.rules.exit import load_exit
@@ -174,7 +174,7 @@ def at_work(
     settings = settings_of(common, options)
     check_place(settings, needs)
     uses = uses or Footprint()
-    waiting = waiting_messages(settings) if uses.routes is not None else Waiting()
+    waiting = waiting_messages(settings) if uses.routes is not None else Workload()
     choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes, uses.scans)
     is_embedded = choice.engine is Engine.EMBEDDED
     is_own = not is_given()
@@ -182,8 +182,8 @@ def at_work(
         start_soon()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(screen_of(common, settings, command), engine=str(choice.engine))
-        _tell(choice)
-        suited = _suited(_with_traffic(choice, settings, uses), needs, uses)
+        _log_engine_choice(choice)
+        suited = _session_settings(_with_traffic(choice, settings, uses), needs, uses)
         with (
             screen.others_to_stderr(),
             session_for(choice, settings, f"clwl {command}", suited) as session,
@@ -217,7 +217,7 @@ def _ready_lake(
         yield lake
 
 
-def _tell(choice: EngineChoice) -> None:
+def _log_engine_choice(choice: EngineChoice) -> None:
     """Say why the engine embedded does not answer: aloud where it is not installed as it should."""
     logger = structlog.get_logger()
     if choice.is_lacking:
@@ -237,7 +237,9 @@ def _with_traffic(choice: EngineChoice, settings: Settings, uses: Footprint) -> 
     return replace(choice, rows=rows_in(settings, ROUTED))
 
 
-def _suited(choice: EngineChoice, needs: str | None, uses: Footprint) -> Mapping[str, str]:
+def _session_settings(
+    choice: EngineChoice, needs: str | None, uses: Footprint
+) -> Mapping[str, str]:
     """Spark's settings that suit a command's work, for a session that is started for it.
 
     Nobody has counted the rows in a catalog or a store. But a question about snapshots alone is

@@ -14,13 +14,13 @@ from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.defined import UnknownQueueManagerError
 from clwl_spark.studies.moments import moment_of
-from clwl_spark.studies.reallocate.events import check_told
+from clwl_spark.studies.reallocate.events import check_who_waits
 from clwl_spark.studies.switch.associations import Association, associations
-from clwl_spark.studies.switch.beside import beside_told
+from clwl_spark.studies.switch.beside import beside_sentences
 from clwl_spark.studies.switch.playing import SwitchRequest
 from clwl_spark.studies.switch.simulate import WRITTEN, SwitchSummary, simulate
 from clwl_spark.studies.switch.steps import Pace
-from clwl_spark.studies.switch.telling import steps_told
+from clwl_spark.studies.switch.telling import step_sentences
 from clwl_spark.tables import ROUTED
 from clwl_spark.tables.moments import micros
 
@@ -31,24 +31,24 @@ def run(common: Common, options: XmitqWords) -> int:
     uses = None if options.start_at is None else Footprint(ROUTED, [x.name for x in WRITTEN])
     with at_work("xmitq", common, needs=schemas.SNAPSHOTS.name, uses=uses) as work:
         snapshot_id = chosen_snapshot(work.lake, options.snapshot)
-        found = associations(work.lake, options.qmgr, snapshot_id)
+        channels = associations(work.lake, options.qmgr, snapshot_id)
         if options.channel is not None:
-            found = _of_channel(found, options, snapshot_id)
+            channels = _of_channel(channels, options, snapshot_id)
         if options.start_at is None:
-            work.screen.document([x.to_json() for x in found])
-            told = [x.text for x in found if x.text is not None]
-            told += beside_told((x.channel, x.beside) for x in found)
-            work.screen.show(associations_table(options.qmgr, snapshot_id, found), *told)
+            work.screen.document([x.to_json() for x in channels])
+            notes = [x.text for x in channels if x.text is not None]
+            notes += beside_sentences((x.channel, x.beside) for x in channels)
+            work.screen.show(associations_table(options.qmgr, snapshot_id, channels), *notes)
         else:
-            _play(work, options, snapshot_id, found)
+            _play(work, options, snapshot_id, channels)
     return 0
 
 
-def associations_table(qmgr: str, snapshot_id: str, found: list[Association]) -> Table:
+def associations_table(qmgr: str, snapshot_id: str, channels: list[Association]) -> Table:
     """One line per channel and remote queue manager."""
     title = f"Transmission queues of {qmgr}'s cluster-sender channels, snapshot {snapshot_id}"
     headings = ("channel", "to", "now", "after the next start", "why")
-    return listing(headings, [_cells(x) for x in found], title=title)
+    return listing(headings, [_cells(x) for x in channels], title=title)
 
 
 def _cells(x: Association) -> tuple[str, ...]:
@@ -56,21 +56,21 @@ def _cells(x: Association) -> tuple[str, ...]:
     return x.channel, x.remote_qmgr, x.current or "(not known)", switch, x.why
 
 
-def _play(work: Work, options: XmitqWords, snapshot_id: str, found: list[Association]) -> None:
+def _play(work: Work, options: XmitqWords, snapshot_id: str, channels: list[Association]) -> None:
     """Play the switch of the channel, if one is pending."""
-    pending = [x for x in found if x.pending]
+    pending = [x for x in channels if x.pending]
     if not pending:
         raise UsageError(
             f"no switch is pending for {options.channel} in snapshot {snapshot_id}: its next start "
-            f"goes on with {found[0].current or found[0].next}; leave --start-at out"
+            f"goes on with {channels[0].current or channels[0].next}; leave --start-at out"
         )
     request = _request(options, snapshot_id, pending[0])
     ladder = work.routed_by()
     summary = simulate(work.lake, request, ladder)
-    told = [*([pending[0].text] if pending[0].text else []), *steps_told(summary)]
-    told += beside_told([(pending[0].channel, pending[0].beside)])
-    work.screen.document({**summary.to_json(), "steps": told})
-    work.screen.show(*told, _counts(summary), *([summary.note] if summary.note else []))
+    steps = [*([pending[0].text] if pending[0].text else []), *step_sentences(summary)]
+    steps += beside_sentences([(pending[0].channel, pending[0].beside)])
+    work.screen.document({**summary.to_json(), "steps": steps})
+    work.screen.show(*steps, _counts(summary), *([summary.note] if summary.note else []))
 
 
 def _counts(summary: SwitchSummary) -> Table:
@@ -95,31 +95,31 @@ def _check(options: XmitqWords) -> None:
 
 
 def _of_channel(
-    found: list[Association], options: XmitqWords, snapshot_id: str
+    channels: list[Association], options: XmitqWords, snapshot_id: str
 ) -> list[Association]:
     """The associations of the channel that is asked for."""
-    kept = [x for x in found if x.channel == options.channel]
-    if not kept:
-        there = ", ".join(sorted({x.channel for x in found})[:8]) or "none"
+    matching = [x for x in channels if x.channel == options.channel]
+    if not matching:
+        names = ", ".join(sorted({x.channel for x in channels})[:8]) or "none"
         raise UnknownQueueManagerError(
             f"{options.qmgr} sees no channel '{options.channel}' in snapshot {snapshot_id}: "
-            f"name one of its own ({there})"
+            f"name one of its own ({names})"
         )
-    return kept
+    return matching
 
 
-def _request(options: XmitqWords, snapshot_id: str, of: Association) -> SwitchRequest:
+def _request(options: XmitqWords, snapshot_id: str, association: Association) -> SwitchRequest:
     """The switch that the options describe."""
     start = moment_of("--start-at", options.start_at or "")
     stop = moment_of("--stop-at", options.stop_at) if options.stop_at else None
     if stop is not None and stop > start:
         raise UsageError("--stop-at is after --start-at: the channel is stopped before it starts")
     since = micros(moment_of("--since", options.since)) if options.since else None
-    check_told(micros(stop or start), since, options.backlog)
+    check_who_waits(micros(stop or start), since, options.backlog)
     return SwitchRequest(
         qmgr=options.qmgr,
         snapshot_id=snapshot_id,
-        association=of,
+        association=association,
         pace=Pace(micros(start), options.moves, options.batch),
         interruptions=_interruptions(options.interrupt, start),
         stopped_at=None if stop is None else micros(stop),

@@ -74,7 +74,7 @@ def commit(
     lost = late = 0
     while True:
         table = newest()
-        if _is_there(folder, tried_after, whose):
+        if _has_commit(folder, tried_after, whose):
             return True
         if table is None:
             if late:  # whoever wrote it instead might write it a second time
@@ -87,7 +87,7 @@ def commit(
         try:
             change(table, _options(table, whose, once))
         except (DeltaError, OSError) as error:
-            if _is_there(folder, tried_after, whose):
+            if _has_commit(folder, tried_after, whose):
                 return True
             lost += isinstance(error, CommitFailedError)
             late += is_late(error)
@@ -116,8 +116,8 @@ def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> Com
     long the log is kept, and take 30 days or less.
     """
     gets_checkpoint = (table.version() + 2) % _CHECKPOINT_INTERVAL == 0
-    kept = table.metadata().configuration.get(LOG_RETENTION)
-    is_understood = kept is None or _UNDERSTOOD.fullmatch(kept) is not None
+    retention = table.metadata().configuration.get(LOG_RETENTION)
+    is_understood = retention is None or _UNDERSTOOD.fullmatch(retention) is not None
     return {
         "commit_properties": CommitProperties(
             custom_metadata={_WHOSE: whose} if whose else None,
@@ -130,7 +130,7 @@ def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> Com
     }
 
 
-def _is_there(folder: str, after: int | None, whose: str) -> bool:
+def _has_commit(folder: str, after: int | None, whose: str) -> bool:
     """Whether a commit after a version has this word; '' = on a disk, where no answer is lost."""
     if after is None or not whose:
         return False

@@ -103,5 +103,5 @@ def ddl_named(schema: str, table: str, name: str) -> Iterator[None]:
 
 def _first_line(error: Exception) -> str:
     lines = [x.strip() for x in str(error).splitlines()]
-    said = [x for x in lines if x and not x.startswith("An error occurred while calling")]
-    return said[0].removeprefix(": ") if said else type(error).__name__
+    messages = [x for x in lines if x and not x.startswith("An error occurred while calling")]
+    return messages[0].removeprefix(": ") if messages else type(error).__name__

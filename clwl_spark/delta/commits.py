@@ -42,32 +42,32 @@ class DataFile:
 
 def unreadable(folder: str, table: Table) -> str:
     """Why the files of a table cannot be read without Delta's help; '' = they can be."""
-    found = opened(folder)
-    if found is None:
+    delta = opened(folder)
+    if delta is None:
         return f"{folder} is no table in a folder of this machine"
-    needs = [f"needs a reader with {x}" for x in unread_features(found)]
-    wrong = wrong_columns(types_of(found), table)
-    words = (*_apart(partitions_among(found, table.names)), *_other_types(wrong), *needs)
+    needs = [f"needs a reader with {x}" for x in unread_features(delta)]
+    wrong = wrong_columns(types_of(delta), table)
+    words = (*_partitioned(partitions_among(delta, table.names)), *_other_types(wrong), *needs)
     return next((f"{table.name} {x}" for x in words), "")
 
 
 def unwritable(folder: str, table: Table) -> str:
     """Why files cannot be added to a table without Delta's help; '' = they can be."""
-    found = opened(folder)
-    if found is None:
+    delta = opened(folder)
+    if delta is None:
         return f"{folder} is no table in a folder of this machine"
-    properties = found.metadata().configuration
+    properties = delta.metadata().configuration
     constraints = [f"has the constraint {x}" for x in properties if x.startswith(CONSTRAINT)]
-    needs = [f"needs a writer with {x}" for x in unwritten_features(found)]
-    apart = _apart(found.metadata().partition_columns)
-    words = (*apart, *_unlike(found, table), *constraints, *needs)
+    needs = [f"needs a writer with {x}" for x in unwritten_features(delta)]
+    apart = _partitioned(delta.metadata().partition_columns)
+    words = (*apart, *_differences(delta, table), *constraints, *needs)
     return next((f"{table.name} {x}" for x in words), "")
 
 
 def is_committed(folder: str, application: str, version: int) -> bool:
     """Whether the table has this transaction already."""
-    found = opened(folder)
-    return has_transaction(delta_table(folder) if found is None else found, application, version)
+    delta = opened(folder)
+    return has_transaction(delta_table(folder) if delta is None else delta, application, version)
 
 
 def commit_files(folder: str, files: Sequence[DataFile], application: str, version: int) -> None:
@@ -90,7 +90,7 @@ def commit_files(folder: str, files: Sequence[DataFile], application: str, versi
     )
 
 
-def _apart(partitions: Sequence[str]) -> list[str]:
+def _partitioned(partitions: Sequence[str]) -> list[str]:
     """Whether rows have values that are not in their files."""
     return [f"is partitioned by {x}" for x in partitions]
 
@@ -100,11 +100,11 @@ def mark_transaction(folder: str, application: str, version: int) -> None:
     commit_files(folder, [], application, version)
 
 
-def _unlike(found: DeltaTable, table: Table) -> list[str]:
+def _differences(delta: DeltaTable, table: Table) -> list[str]:
     """In what a table is not as the contract has it, as far as files for it are concerned."""
-    types = types_of(found)
+    types = types_of(delta)
     wrong = [x.name for x in table.columns if types.get(x.name) != x.type]
-    fields = found.schema().fields
+    fields = delta.schema().fields
     added = [x.name for x in fields if x.name not in table.names and not x.nullable]
     words = f"has more columns that may not be null: {', '.join(added)}"
     return [*_other_types(wrong), *([words] if added else [])]

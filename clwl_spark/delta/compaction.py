@@ -110,22 +110,22 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
     added: list[AddAction] = []
     removed: list[RemoveAction] = []
     for group in groups:
-        made = _written(folder, table, group)
-        values = dict(made[0].partition_values) if made else None
-        added += made
+        new_files = _rewritten(folder, table, group)
+        values = dict(new_files[0].partition_values) if new_files else None
+        added += new_files
         removed += [RemoveAction(x["path"], False, now, x["size_bytes"], values) for x in group]
     paths = {x["path"] for group in groups for x in group}
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
-        there = set(add_actions(newest)["path"].to_pylist())
-        if any(x.path in there for x in added):  # NFS may refuse a commit that it has made
+        active = set(add_actions(newest)["path"].to_pylist())
+        if any(x.path in active for x in added):  # NFS may refuse a commit that it has made
             return
-        if unknown_features(newest) or not paths <= there:
+        if unknown_features(newest) or not paths <= active:
             raise OtherWriterError(f"somebody else has rewritten files of {folder} meanwhile")
         given = options["commit_properties"]
-        said = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}
+        metadata = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}
         # Only as the very next version: of no other is it known that it has the files.
-        options["commit_properties"] = CommitProperties(said, max_commit_retries=0)
+        options["commit_properties"] = CommitProperties(metadata, max_commit_retries=0)
         parts = newest.metadata().partition_columns
         actions: list[AddAction | RemoveAction] = [*added, *removed]
         newest.create_write_transaction(actions, "append", newest.schema(), parts, **options)
@@ -138,7 +138,7 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
         raise
 
 
-def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddAction]:
+def _rewritten(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddAction]:
     """The rows of files as one in the table's folder, by way of a table in a temporary one."""
     schema, metadata = pa.schema(table.schema().to_arrow()), table.metadata()
     skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
@@ -169,8 +169,8 @@ def _written(folder: str, table: DeltaTable, group: Sequence[File]) -> list[AddA
         )
         if failures:
             raise DeltaError(failures[0])
-        made = [x["add"] for x in next(commit_actions(str(scratch.path), 0, 0)) if "add" in x]
-        return [_brought(scratch.path, folder, x) for x in made]
+        adds = [x["add"] for x in next(commit_actions(str(scratch.path), 0, 0)) if "add" in x]
+        return [_copy_in(scratch.path, folder, x) for x in adds]
 
 
 def _rows_at_a_time(sources: Sequence[str | pa.Buffer]) -> int | None:
@@ -196,22 +196,22 @@ def _batches(
 ) -> Iterator[pa.RecordBatch]:
     """A file's rows in the table's columns; those that it lacks are its partition's, or null."""
     # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
-    with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as found:
-        there = set(found.schema_arrow.names)
-        if unknown := there - set(schema.names):
+    with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as parquet:
+        present = set(parquet.schema_arrow.names)
+        if unknown := present - set(schema.names):
             raise pa.ArrowInvalid(f"it has a column {min(unknown)} that the table has not")
         same = {x.name: pa.scalar(file.get(f"partition.{x.name}"), x.type) for x in schema}
-        for batch in found.iter_batches(rows):
+        for batch in parquet.iter_batches(rows):
             columns = [
                 batch[x.name].cast(x.type)
-                if x.name in there
+                if x.name in present
                 else pa.repeat(same[x.name], len(batch))
                 for x in schema
             ]
             yield pa.RecordBatch.from_arrays(columns, schema=schema)
 
 
-def _brought(scratch: Path, folder: str, add: File) -> AddAction:
+def _copy_in(scratch: Path, folder: str, add: File) -> AddAction:
     """Copy a file that a temporary table has got into a table's folder."""
     name = add["path"].rpartition("/")[2]
     copy_into(folder, next(scratch.rglob(name)))

@@ -71,19 +71,19 @@ def _check_of(column: Column) -> str:
     return f"{CONSTRAINT}{column.name}_in_range"
 
 
-def has_properties(found: Mapping[str, str], table: Table) -> bool:
-    """Whether the properties `found` are the contract's, blanks aside, and there are no others.
+def has_properties(actual: Mapping[str, str], table: Table) -> bool:
+    """Whether the properties `actual` are the contract's, blanks aside, and there are no others.
 
     The CHECK of an optional column may be absent: a table that is given the column gets none. How
     long the log is kept may be said, as `clwl maintain` advises.
     """
-    later = {_check_of(x) for x in table.columns if x.optional} - {*found}
+    later = {_check_of(x) for x in table.columns if x.optional} - {*actual}
     wanted = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
-    return {x: y.replace(" ", "") for x, y in found.items() if x != LOG_RETENTION} == wanted
+    return {x: y.replace(" ", "") for x, y in actual.items() if x != LOG_RETENTION} == wanted
 
 
-def old_checks(found: Mapping[str, str], table: Table) -> dict[str, str]:
-    """The contract's CHECKs, by name, of which a table with the properties `found` has others.
+def old_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:
+    """The contract's CHECKs, by name, of which a table with the properties `actual` has others.
 
     Spark writes one down token by token: only blanks are other ones then. One whose renewal was
     begun and not ended is among them.
@@ -93,23 +93,23 @@ def old_checks(found: Mapping[str, str], table: Table) -> dict[str, str]:
         for name, check in properties(table).items()
         if name.startswith(CONSTRAINT)
         and (
-            name + MEANWHILE in found
-            or found.get(name, check).replace(" ", "") != check.replace(" ", "")
+            name + MEANWHILE in actual
+            or actual.get(name, check).replace(" ", "") != check.replace(" ", "")
         )
     }
 
 
-def renewal_statements(name: str, found: Mapping[str, str], table: Table) -> list[str]:
-    """SQL that gives the table of that name, with the properties `found`, the contract's CHECKs.
+def renewal_statements(name: str, actual: Mapping[str, str], table: Table) -> list[str]:
+    """SQL that gives the table of that name, with the properties `actual`, the contract's CHECKs.
 
     Spark replaces none in one commit. So another stands in for it meanwhile: wherever the process
     is killed, the table has a CHECK, and the next one sees what is left to do.
     """
     steps = []
-    for check, words in old_checks(found, table).items():
-        if CONSTRAINT + check + MEANWHILE not in found:
+    for check, words in old_checks(actual, table).items():
+        if CONSTRAINT + check + MEANWHILE not in actual:
             steps.append(f"ADD CONSTRAINT {check}{MEANWHILE} CHECK ({words})")
-        if CONSTRAINT + check in found:
+        if CONSTRAINT + check in actual:
             steps.append(f"DROP CONSTRAINT {check}")
         steps += [f"ADD CONSTRAINT {check} CHECK ({words})", f"DROP CONSTRAINT {check}{MEANWHILE}"]
     return [f"ALTER TABLE {name} {step}" for step in steps]
@@ -167,7 +167,7 @@ def _first_commit(table: Table) -> list[dict[str, Any]]:
     """The actions of the first commit."""
     now = time.time_ns() // 1_000_000
     given = properties(table)
-    said = {
+    parameters = {
         "partitionBy": "[]",
         "description": table.comment,
         "isManaged": "false",
@@ -176,7 +176,7 @@ def _first_commit(table: Table) -> list[dict[str, Any]]:
     info = {
         "timestamp": now,
         "operation": "CREATE TABLE",
-        "operationParameters": said,
+        "operationParameters": parameters,
         "engineInfo": "clwl_spark",
     }
     metadata = {

@@ -58,17 +58,17 @@ def dataset_of(
     note_read(folder)
     if is_absent(folder):
         return dataset(wanted.empty_table())
-    found = as_of(folder, version, partial(_readable_rows, folder))
-    if found is None:
+    rows = as_of(folder, version, partial(_readable_rows, folder))
+    if rows is None:
         return None
-    there = set(found.schema.names)
-    lacking = [x for x in wanted if x.name in optional and x.name not in there]
+    present = set(rows.schema.names)
+    lacking = [x for x in wanted if x.name in optional and x.name not in present]
     if lacking:
-        found = found.replace_schema(pa.schema([*found.schema, *lacking]))
-    types = {x.name: x.type for x in found.schema}
+        rows = rows.replace_schema(pa.schema([*rows.schema, *lacking]))
+    types = {x.name: x.type for x in rows.schema}
     if any(types.get(x.name) != x.type for x in wanted):
         return None
-    return _without(found, without) if without else found
+    return _without(rows, without) if without else rows
 
 
 def _readable_rows(folder: str, table: DeltaTable) -> FileSystemDataset | None:
@@ -82,7 +82,7 @@ def _readable_rows(folder: str, table: DeltaTable) -> FileSystemDataset | None:
 
 def scan(
     folder: str,
-    found: Dataset,
+    source: Dataset,
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
     most: int | None,
@@ -91,7 +91,7 @@ def scan(
 
     Args:
         folder: of the Delta table.
-        found: `dataset_of` it.
+        source: `dataset_of` it.
         columns: names of those wanted.
         one_of: a column, and the values that wanted rows have in it; None = all rows.
         most: beyond so many rows, reading may stop; None = it goes on.
@@ -101,16 +101,16 @@ def scan(
     """
     table = opened(folder)
     try:
-        rows = cached_rows(table) if table is not None and rows_of(table) is found else None
+        rows = cached_rows(table) if table is not None and rows_of(table) is source else None
         if rows is not None:
             return among(rows, columns, one_of)
-        return read_among(found, columns, one_of, most)
+        return read_among(source, columns, one_of, most)
     except (OSError, pa.ArrowException):
         return None
 
 
 def read_among(
-    found: Dataset,
+    source: Dataset,
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
     most: int | None = None,
@@ -121,10 +121,10 @@ def read_among(
     Arrow fails to hold a text against their statistics. It does not try with a function's result.
     """
 
-    def read(kept: pc.Expression | None) -> pa.Table:
+    def read(condition: pc.Expression | None) -> pa.Table:
         if most is None:
-            return found.to_table(columns, filter=kept)
-        return found.head(most + 1, columns=columns, filter=kept)
+            return source.to_table(columns, filter=condition)
+        return source.head(most + 1, columns=columns, filter=condition)
 
     column, values = one_of
     if values is None:
@@ -135,16 +135,16 @@ def read_among(
         return read(pc.coalesce(pc.field(column)).isin(values))
 
 
-def searchable(found: Dataset, column: str, values: Sequence[str]) -> Dataset:
+def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
     """At least the rows with one of some texts in a column, to be searched for any other text.
 
     They are in memory where a file of theirs has views (`read_among`).
     """
     wanted = pa.array(values, pa.string())
-    files = found.get_fragments(pc.field(column).isin(wanted))
+    files = source.get_fragments(pc.field(column).isin(wanted))
     if not any(pa.string_view() in x.physical_schema.types for x in files):
-        return found
-    return dataset(read_among(found, found.schema.names, (column, wanted)))
+        return source
+    return dataset(read_among(source, source.schema.names, (column, wanted)))
 
 
 def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]) -> pa.Table:
@@ -153,10 +153,10 @@ def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | 
     return wanted if values is None else wanted.filter(pc.is_in(rows[column], values))
 
 
-def _without(found: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
+def _without(source: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
     """A dataset without some of its files."""
-    kept = [x for x in found.get_fragments() if x.path not in names]
-    return FileSystemDataset(kept, found.schema, found.format, found.filesystem)
+    fragments = [x for x in source.get_fragments() if x.path not in names]
+    return FileSystemDataset(fragments, source.schema, source.format, source.filesystem)
 
 
 def greatest_rows(folder: str, column: str) -> pa.Table | None:
@@ -234,16 +234,16 @@ def _active_files(folder: str, table: DeltaTable) -> list[tuple[str, int]] | Non
 def count_rows(folder: str, table: DeltaTable) -> int:
     """The rows of a table's files; too few where one has no statistics and cannot be asked."""
     rows = add_actions(table)["num_records"]
-    asked = _active_files(folder, table) if rows.null_count else None
-    return sum(x for _, x in asked) if asked else pc.sum(rows).as_py() or 0
+    files = _active_files(folder, table) if rows.null_count else None
+    return sum(x for _, x in files) if files else pc.sum(rows).as_py() or 0
 
 
 def _counted(file: str, rows: int | None) -> tuple[str, int]:
     """A file with its rows; it is asked itself where its writer has kept no statistics."""
     if rows is not None:
         return file, rows
-    with parquet_file(file) as found:
-        return file, found.metadata.num_rows
+    with parquet_file(file) as parquet:
+        return file, parquet.metadata.num_rows
 
 
 def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
@@ -259,14 +259,14 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
     Returns:
         They; None where the log does not say it (any more), or rows are only marked as deleted.
     """
-    found = NewFiles([], [])
+    files = NewFiles([], [])
     try:
         for actions in commit_actions(folder, after + 1, upto):
             takes_away = any(x["remove"]["dataChange"] for x in actions if "remove" in x)
-            (found.changed if takes_away else found.appended).extend(_added(folder, actions))
+            (files.changed if takes_away else files.appended).extend(_added(folder, actions))
     except (OSError, ValueError, KeyError):
         return None
-    return found
+    return files
 
 
 def is_only_appended(folder: str) -> bool:
@@ -321,13 +321,13 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
         folder: of the Delta table, where this process reads.
         application: of the transactions.
     """
-    found: dict[str, int] = {}
+    by_file: dict[str, int] = {}
     for commit in (x for x in files_in(joined(folder, LOG)) if x.name.endswith(_COMMIT)):
         actions = actions_of(read_text(commit.place))
         own = [x["txn"]["version"] for x in actions if _is_of(x, application)]
         if own:
-            found |= {unquote(x["add"]["path"]): int(own[0]) for x in actions if "add" in x}
-    return found
+            by_file |= {unquote(x["add"]["path"]): int(own[0]) for x in actions if "add" in x}
+    return by_file
 
 
 def _is_of(action: dict[str, Any], application: str) -> bool:
@@ -350,8 +350,8 @@ def _added(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str
 
 def newest_version(folder: str) -> int | None:
     """The newest version of a table in a folder of this machine; None where only Spark can tell."""
-    found = opened(folder)
-    return None if found is None else int(found.version())
+    delta = opened(folder)
+    return None if delta is None else int(delta.version())
 
 
 def _files(folder: str, table: DeltaTable) -> list[str]:

@@ -76,8 +76,8 @@ def changes_after(
     lake: LakeReader, table: str, version: int, upto: int | None = None
 ) -> bool | None:
     """Whether rows came, changed or went in `commits_after`; None = the log has lost some."""
-    found = commits_after(lake, table, version, upto)
-    return None if found is None else any(x.changes_rows for x in found)
+    commits = commits_after(lake, table, version, upto)
+    return None if commits is None else any(x.changes_rows for x in commits)
 
 
 def is_made_after(lake: LakeReader, table: str, version: int, moment: datetime) -> bool:
@@ -94,8 +94,8 @@ def is_made_after(lake: LakeReader, table: str, version: int, moment: datetime) 
             (actions,) = commit_actions(lake.path(table), version, version)
         else:
             actions = _actions_if_newer(lake, table, version, moment)
-        said = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
-        return moment_at(int(said) * MILLISECOND) > moment
+        timestamp = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
+        return moment_at(int(timestamp) * MILLISECOND) > moment
     except (OSError, ValueError, KeyError, TypeError, StopIteration):
         return False
 
@@ -120,8 +120,8 @@ def _of_actions(actions: Sequence[Mapping[str, Any]]) -> Commit:
         any(x[kind].get("dataChange", True) for x in actions if x.get(kind))
         for kind in ("add", "remove")
     )
-    said = {x.get("commitInfo", {}).get("operation") for x in actions}
-    return Commit(adds or removes, adds and removes and said.isdisjoint(_BRING_NO_ROWS))
+    operations = {x.get("commitInfo", {}).get("operation") for x in actions}
+    return Commit(adds or removes, adds and removes and operations.isdisjoint(_BRING_NO_ROWS))
 
 
 def _history(lake: LakeReader, table: str, versions: range, most: int) -> list[Row]:
@@ -135,7 +135,7 @@ def _history(lake: LakeReader, table: str, versions: range, most: int) -> list[R
 
 
 def _of_history(row: Row) -> Commit:
-    operation, said = row.operation, row.operationParameters or {}
+    operation, parameters = row.operation, row.operationParameters or {}
     if row.userMetadata == COMPACTION:
         operation = "OPTIMIZE"
     if operation in (*_LEAVE_ROWS, *_BRING_NO_ROWS):
@@ -146,7 +146,7 @@ def _of_history(row: Row) -> Commit:
         # Files in which a row matches are written anew, though no condition lets it be changed.
         took_files = others != [0, 0] or _metric(row, "numtargetfilesremoved") != 0
         return Commit(True, new != 0 and took_files, new)
-    mode = said.get("mode", said.get("outputMode", ""))
+    mode = parameters.get("mode", parameters.get("outputMode", ""))
     if not operation or operation.startswith(_REPLACE) or mode in ("Overwrite", "Complete"):
         return Commit(True, True)
     return Commit(True, new_rows=_metric(row, "numoutputrows", "numaddedrows"))
@@ -154,5 +154,5 @@ def _of_history(row: Row) -> Commit:
 
 def _metric(row: Row, *names: str) -> int | None:
     """A number of a commit's; Spark writes numTargetRows, delta-rs num_target_rows."""
-    told = (row.operationMetrics or {}).items()
-    return next((int(y) for x, y in told if x.replace("_", "").lower() in names), None)
+    metrics = (row.operationMetrics or {}).items()
+    return next((int(y) for x, y in metrics if x.replace("_", "").lower() in names), None)

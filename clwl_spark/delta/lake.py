@@ -65,7 +65,7 @@ class Creation:
 
 
 @dataclass(frozen=True, slots=True)
-class Behind:
+class SchemaGap:
     """What a table of an earlier version lacks.
 
     Attributes:
@@ -93,13 +93,13 @@ class Lake(LakeReader):
         """
         return run_parallel(self.spark, self._create, tables)
 
-    def behind(self, table: Table) -> Behind | None:
+    def behind(self, table: Table) -> SchemaGap | None:
         """What `create` would give a table that is there; None = it is not."""
-        found = self._columns(table.name)
-        if found is None:
+        existing = self._columns(table.name)
+        if existing is None:
             return None
-        absent = tuple(x.name for x in table.columns if x.optional and x.name not in found)
-        return Behind(table.name, absent, tuple(old_checks(self._properties(table.name), table)))
+        absent = tuple(x.name for x in table.columns if x.optional and x.name not in existing)
+        return SchemaGap(table.name, absent, tuple(old_checks(self._properties(table.name), table)))
 
     def side_by_side(self, write: Callable[[str], None], tables: Iterable[str]) -> None:
         """Write several tables, in no order; a commit in a catalog or a store takes seconds.
@@ -130,12 +130,12 @@ class Lake(LakeReader):
     def _created(self, table: Table) -> Creation:
         if self.is_here and create_in_folder(self.path(table.name), table):
             return Creation(table.name, is_new=True)
-        found = self._columns(table.name)
-        if found is None:
+        existing = self._columns(table.name)
+        if existing is None:
             self._create_by_spark(table)
             return Creation(table.name, is_new=True)
         self._renew_checks(table)
-        absent = [x for x in table.columns if x.optional and x.name not in found]
+        absent = [x for x in table.columns if x.optional and x.name not in existing]
         if self.is_embedded:
             if not add_columns(self.path(table.name), table):
                 self._refuse_if_embedded(table.name)
@@ -198,8 +198,8 @@ class Lake(LakeReader):
         once = (transaction.application, transaction.version) if transaction else None
         append = partial(append_rows, once=once)
         if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, most):
-            with rows_in_files(rows, self.arrow_schema(table)) as found:
-                self._by_arrow(table, found, append)
+            with rows_in_files(rows, self.arrow_schema(table)) as staged:
+                self._by_arrow(table, staged, append)
         elif not self._by_arrow(table, rows, append, most):
             append_frame(self, TABLES[table], self._as_frame(table, rows), transaction)
 
@@ -326,8 +326,8 @@ class Lake(LakeReader):
     def _in_memory(self, table: str, frame: DataFrame, more: Sequence[str]) -> pa.Table:
         """A frame's rows, in the contract's types."""
         schema = self.arrow_schema(table)
-        names, held = [*schema.names, *more], rows_at_hand(frame)
-        rows = to_arrow(frame.select(*names)) if held is None else held.select(names)
+        names, at_hand = [*schema.names, *more], rows_at_hand(frame)
+        rows = to_arrow(frame.select(*names)) if at_hand is None else at_hand.select(names)
         types = [*schema.types, *(rows.schema.field(x).type for x in more)]
         columns = [x.cast(y) for x, y in zip(rows.columns, types, strict=True)]
         return pa.table(columns, names=rows.column_names)

@@ -86,7 +86,7 @@ class Offsets:
         file, spark = joined(self.folder, name), self.spark
         try:
             text = read_text(file) if spark is None else files_at(spark, file, "content")[0]
-            found = json.loads(text.splitlines()[line])
+            parsed = json.loads(text.splitlines()[line])
         except (OSError, ValueError, IndexError):
             return {}
-        return found if isinstance(found, dict) else {}
+        return parsed if isinstance(parsed, dict) else {}

@@ -82,14 +82,14 @@ def odd_place(folder: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Opened:
+class _OpenTable:
     """A table as it was read, with the state of its log then (`log_state`)."""
 
     table: DeltaTable
     log: tuple[object, ...]
 
 
-_NEWEST: Final[dict[str, _Opened]] = {}
+_NEWEST: Final[dict[str, _OpenTable]] = {}
 """Tables by folder: a log takes milliseconds to read, and a run asks 40 times for eight of them."""
 MOST_KEPT: Final = 100
 """Tables that are kept."""
@@ -125,9 +125,9 @@ def as_of(folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]) -
     """
     table = opened(folder)
     if table is not None and version in (None, table.version()):
-        found = ask(table)
+        answer = ask(table)
         if version in (None, table.version()):  # no thread has written through it meanwhile
-            return found
+            return answer
     table = None if version is None else _read(folder, version)
     return None if table is None else ask(table)
 
@@ -159,7 +159,7 @@ def keep_opened(folder: str, table: DeltaTable) -> None:
     """Let `opened` have a table that was just read, or written to by this object."""
     if len(_NEWEST) >= MOST_KEPT:
         _NEWEST.clear()
-    _NEWEST[folder] = _Opened(table, log_state(folder, table.version()))
+    _NEWEST[folder] = _OpenTable(table, log_state(folder, table.version()))
 
 
 def _read(folder: str, version: int | None) -> DeltaTable | None:
@@ -177,10 +177,10 @@ def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTab
     @wraps(function)
     def cached(table: DeltaTable) -> Fact:
         known: dict[object, tuple[int, Fact]] = vars(table).setdefault("_clwl_facts", {})
-        version, found = table.version(), known.get(function)
-        if found is None or found[0] != version:
-            found = known[function] = (version, function(table))
-        return found[1]
+        version, entry = table.version(), known.get(function)
+        if entry is None or entry[0] != version:
+            entry = known[function] = (version, function(table))
+        return entry[1]
 
     return cached
 
@@ -215,9 +215,9 @@ def _has_absolute_paths(table: DeltaTable) -> bool:
     return any(is_uri(x) or x.startswith("/") for x in add_actions(table)["path"].to_pylist())
 
 
-def types_of(found: DeltaTable) -> dict[str, str]:
+def types_of(table: DeltaTable) -> dict[str, str]:
     """A table's types in Spark's words, by column."""
-    fields = StructType.fromJson(json.loads(found.schema().to_json()))
+    fields = StructType.fromJson(json.loads(table.schema().to_json()))
     return {x.name: x.dataType.simpleString() for x in fields}
 
 
@@ -255,24 +255,24 @@ def _without_false_bounds(table: DeltaTable, rows: FileSystemDataset) -> FileSys
 def _partition_of(file: Fragment, parts: Sequence[pa.Field]) -> pc.Expression:
     """What is true of all rows of a file by the partition that it is in."""
     values = get_partition_keys(file.partition_expression)
-    found = pc.scalar(True)
+    condition = pc.scalar(True)
     for x in parts:
         cell, value = pc.field(x.name), values.get(x.name)
-        found &= cell.is_null() if value is None else cell == pa.scalar(value, x.type)
-    return found
+        condition &= cell.is_null() if value is None else cell == pa.scalar(value, x.type)
+    return condition
 
 
 def _without_bounds(files: pa.Table) -> set[str]:
     """Of `add_actions`, the files that may have a text or whole number, and no bound of it."""
-    found: set[str] = set()
+    unbounded: set[str] = set()
     for name, cells in zip(files.column_names, files.columns, strict=True):
         bound, _, column = name.partition(".")
         is_looked_for = pa.types.is_integer(cells.type) or pa.types.is_string(cells.type)
         if bound in ("min", "max") and is_looked_for and cells.null_count:
             all_null = pc.equal(files[f"null_count.{column}"], files["num_records"])
             lacks = pc.and_not(cells.is_null(), all_null.fill_null(False))
-            found.update(files["name"].filter(lacks).to_pylist())
-    return found
+            unbounded.update(files["name"].filter(lacks).to_pylist())
+    return unbounded
 
 
 @once_a_version

@@ -26,7 +26,7 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.delta.reads import AtLeast, frame_of, frame_of_files, with_one_of
 from clwl_spark.delta.spark_reads import load_if_there, load_table, small_table, was_small
-from clwl_spark.delta.stored_changes import Step, steps_among, with_steps
+from clwl_spark.delta.stored_changes import StoredChange, steps_among, with_steps
 from clwl_spark.errors import EngineError, MissingLakeError
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
@@ -42,8 +42,8 @@ class LakeReader(LakePlace):
 
     def exists(self, table: str) -> bool:
         """Whether the table is there."""
-        found = opened(self.path(table)) if self.is_here else None
-        return (found is not None and not unread_features(found)) or self._load(table) is not None
+        delta = opened(self.path(table)) if self.is_here else None
+        return (delta is not None and not unread_features(delta)) or self._load(table) is not None
 
     def read(
         self,
@@ -82,11 +82,11 @@ class LakeReader(LakePlace):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        found = opened(self.path(table)) if self.is_here else None
-        if found is None or unread_features(found):
+        delta = opened(self.path(table)) if self.is_here else None
+        if delta is None or unread_features(delta):
             self.read(table)
             return
-        refuse_wrong(types_of(found), TABLES[table])
+        refuse_wrong(types_of(delta), TABLES[table])
 
     def read_or_empty(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
@@ -104,7 +104,7 @@ class LakeReader(LakePlace):
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return require(frame, TABLES[table])
 
-    def steps(self) -> dict[str, Step]:
+    def steps(self) -> dict[str, StoredChange]:
         """The snapshots that are stored as changes, by name, in the order of their lines."""
         if self.is_here and delta_files.is_absent(self.path(SNAPSHOT_CHANGES.name)):
             return {}
@@ -115,7 +115,7 @@ class LakeReader(LakePlace):
             return {}
         return steps_among(self.in_memory(SNAPSHOTS.name).to_pylist())
 
-    def _steps_among(self, table: str, column: str, values: Sequence[Any]) -> list[Step]:
+    def _steps_among(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
         """The snapshots stored as changes whose rows of a table are asked for."""
         if table not in _CONTENT:
             return []
@@ -143,8 +143,8 @@ class LakeReader(LakePlace):
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> list[dict[str, Any]]:
         """The rows of `read` as values by column; moments are in UTC, a map is its pairs."""
-        found = self.in_memory(table, column, values, or_empty=False)
-        return cast("list[dict[str, Any]]", found.to_pylist())
+        rows = self.in_memory(table, column, values, or_empty=False)
+        return cast("list[dict[str, Any]]", rows.to_pylist())
 
     def in_memory(
         self,
@@ -165,9 +165,9 @@ class LakeReader(LakePlace):
             or_empty: a table that is not there has no rows.
         """
         is_missed = not or_empty and self._is_absent(table)
-        found = None if is_missed else self.few_in_memory(table, column, values, names=names)
-        if found is not None:
-            return found
+        rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
+        if rows is not None:
+            return rows
         wanted = self._arrow_columns(table, names)
         read = self.read_or_empty if or_empty else self.read
         return to_arrow(read(table, column, values).select(*wanted.names)).cast(wanted)
@@ -201,8 +201,8 @@ class LakeReader(LakePlace):
         if not self.is_here:
             rows = None if self._steps_among(table, column, values) else self._small_or_empty(table)
             rows = None if rows is None else delta_files.among(rows, columns, (column, wanted))
-        elif (found := self.dataset(table, column, values)) is not None:
-            rows = delta_files.scan(self.path(table), found, columns, (column, wanted), most)
+        elif (source := self.dataset(table, column, values)) is not None:
+            rows = delta_files.scan(self.path(table), source, columns, (column, wanted), most)
         else:
             return None
         return rows if rows is not None and (most is None or rows.num_rows <= most) else None
@@ -258,11 +258,11 @@ class LakeReader(LakePlace):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        found = delta_files.greatest_rows(self.path(table), column) if self.is_here else None
+        rows = delta_files.greatest_rows(self.path(table), column) if self.is_here else None
         wanted = self.arrow_schema(table)
-        if found is None or found.schema.types != wanted.types:
-            found = _greatest(self.read(table), column).cast(wanted)
-        return cast("list[dict[str, Any]]", found.to_pylist())
+        if rows is None or rows.schema.types != wanted.types:
+            rows = _greatest(self.read(table), column).cast(wanted)
+        return cast("list[dict[str, Any]]", rows.to_pylist())
 
     def stream(self, table: str, after: int | None = None) -> DataFrame:
         """All rows ever appended to the table, as a stream; other changes are passed over.
@@ -324,8 +324,8 @@ class LakeReader(LakePlace):
         Returns:
             Its version; NO_TRANSACTION where it has none, or there is no table.
         """
-        found = opened(self.path(table))
-        return NO_TRANSACTION if found is None else newest_transaction(found, application)
+        delta = opened(self.path(table))
+        return NO_TRANSACTION if delta is None else newest_transaction(delta, application)
 
     def _frame(self, table: str) -> DataFrame | None:
         """As `_load`; the rows of a small table that Spark alone reads are at hand, too."""
@@ -363,12 +363,12 @@ class LakeReader(LakePlace):
         """
         if self.is_here:
             folder = self.path(table)
-            found = opened(folder)
-            if found is None and (self.is_embedded or delta_files.is_absent(folder)):
+            delta = opened(folder)
+            if delta is None and (self.is_embedded or delta_files.is_absent(folder)):
                 return None
-            lacks = [] if found is None else unread_features(found)
-            if found is not None and not lacks:
-                frame = frame_of(self.spark, found, folder, at_least, TABLES.get(table))
+            lacks = [] if delta is None else unread_features(delta)
+            if delta is not None and not lacks:
+                frame = frame_of(self.spark, delta, folder, at_least, TABLES.get(table))
                 if frame is not None:
                     return frame
             if self.is_embedded:
@@ -380,8 +380,8 @@ class LakeReader(LakePlace):
 
 
 def _greatest(frame: DataFrame, column: str) -> pa.Table:
-    if (held := rows_at_hand(frame)) is not None:
-        return held.filter(pc.equal(held[column], pc.max(held[column])))
+    if (rows := rows_at_hand(frame)) is not None:
+        return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
     return frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
 
 

@@ -73,7 +73,7 @@ def frame_of(
     actions = add_actions(table) if some is None else some
     names = actions["name"].to_pylist()
     try:
-        if not _is_held(spark, table, actions, types):
+        if not _is_inlined(spark, table, actions, types):
             rows = None
         elif some is None:
             rows = _all_rows(table).select(types.names)
@@ -95,10 +95,10 @@ def frame_of(
 def _types(table: DeltaTable, like: Table | None) -> StructType:
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     parts = table.metadata().partition_columns
-    kept = (
+    wanted = (
         x for x in fields if like is None or x.name.lower() in like.names or x.name not in parts
     )
-    return StructType([StructField(x.name, x.dataType) for x in kept])
+    return StructType([StructField(x.name, x.dataType) for x in wanted])
 
 
 def _files_with(table: DeltaTable, types: StructType, at_least: AtLeast | None) -> pa.Table | None:
@@ -121,7 +121,7 @@ def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedAr
     return pc.greater_equal(greatest.cast(pa.int64()), least).fill_null(True)
 
 
-def _is_held(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:
+def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:
     """Whether the rows are read at once: they are few, or Sail would find a column in no file."""
     if is_embedded(spark) and partitions_among(table, types.names):
         return True
@@ -158,13 +158,13 @@ def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[
     """The rows that have one of the values in a column; all rows where none is named."""
     if not column:
         return frame
-    if (held := rows_at_hand(frame)) is not None:
-        is_wanted = pc.is_in(held[column], pa.array(values, held[column].type), skip_nulls=True)
-        return frame_from_arrow(frame.sparkSession, held.filter(is_wanted), frame.schema)
+    if (rows := rows_at_hand(frame)) is not None:
+        is_wanted = pc.is_in(rows[column], pa.array(values, rows[column].type), skip_nulls=True)
+        return frame_from_arrow(frame.sparkSession, rows.filter(is_wanted), frame.schema)
     if len(values) <= _NAMED:
         return frame.where(F.col(column).isin(list(values)))
-    kept = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
-    return frame.join(F.broadcast(kept), column, "left_semi")
+    wanted = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
+    return frame.join(F.broadcast(wanted), column, "left_semi")
 
 
 def _in_memory(files: Sequence[str], types: StructType) -> pa.Table:
@@ -183,22 +183,22 @@ def _by_sail(
     spark: SparkSession, folder: str, names: Iterable[str], types: StructType
 ) -> DataFrame:
     here = folder.rstrip("/") if is_store(folder) else plain_path(spark, folder)
-    frames = (_typed(spark.read.parquet(*files), types) for files in _alike(folder, here, names))
+    frames = (_typed(spark.read.parquet(*files), types) for files in _by_types(folder, here, names))
     return reduce(DataFrame.unionByName, frames)
 
 
 def _typed(frame: DataFrame, types: StructType) -> DataFrame:
     """The columns of a table, of files that were written before it had all of them."""
-    there = set(frame.columns)
+    present = set(frame.columns)
     return frame.select(
         *(
-            (F.col(x.name) if x.name in there else F.lit(None)).cast(x.dataType).alias(x.name)
+            (F.col(x.name) if x.name in present else F.lit(None)).cast(x.dataType).alias(x.name)
             for x in types
         )
     )
 
 
-def _alike(folder: str, here: str, names: Iterable[str]) -> list[list[str]]:
+def _by_types(folder: str, here: str, names: Iterable[str]) -> list[list[str]]:
     """Files by the types of their columns: Sail reads no two together that differ in them.
 
     Nor in what they call the parts of a map, as those of compaction and of an append do.

@@ -112,20 +112,20 @@ def choose_engine(
     Raises:
         EngineError: `embedded` is asked for and cannot do it.
     """
-    asked = settings.engine
+    name = settings.engine
     if (running := running_session()) is not None:
-        return _of_running(running, asked, only_spark)
-    if asked in ("spark", "arrow"):
-        return EngineChoice(Engine.SPARK, f"engine {asked} is asked for", rows_in(settings, tables))
-    if asked == "auto" and is_given():
+        return _of_running(running, name, only_spark)
+    if name in ("spark", "arrow"):
+        return EngineChoice(Engine.SPARK, f"engine {name} is asked for", rows_in(settings, tables))
+    if name == "auto" and is_given():
         return EngineChoice(Engine.SPARK, "a session is given")
     embedded = _embedded(settings, tables, only_spark)
-    if not embedded.why and asked != _EMBEDDED:
+    if not embedded.why and name != _EMBEDDED:
         why = _unwritten(settings, writes) or _unscanned(settings, [*scans])
         embedded = replace(embedded, why=why)
     if not embedded.why:
         return embedded
-    if asked == _EMBEDDED:
+    if name == _EMBEDDED:
         raise EngineError(f"engine embedded cannot do this: {embedded.why}; give --engine spark")
     return replace(embedded, engine=Engine.SPARK, rows=rows_in(settings, tables))
 
@@ -137,7 +137,7 @@ def _embedded(settings: Settings, tables: Iterable[str] | None, only_spark: str)
         return EngineChoice(Engine.EMBEDDED, reason)
     if lacking := why_not_here():
         return EngineChoice(Engine.EMBEDDED, lacking, is_lacking=True)
-    seen = _seen(settings, tables or ())
+    seen = _survey(settings, tables or ())
     reason = seen.reason
     if not reason and seen.rows > settings.embedded_rows:
         reason = (
@@ -155,9 +155,11 @@ def _unwritten(settings: Settings, tables: Iterable[str]) -> str:
 
 def _unscanned(settings: Settings, tables: Sequence[str]) -> str:
     """Why it cannot pass over them. It holds one partitioned by a column of the contract."""
-    found = {x: opened(joined(settings.lake, x)) for x in tables}
-    held = [x for x, y in found.items() if y is not None and partitions_among(y, TABLES[x].names)]
-    return _seen(settings, tables).reason or _embedded(settings, held, "").why
+    deltas = {x: opened(joined(settings.lake, x)) for x in tables}
+    loaded = [
+        x for x, y in deltas.items() if y is not None and partitions_among(y, TABLES[x].names)
+    ]
+    return _survey(settings, tables).reason or _embedded(settings, loaded, "").why
 
 
 @contextmanager
@@ -200,21 +202,21 @@ def lake_of(spark: SparkSession, settings: Settings) -> Lake:
 
 
 @dataclass(frozen=True, slots=True)
-class _Seen:
+class _TableSurvey:
     """Of tables: rows by Delta's log, and why the engine embedded cannot read them."""
 
     rows: int = 0
     reason: str = ""
 
 
-def _of_running(running: SparkSession, asked: str, only_spark: str) -> EngineChoice:
+def _of_running(running: SparkSession, name: str, only_spark: str) -> EngineChoice:
     if is_embedded(running):
         if only_spark:
             raise EngineError(
                 f"{only_spark}: the session of this process is one of the engine embedded, end it"
             )
         return EngineChoice(Engine.EMBEDDED)
-    if asked == _EMBEDDED:
+    if name == _EMBEDDED:
         raise EngineError(
             "a session of Spark is running in this process, which holds one at a time: leave "
             "--engine embedded out, or stop that session"
@@ -237,26 +239,28 @@ def rows_in(settings: Settings, tables: Iterable[str] | None) -> int | None:
     """Rows of a lake's tables by Delta's log; None where that cannot be told here."""
     if tables is None or is_given() or is_left_to_spark(settings):
         return None
-    seen = _seen(settings, tables)
+    seen = _survey(settings, tables)
     return None if seen.reason else seen.rows
 
 
-def _seen(settings: Settings, tables: Iterable[str]) -> _Seen:
+def _survey(settings: Settings, tables: Iterable[str]) -> _TableSurvey:
     """All tables in a lake's folder, looked at side by side."""
     folders = [joined(settings.lake, x) for x in dict.fromkeys(tables)]
     with ThreadPoolExecutor() as pool:
-        seen: Sequence[_Seen] = list(pool.map(_seen_table, folders))
-    return _Seen(sum(x.rows for x in seen), next((x.reason for x in seen if x.reason), ""))
+        seen: Sequence[_TableSurvey] = list(pool.map(_survey_table, folders))
+    return _TableSurvey(sum(x.rows for x in seen), next((x.reason for x in seen if x.reason), ""))
 
 
-def _seen_table(folder: str) -> _Seen:
+def _survey_table(folder: str) -> _TableSurvey:
     if not has_log(folder):
-        return _Seen()
+        return _TableSurvey()
     table = opened(folder)
     if table is None and is_odd_place(folder):
-        return _Seen(reason=odd_place(folder))
+        return _TableSurvey(reason=odd_place(folder))
     if table is None:
-        return _Seen(reason=f"delta-rs cannot read the log of table '{name_of(folder)}'")
+        return _TableSurvey(reason=f"delta-rs cannot read the log of table '{name_of(folder)}'")
     if lacks := unread_features(table):
-        return _Seen(reason=f"table '{name_of(folder)}' needs a reader with {', '.join(lacks)}")
-    return _Seen(count_rows(folder, table), files_elsewhere(folder))
+        return _TableSurvey(
+            reason=f"table '{name_of(folder)}' needs a reader with {', '.join(lacks)}"
+        )
+    return _TableSurvey(count_rows(folder, table), files_elsewhere(folder))

@@ -32,7 +32,7 @@ _COARSEST_SECONDS: Final = 1.1
 """Some stores tell the second of a commit only: one that comes so much later has another moment."""
 
 
-class _State(NamedTuple):
+class _TableDetail(NamedTuple):
     """Of DESCRIBE DETAIL: Delta's id, files, their bytes, and the last commit's milliseconds."""
 
     table_id: str
@@ -42,7 +42,7 @@ class _State(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class _Read:
+class _CachedTable:
     """A table as it was read.
 
     Attributes:
@@ -52,13 +52,13 @@ class _Read:
         is_certain: no commit after the reading can leave the same state.
     """
 
-    state: _State
+    state: _TableDetail
     since: float
     rows: pa.Table | None
     is_certain: bool
 
 
-_READ: Final[WeakKeyDictionary[SparkSession, dict[str, _Read]]] = WeakKeyDictionary()
+_READ: Final[WeakKeyDictionary[SparkSession, dict[str, _CachedTable]]] = WeakKeyDictionary()
 """By session, whose rights may be other ones than another's, and the table's name."""
 
 
@@ -109,19 +109,19 @@ def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -
     rows = _few_rows(load(), is_empty=not state.files)
     if len(known) >= MOST_KEPT:
         known.clear()
-    known[name] = _Read(state, since, rows, is_certain)
+    known[name] = _CachedTable(state, since, rows, is_certain)
     return rows
 
 
-def _state_if_small(spark: SparkSession, name: str) -> _State | None:
+def _state_if_small(spark: SparkSession, name: str) -> _TableDetail | None:
     try:
         (x,) = spark.sql(f"DESCRIBE DETAIL {name}").collect()  # to select from it takes a job
     except (PySparkException, Py4JJavaError):  # a view, or a table of which only rows are shared
         return None
-    said = (x.id, x.numFiles, x.sizeInBytes)
-    if None in (*said, x.lastModified) or x.numFiles > SMALL_FILES or x.sizeInBytes > SMALL_BYTES:
+    detail = (x.id, x.numFiles, x.sizeInBytes)
+    if None in (*detail, x.lastModified) or x.numFiles > SMALL_FILES or x.sizeInBytes > SMALL_BYTES:
         return None
-    return _State(*said, round(x.lastModified.timestamp() * 1000))
+    return _TableDetail(*detail, round(x.lastModified.timestamp() * 1000))
 
 
 def _few_rows(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:

@@ -45,8 +45,8 @@ def is_appended(place: LakePlace, table: Table, transaction: Transaction) -> boo
     Source: Delta Lake's manual, "Idempotent writes".
     """
     cells = [F.lit(None).cast(x.type).alias(x.name) for x in table.columns]
-    said = F.concat(F.lit(_UNKNOWN), F.col("id").cast("string"))  # not in the plan's own text
-    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, said).isNull())
+    message = F.concat(F.lit(_UNKNOWN), F.col("id").cast("string"))  # not in the plan's own text
+    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, message).isNull())
     try:
         append_frame(place, table, row.select(*cells), transaction)
     except (PySparkException, Py4JJavaError) as error:

@@ -29,7 +29,7 @@ _NEVER: Final = 2**62
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class StoredChange:
     """A snapshot that is stored as changes.
 
     Attributes:
@@ -43,7 +43,7 @@ class Step:
     place: int
 
 
-def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, Step]:
+def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
     """The snapshots that are stored as changes, by name, each behind its base.
 
     Args:
@@ -51,17 +51,21 @@ def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, Step]:
     """
     following = {x[c.BASE]: x[c.SNAPSHOT_ID] for x in snapshots if x[c.CHANGED_TABLES] is not None}
     later = set(following.values())
-    found: dict[str, Step] = {}
+    steps: dict[str, StoredChange] = {}
     for root in following.keys() - later:
         name, place = following.get(root), 1
         while name is not None:
-            found[name] = Step(name, root, place)
+            steps[name] = StoredChange(name, root, place)
             name, place = following.get(name), place + 1
-    return found
+    return steps
 
 
 def with_steps(
-    stored: DataFrame, table: Table, wanted: Iterable[Step], changes: pa.Table, line: Iterable[Step]
+    stored: DataFrame,
+    table: Table,
+    wanted: Iterable[StoredChange],
+    changes: pa.Table,
+    line: Iterable[StoredChange],
 ) -> DataFrame:
     """The rows of a table with those of snapshots that are stored as changes.
 
@@ -75,22 +79,22 @@ def with_steps(
     Grain: as the table, before and after.
     """
     spark = stored.sparkSession
-    asked = [(x.snapshot_id, x.root, x.place) for x in wanted]
-    steps = F.broadcast(frame_from_rows(spark, asked, _STEPS))
-    roots = sorted({root for _, root, _ in asked})
+    step_rows = [(x.snapshot_id, x.root, x.place) for x in wanted]
+    steps = F.broadcast(frame_from_rows(spark, step_rows, _STEPS))
+    roots = sorted({root for _, root, _ in step_rows})
     of_roots = stored.where(F.col(c.SNAPSHOT_ID).isin(roots))
     rows = of_roots.withColumnRenamed(c.SNAPSHOT_ID, _ROOT).join(steps, _ROOT)
-    own = _own(table, changes, line)
+    own = _changed_rows(table, changes, line)
     if own.num_rows:
         in_force = (F.col(_PLACE) >= F.col(_FIRST)) & (F.col(_PLACE) < F.col(_END))
         changed = frame_from_arrow(spark, own).join(steps, _ROOT).where(in_force)
         rows = rows.join(changed.select(*table.keys), list(table.keys), "left_anti")
-        there = changed.where(~F.col(_GONE))
-        rows = rows.unionByName(there, allowMissingColumns=True)
+        upserts = changed.where(~F.col(_GONE))
+        rows = rows.unionByName(upserts, allowMissingColumns=True)
     return stored.unionByName(rows.select(*stored.columns))
 
 
-def _own(table: Table, changes: pa.Table, line: Iterable[Step]) -> pa.Table:
+def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange]) -> pa.Table:
     """The changed rows of a table, with the places of the line at which each is so.
 
     Grain: one row per (root, key, change): the table's columns without snapshot_id, `_ROOT`,
@@ -99,19 +103,19 @@ def _own(table: Table, changes: pa.Table, line: Iterable[Step]) -> pa.Table:
     steps = {x.snapshot_id: x for x in line}
     by_key: dict[tuple[str, str], list[tuple[int, dict[str, Any], bool]]] = defaultdict(list)
     names = (c.SNAPSHOT_ID, c.TABLE, ROW_KEY, ROW_VALUES)
-    for snapshot_id, of, row_key, values in zip(
+    for snapshot_id, table_name, row_key, values in zip(
         *(changes[x].to_pylist() for x in names), strict=True
     ):
-        if of != table.name or snapshot_id not in steps:
+        if table_name != table.name or snapshot_id not in steps:
             continue
         step = steps[snapshot_id]
         row = parsed_row(table, row_key, values)
         by_key[step.root, row_key].append((step.place, row, values is None))
     rows = []
-    for (root, _), found in by_key.items():
-        found.sort(key=lambda x: x[0])
-        ends = [*(place for place, _, _ in found[1:]), _NEVER]
-        for (place, row, gone), end in zip(found, ends, strict=True):
+    for (root, _), history in by_key.items():
+        history.sort(key=lambda x: x[0])
+        ends = [*(place for place, _, _ in history[1:]), _NEVER]
+        for (place, row, gone), end in zip(history, ends, strict=True):
             rows.append({**row, _ROOT: root, _FIRST: place, _END: end, _GONE: gone})
     content = table.arrow([x for x in table.names if x != c.SNAPSHOT_ID])
     places = [(_ROOT, pa.string()), (_FIRST, pa.int64()), (_END, pa.int64()), (_GONE, pa.bool_())]

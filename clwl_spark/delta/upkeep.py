@@ -24,7 +24,7 @@ from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import add_actions
 from clwl_spark.errors import OtherWriterError
 from clwl_spark.storage.files import (
-    Listed,
+    FileEntry,
     delete_file,
     files_in,
     is_file,
@@ -137,8 +137,8 @@ def maintain_folder(
 
 
 def _expired(
-    table: DeltaTable, log: Sequence[Listed], keep: timedelta, log_from: int | None
-) -> list[Listed]:
+    table: DeltaTable, log: Sequence[FileEntry], keep: timedelta, log_from: int | None
+) -> list[FileEntry]:
     """Files of the log that no version within `keep`, and nobody who reads on, needs.
 
     All versions from a checkpoint on can be built again, so commits before one that is itself
@@ -156,8 +156,8 @@ def _expired(
 
 
 def _before_checkpoint(
-    log: Sequence[Listed], oldest: datetime, log_from: int | None
-) -> list[Listed]:
+    log: Sequence[FileEntry], oldest: datetime, log_from: int | None
+) -> list[FileEntry]:
     """Log files older than a moment, and than the last checkpoint before that moment."""
     files = [x for x in log if _OF_VERSION.match(x.name)]
     expired = {x: int(x.name[:20]) for x in files if x.changed_at <= oldest}
@@ -184,17 +184,17 @@ def _compacted(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, s
 
 
 def _unneeded(
-    folder: str, table: DeltaTable, log: Sequence[Listed], keep: timedelta
+    folder: str, table: DeltaTable, log: Sequence[FileEntry], keep: timedelta
 ) -> tuple[list[str], int]:
     """Data files that no version within `keep` needs, and how many of them no version ever had."""
-    kept = max(keep, _retention(table, *_FILE_RETENTION))
-    found = [x for x in _vacuumed(table, kept, full=True) if x.endswith(".parquet")]
-    found += [x.name for x in unfinished_in(folder) if x.changed_at <= _now() - kept]
-    if not found:
+    retention = max(keep, _retention(table, *_FILE_RETENTION))
+    candidates = [x for x in _vacuumed(table, retention, full=True) if x.endswith(".parquet")]
+    candidates += [x.name for x in unfinished_in(folder) if x.changed_at <= _now() - retention]
+    if not candidates:
         return [], 0
-    named, removed_since = _in_log(log, _now() - kept)
-    gone = [x for x in found if x not in removed_since and is_file(joined(folder, x))]
-    named |= set(_vacuumed(table, kept, full=False))
+    named, removed_since = _in_log(log, _now() - retention)
+    gone = [x for x in candidates if x not in removed_since and is_file(joined(folder, x))]
+    named |= set(_vacuumed(table, retention, full=False))
     orphans = [x for x in gone if x not in named and not x.startswith(_FEED)]
     return [joined(folder, x) for x in gone], len(orphans)
 
@@ -205,7 +205,7 @@ def _vacuumed(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
     return table.vacuum(hours, dry_run=True, enforce_retention_duration=False, full=full)
 
 
-def _in_log(log: Sequence[Listed], since: datetime) -> tuple[set[str], set[str]]:
+def _in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], set[str]]:
     """Files that the log's commits name; those that commits since a moment have removed."""
     named: set[str] = set()
     removed: set[str] = set()
@@ -222,12 +222,12 @@ def _paths(commit: str) -> Iterator[tuple[str, str]]:
     """(action, file) of a commit's text."""
     for actions in actions_of(commit):
         for kind in ("add", "remove", "cdc"):
-            if found := actions.get(kind):
-                yield kind, unquote(found["path"])
+            if action := actions.get(kind):
+                yield kind, unquote(action["path"])
 
 
 def _while_the_log_is_kept(
-    table: DeltaTable, log: Sequence[Listed], permission: Permission, logs: Sequence[Listed]
+    table: DeltaTable, log: Sequence[FileEntry], permission: Permission, logs: Sequence[FileEntry]
 ) -> Permission:
     """What may be done by delta-rs, which shortens the log whenever it commits or checkpoints.
 
@@ -249,7 +249,7 @@ def _while_the_log_is_kept(
     return replace(permission, compact=False, checkpoint=False, why=why)
 
 
-def _checkpoint_due(log: Sequence[Listed], version: int) -> int | None:
+def _checkpoint_due(log: Sequence[FileEntry], version: int) -> int | None:
     """The version, if the log should get a checkpoint of it; else None."""
     last = max(
         (int(x.name[:20]) for x in log if _OF_VERSION.match(x.name) and ".checkpoint." in x.name),
@@ -264,8 +264,8 @@ def _retention(table: DeltaTable, name: str, default: timedelta) -> timedelta:
     if text is None:
         return default
     parts = _INTERVAL.findall(text.lower())
-    found = sum((int(n) * timedelta(**{f"{unit}s": 1}) for n, unit in parts), timedelta())
-    return found or _FOREVER
+    interval = sum((int(n) * timedelta(**{f"{unit}s": 1}) for n, unit in parts), timedelta())
+    return interval or _FOREVER
 
 
 def _now() -> datetime:

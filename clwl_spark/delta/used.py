@@ -7,7 +7,7 @@ from typing import Final
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Used:
+class TableAccess:
     """Tables, each as `Lake.path` gives it.
 
     Attributes:
@@ -19,13 +19,13 @@ class Used:
     written: set[str] = field(default_factory=set)
 
 
-_NOTED: Final[list[Used]] = []
+_NOTED: Final[list[TableAccess]] = []
 
 
 @contextmanager
-def noted() -> Iterator[Used]:
+def noted() -> Iterator[TableAccess]:
     """What any thread uses within the block."""
-    used = Used()
+    used = TableAccess()
     _NOTED.append(used)
     try:
         yield used

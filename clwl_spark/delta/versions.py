@@ -46,8 +46,8 @@ def states_of(lake: Lake, tables: Sequence[str]) -> States | None:
     if versions is None:
         return None
     return tuple(
-        found and (*found, *log_state(lake.path(table), found[1]))
-        for table, found in zip(tables, versions, strict=True)
+        version and (*version, *log_state(lake.path(table), version[1]))
+        for table, version in zip(tables, versions, strict=True)
     )
 
 

@@ -54,10 +54,10 @@ def append_rows(
         OtherWriterError: another writer is faster, each time.
     """
 
-    def append(found: DeltaTable, options: CommitOptions) -> None:
+    def append(delta: DeltaTable, options: CommitOptions) -> None:
         if count := _count(rows):
             given = rows if isinstance(rows, pa.Table) else _scanned(rows, count)
-            write_deltalake(found, given, mode="append", **options)
+            write_deltalake(delta, given, mode="append", **options)
 
     return _changed(folder, table, append, once)
 
@@ -97,9 +97,9 @@ def merge_rows(
     if rows.group_by(keys).aggregate([]).num_rows < rows.num_rows:
         return False
 
-    def merge(found: DeltaTable, options: CommitOptions) -> None:
+    def merge(delta: DeltaTable, options: CommitOptions) -> None:
         on = f"{same} AND {one_of(f't.{within}', rows[within].to_pylist())}" if within else same
-        merging = found.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
     return rows.num_rows == 0 or _changed(folder, table, merge, once)
@@ -112,8 +112,8 @@ def replace_rows(folder: str, table: Table, rows: pa.Table, condition: str) -> b
         Whether that is done; False = nothing was written, and Spark has to.
     """
 
-    def replace(found: DeltaTable, options: CommitOptions) -> None:
-        write_deltalake(found, rows, mode="overwrite", predicate=condition, **options)
+    def replace(delta: DeltaTable, options: CommitOptions) -> None:
+        write_deltalake(delta, rows, mode="overwrite", predicate=condition, **options)
 
     return _changed(folder, table, replace)
 
@@ -134,9 +134,9 @@ def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition:
     same = " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
     values = {name: f"s.{name}" for name in table.names}
 
-    def change(found: DeltaTable, options: CommitOptions) -> None:
+    def change(delta: DeltaTable, options: CommitOptions) -> None:
         on = f"{same} AND {condition}"
-        merging = found.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging = merging.when_matched_delete(f"s.{gone}")
         merging = merging.when_matched_update(values)
         merging.when_not_matched_insert(values, f"NOT s.{gone}").execute()
@@ -150,11 +150,11 @@ def add_columns(folder: str, table: Table) -> bool:
     Returns:
         Whether it has them all now.
     """
-    found = opened(folder)
-    if found is None or unwritten_features(found):
+    delta = opened(folder)
+    if delta is None or unwritten_features(delta):
         return False
-    there = {field.name for field in found.schema().fields}
-    wanted = {x.name for x in table.columns if x.optional} - there
+    existing = {field.name for field in delta.schema().fields}
+    wanted = {x.name for x in table.columns if x.optional} - existing
     fields = Schema.from_json(table.schema.json()).fields
     if absent := [x for x in fields if x.name in wanted]:
         _alter(folder, TableAlterer.add_columns, absent)
@@ -174,20 +174,20 @@ def renew_checks(folder: str, table: Table) -> bool:
     Raises:
         InputError: a row does not fit; the table keeps the CHECK that it has.
     """
-    found = opened(folder)
-    if found is None or is_odd_place(folder) or unwritten_features(found):
+    delta = opened(folder)
+    if delta is None or is_odd_place(folder) or unwritten_features(delta):
         return False
-    there = found.metadata().configuration
+    properties = delta.metadata().configuration
     set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
-    for name, check in old_checks(there, table).items():
+    for name, check in old_checks(properties, table).items():
         unfit = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (the contract's)
-        if QueryBuilder().register("t", found).execute(unfit).read_all().num_rows:
+        if QueryBuilder().register("t", delta).execute(unfit).read_all().num_rows:
             raise InputError(
                 f"table '{table.name}': a row breaks this version's rule {check}; correct or "
                 "delete it"
             )
         _alter(folder, set_property, {CONSTRAINT + name: check})
-        if CONSTRAINT + name + MEANWHILE in there:
+        if CONSTRAINT + name + MEANWHILE in properties:
             _alter(folder, TableAlterer.drop_constraint, name + MEANWHILE)
     return True
 
@@ -210,8 +210,8 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
         Whether that is done; False = nothing was deleted, and Spark has to.
     """
 
-    def delete(found: DeltaTable, options: CommitOptions) -> None:
-        found.delete(condition, **options)
+    def delete(delta: DeltaTable, options: CommitOptions) -> None:
+        delta.delete(condition, **options)
 
     return _changed(folder, table, delete)
 
@@ -223,16 +223,16 @@ def clear_rows(folder: str, table: Table, column: str, condition: str) -> bool:
         Whether that is done; False = nothing was written, and Spark has to.
     """
 
-    def clear(found: DeltaTable, options: CommitOptions) -> None:
-        found.update({column: "NULL"}, predicate=condition, **options)
+    def clear(delta: DeltaTable, options: CommitOptions) -> None:
+        delta.update({column: "NULL"}, predicate=condition, **options)
 
     return _changed(folder, table, clear)
 
 
 def columns_in(folder: str) -> list[str] | None:
     """Names of a table's columns; None where only Spark can tell."""
-    found = opened(folder)
-    return None if found is None else [field.name for field in found.schema().fields]
+    delta = opened(folder)
+    return None if delta is None else [field.name for field in delta.schema().fields]
 
 
 def _changed(
@@ -243,7 +243,7 @@ def _changed(
 ) -> bool:
     """Change a table, if it is known."""
     with _offences_named(table):
-        return commit(folder, lambda: _known(folder, table), change, once)
+        return commit(folder, lambda: _writable(folder, table), change, once)
 
 
 @contextmanager
@@ -266,44 +266,44 @@ def _offences_named(table: Table) -> Iterator[None]:
         raise InputError(f"table '{table.name}': {words}") from error
 
 
-def _known(folder: str, table: Table) -> DeltaTable | None:
+def _writable(folder: str, table: Table) -> DeltaTable | None:
     """The table, if it is as the contract declares it in all that a writer has to respect."""
-    found = opened_to_write(folder)
-    if found is None or is_odd_place(folder):
+    delta = opened_to_write(folder)
+    if delta is None or is_odd_place(folder):
         return None
-    return found if _is_as_declared(found, table, found.metadata().configuration) else None
+    return delta if _is_as_declared(delta, table, delta.metadata().configuration) else None
 
 
 def takes_spark(folder: str, table: Table) -> bool:
     """Whether only Spark writes a table, also once it has this version's columns and CHECKs."""
-    found = opened(folder)
-    if found is None:
+    delta = opened(folder)
+    if delta is None:
         return False
-    there = found.metadata().configuration
-    renewed = {x: y for x, y in there.items() if not x.endswith(MEANWHILE)}
-    renewed |= {CONSTRAINT + x: y for x, y in old_checks(there, table).items()}
-    later = {x.name for x in table.columns if x.optional} - {x.name for x in found.schema().fields}
-    return not _is_as_declared(found, table, renewed, later)
+    properties = delta.metadata().configuration
+    renewed = {x: y for x, y in properties.items() if not x.endswith(MEANWHILE)}
+    renewed |= {CONSTRAINT + x: y for x, y in old_checks(properties, table).items()}
+    later = {x.name for x in table.columns if x.optional} - {x.name for x in delta.schema().fields}
+    return not _is_as_declared(delta, table, renewed, later)
 
 
 def _is_as_declared(
-    found: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
+    delta: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
 ) -> bool:
     """Whether a table with these properties is the contract's, but for columns that it lacks."""
-    if unknown_features(found):
+    if unknown_features(delta):
         return False
-    if found.metadata().partition_columns or not has_properties(properties, table):
+    if delta.metadata().partition_columns or not has_properties(properties, table):
         return False
     # Columns that a table was given later are its last ones.
-    there, declared = (
-        {_bare(y) for y in json.loads(x)["fields"] if y["name"] not in but_for}
-        for x in (found.schema().to_json(), table.schema.json())
+    actual, declared = (
+        {_signature(y) for y in json.loads(x)["fields"] if y["name"] not in but_for}
+        for x in (delta.schema().to_json(), table.schema.json())
     )
-    return there == declared
+    return actual == declared
 
 
-def _bare(field: dict[str, object]) -> tuple[str, ...]:
+def _signature(field: dict[str, object]) -> tuple[str, ...]:
     """A column's name, type, whether it may be null, and what is said of it but for comments."""
-    said = {x: y for x, y in dict(field["metadata"]).items() if x != "comment"}  # type: ignore[call-overload]
+    metadata = {x: y for x, y in dict(field["metadata"]).items() if x != "comment"}  # type: ignore[call-overload]
     kind = json.dumps(field["type"], sort_keys=True)
-    return str(field["name"]), kind, str(field["nullable"]), json.dumps(said, sort_keys=True)
+    return str(field["name"]), kind, str(field["nullable"]), json.dumps(metadata, sort_keys=True)

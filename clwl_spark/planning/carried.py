@@ -60,8 +60,8 @@ def carried_over(
             F.array_distinct(F.concat(named, passed)).alias("names"),
         )
     )
-    asked = requests.withColumnRenamed(c.QMGR, VIEWER).withColumn(_REACH, reach)
-    placed = asked.join(F.broadcast(differences.pairs), c.SNAPSHOT_ID)
+    requested = requests.withColumnRenamed(c.QMGR, VIEWER).withColumn(_REACH, reach)
+    placed = requested.join(F.broadcast(differences.pairs), c.SNAPSHOT_ID)
     known = keep(placed.join(before, [c.PREVIOUS_ID, *_SENT]))
     by_name = known.select(c.PLAN_ID, *VIEW_KEY, F.explode("names").alias(NAME))
     names = keep(_names(differences))
@@ -97,12 +97,12 @@ def _names(differences: Differences) -> DataFrame:
     ends = of_channels.unionByName(
         differences.rows("channel_status").select(*status_ends()).distinct()
     )
-    found = [
+    parts = [
         of_queues,
         ends.join(hosted, [c.SNAPSHOT_ID, c.QMGR]).select(*VIEW_KEY, NAME),
         ends.select(*VIEW_KEY, F.col(c.QMGR).alias(NAME)),
     ]
-    return reduce(DataFrame.union, found).distinct()
+    return reduce(DataFrame.union, parts).distinct()
 
 
 def _topics_differ(differences: Differences) -> DataFrame:
@@ -115,8 +115,8 @@ def _wanted_by_users(publications: DataFrame, differences: Differences) -> DataF
     """The publications that a user subscription which differs matches."""
     of_users = differences.rows("subscriptions").where(F.col(c.SUBTYPE) == SubType.USER.value)
     wanting = of_users.select(c.SNAPSHOT_ID, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
-    asked = publications.select(c.PLAN_ID, c.SNAPSHOT_ID, c.OBJECT_NAME)
-    return matching(asked, wanting.distinct(), [c.SNAPSHOT_ID])
+    strings = publications.select(c.PLAN_ID, c.SNAPSHOT_ID, c.OBJECT_NAME)
+    return matching(strings, wanting.distinct(), [c.SNAPSHOT_ID])
 
 
 def _publishers(differences: Differences) -> DataFrame:

@@ -71,11 +71,11 @@ def used_channels(plans: DataFrame, candidates: DataFrame, history: DataFrame) -
     return _routes(plans, candidates).select(*key).union(chosen.select(*key)).distinct()
 
 
-def senders(of: DataFrame, topology: Topology, used: DataFrame | None = None) -> DataFrame:
+def senders(view_keys: DataFrame, topology: Topology, used: DataFrame | None = None) -> DataFrame:
     """What each queue manager has to do with routes beyond the plans.
 
     Args:
-        of: (snapshot_id, viewer), distinct.
+        view_keys: (snapshot_id, viewer), distinct.
         topology: the tables.
         used: `used_channels`, whose associations matter unless they are the only ones that
             the queue manager could have given them; None = all matter.
@@ -83,7 +83,7 @@ def senders(of: DataFrame, topology: Topology, used: DataFrame | None = None) ->
     Grain: one row per (snapshot_id, viewer): CLWLMRUC, DEFCLXQ, the transmission queues with a
     CLCHNAME, and the transmission queues that channels are associated with now.
     """
-    return senders_among(viewers(of, topology), topology, used)
+    return senders_among(viewers(view_keys, topology), topology, used)
 
 
 def senders_among(known: DataFrame, topology: Topology, used: DataFrame | None = None) -> DataFrame:
@@ -115,8 +115,8 @@ def _unless_default(associated: DataFrame, known: DataFrame, defined: DataFrame)
     by_channel = known.where(F.col(c.DEFCLXQ) == DefaultTransmissionQueue.CHANNEL.value)
     separating = by_channel.select(VIEWER).union(defined.select(VIEWER)).distinct()
     marked = separating.select(F.col(VIEWER).alias(c.QMGR), F.lit(True).alias("separates"))
-    found = associated.join(F.broadcast(marked), c.QMGR, "left")
-    return found.where((F.col(c.XMITQ) != SCTQ) | F.col("separates"))
+    joined = associated.join(F.broadcast(marked), c.QMGR, "left")
+    return joined.where((F.col(c.XMITQ) != SCTQ) | F.col("separates"))
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
@@ -191,6 +191,6 @@ def read_document(document: str | None) -> dict[str, Any]:
 
     PLANS and ROUTES are there always, with all their columns.
     """
-    found: dict[str, Any] = from_json(document) if document else {}
+    lists: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
-    return found | {x: found.get(x) or {name: [] for name in of} for x, of in columns.items()}
+    return lists | {x: lists.get(x) or {name: [] for name in names} for x, names in columns.items()}

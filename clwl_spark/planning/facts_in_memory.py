@@ -109,18 +109,18 @@ def senders_in_memory(
 
     Grain: one row per snapshot and queue manager, by queue manager.
     """
-    of = plans.group_by(_SENDER).aggregate([])
-    snapshots = pc.field(c.SNAPSHOT_ID).isin(pc.unique(of[c.SNAPSHOT_ID]))
-    there = {name: table.filter(snapshots) for name, table in topology.items()}
-    qmgrs = _own_qmgrs(of, there["queue_managers"])
-    definitions = _definitions(of, there["queues"])
+    senders = plans.group_by(_SENDER).aggregate([])
+    snapshots = pc.field(c.SNAPSHOT_ID).isin(pc.unique(senders[c.SNAPSHOT_ID]))
+    tables = {name: table.filter(snapshots) for name, table in topology.items()}
+    qmgrs = _own_qmgrs(senders, tables["queue_managers"])
+    definitions = _definitions(senders, tables["queues"])
     by_channel = (x for x, y in qmgrs.items() if y[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL)
     separating = {qmgr for _, qmgr in (*definitions, *by_channel)}
-    current = _current(used, there["channel_status"], separating)
-    found: dict[str, Rows] = defaultdict(list)
-    for sender in zip(*(of[x].to_pylist() for x in _SENDER), strict=True):
+    current = _current(used, tables["channel_status"], separating)
+    by_qmgr: dict[str, Rows] = defaultdict(list)
+    for sender in zip(*(senders[x].to_pylist() for x in _SENDER), strict=True):
         snapshot_id, qmgr = sender
-        found[qmgr].append(
+        by_qmgr[qmgr].append(
             {
                 c.SNAPSHOT_ID: snapshot_id,
                 **_with_defaults(qmgrs.get(sender, {})),
@@ -128,13 +128,13 @@ def senders_in_memory(
                 CURRENT: current.get(sender),
             }
         )
-    return found
+    return by_qmgr
 
 
-def _own_qmgrs(of: pa.Table, table: ds.Dataset) -> dict[tuple[str, str], dict[str, Any]]:
+def _own_qmgrs(senders: pa.Table, table: ds.Dataset) -> dict[tuple[str, str], dict[str, Any]]:
     """The senders' rows: everybody's, or their own where there is one (S2)."""
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
-    rows = _matching(table.filter(_OWN), of).to_table(columns).to_pylist()
+    rows = _matching(table.filter(_OWN), senders).to_table(columns).to_pylist()
     rows.sort(key=lambda row: row[c.OBSERVER] != EVERYBODY)
     return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row for row in rows}
 
@@ -145,21 +145,21 @@ def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
     return {x: defaults[x] if row.get(x) is None else row[x] for x in _ATTRIBUTES}
 
 
-def _definitions(of: pa.Table, table: ds.Dataset) -> BySender:
+def _definitions(senders: pa.Table, table: ds.Dataset) -> BySender:
     """The senders' transmission queues with a CLCHNAME, by the row of the lowest cluster (P3)."""
     names = [*_SENDER, c.QUEUE]
     own = table.filter(_OWN)
     is_one = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
-    named = _matching(own.filter(is_one), of).to_table(names).group_by(names).aggregate([])
+    named = _matching(own.filter(is_one), senders).to_table(names).group_by(names).aggregate([])
     columns = [*names, c.CLUSTER, c.OBSERVER, c.USAGE, c.CLCHNAME]
     rows = _matching(own, named).to_table(columns).to_pylist()
     rows.sort(key=lambda row: (row[c.CLUSTER] or "", row[c.OBSERVER] == EVERYBODY), reverse=True)
-    found: BySender = defaultdict(list)
+    by_sender: BySender = defaultdict(list)
     for row in {tuple(row[x] for x in names): row for row in rows}.values():
         if row[c.USAGE] == Usage.XMITQ and row[c.CLCHNAME]:
             definition = {NAME: row[c.QUEUE], c.CLCHNAME: row[c.CLCHNAME]}
-            found[row[c.SNAPSHOT_ID], row[c.QMGR]].append(definition)
-    return found
+            by_sender[row[c.SNAPSHOT_ID], row[c.QMGR]].append(definition)
+    return by_sender
 
 
 def _current(

@@ -112,9 +112,9 @@ def qmgr_instances(plans: DataFrame, known: DataFrame, topology: Topology) -> Da
         & (F.col(c.RNAME) == "")
         & (F.col(c.CLUSTER) != "")
     )
-    found = _instances(aliases, PlanKind.QMGR, F.lit(False), c.RESOLVED_OBJECT)
+    of_aliases = _instances(aliases, PlanKind.QMGR, F.lit(False), c.RESOLVED_OBJECT)
     return itself.unionByName(
-        found.withColumn(c.IS_ALIAS, F.lit(True))
+        of_aliases.withColumn(c.IS_ALIAS, F.lit(True))
         .withColumn(ALIAS_RANK, F.col(c.QUEUE_RANK))
         .withColumn(ALIAS_PRTY, F.col(c.QUEUE_PRTY))
         .withColumn(c.QUEUE_RANK, F.lit(0))

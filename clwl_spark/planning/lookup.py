@@ -42,7 +42,7 @@ _RESOLVED: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Looking:
+class LookupContext:
     """What requests of every type are looked up in: the senders, the tables, and how."""
 
     known: DataFrame
@@ -58,7 +58,7 @@ class Looking:
 
 
 @dataclass(frozen=True, slots=True)
-class Met:
+class LookupResult:
     """What requests of one type come to.
 
     Attributes:
@@ -72,21 +72,21 @@ class Met:
     opened: DataFrame
 
 
-def _queues_met(asked: DataFrame, looking: Looking) -> Met:
+def _look_up_queues(requests: DataFrame, looking: LookupContext) -> LookupResult:
     """Puts to queues."""
     known, topology, keep = looking.known, looking.topology, looking.keep
-    queues = keep(_resolved_queues(asked, known, topology, keep))
-    found = [
+    queues = keep(_resolved_queues(requests, known, topology, keep))
+    parts = [
         instances_of(queues.where(F.col(c.KIND) == kind).drop(c.KIND), known, topology)
         for kind, instances_of in _of_kinds(queues).items()
     ]
-    instances = keep(reduce(DataFrame.unionByName, found))
+    instances = keep(reduce(DataFrame.unionByName, parts))
     # Of all that a sender sees, only what hosts an instance: a thousand senders of a thousand
     # queue managers see a million channels.
     ends = instances.select(*VIEW_KEY, F.col(c.DEST_QMGR).alias(c.QMGR)).distinct()
     ends = broadcast_if_small(ends, keep)
     channels = looking.channels(known, ends)
-    return Met(
+    return LookupResult(
         queues.select(*_RESOLVED, F.lit(None).cast("string").alias(c.CLROUTE)),
         candidates(instances, channels),
         _opened(instances, channels),
@@ -99,23 +99,23 @@ def _of_kinds(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
     rows = rows_at_hand(queues)
     if rows is None:
         return of_kinds
-    there = {PlanKind.QUEUE.value, *rows[c.KIND].to_pylist()}
-    return {kind: makes for kind, makes in of_kinds.items() if kind in there}
+    present = {PlanKind.QUEUE.value, *rows[c.KIND].to_pylist()}
+    return {kind: makes for kind, makes in of_kinds.items() if kind in present}
 
 
-def _topics_met(asked: DataFrame, looking: Looking) -> Met:
+def _look_up_topics(requests: DataFrame, looking: LookupContext) -> LookupResult:
     """Publications."""
     topology, edition = looking.topology, looking.edition
-    known = looking.known.join(asked.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
-    asked = published(asked, is_onward=looking.is_onward)
-    matched = looking.keep(matching_topics(asked, known, topology))
+    known = looking.known.join(requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
+    requests = published(requests, is_onward=looking.is_onward)
+    matched = looking.keep(matching_topics(requests, known, topology))
     ends = broadcast_if_small(topic_ends(matched, topology), looking.keep)
     channels = looking.channels(known, ends)
-    going = not_kept_local(asked, matched, known, topology, edition)
+    going = not_kept_local(requests, matched, known, topology, edition)
     chosen = looking.keep(destinations(going, channels, topology, edition, looking.keep))
     instances = topic_instances(chosen)
-    return Met(
-        topic_resolutions(asked, matched, chosen),
+    return LookupResult(
+        topic_resolutions(requests, matched, chosen),
         candidates(instances, channels),
         _opened(instances, channels),
     )
@@ -129,16 +129,16 @@ def _opened(instances: DataFrame, channels: DataFrame) -> DataFrame:
 
 
 def _resolved_queues(
-    asked: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
+    requests: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
 ) -> DataFrame:
     """Requests for queues with their resolution."""
-    names = asked.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
-    found = resolutions(names, known, topology, keep)
-    return asked.join(found, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
+    names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
+    resolved = resolutions(names, known, topology, keep)
+    return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
 
 
-MET_BY: Final[Mapping[ObjectType, Callable[[DataFrame, Looking], Met]]] = {
-    ObjectType.QUEUE: _queues_met,
-    ObjectType.TOPIC: _topics_met,
+MET_BY: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupResult]]] = {
+    ObjectType.QUEUE: _look_up_queues,
+    ObjectType.TOPIC: _look_up_topics,
 }
 """How requests of each object type are looked up; the frame has `qmgr` called viewer."""

@@ -11,7 +11,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.resolve import Definition, Knowledge, resolve
+from clwl_spark.mq.algorithm.resolve import QmgrView, QueueDefinition, resolve
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.snapshots.first_opens import (
     CHANNELS_SIGHT,
@@ -81,23 +81,23 @@ _GATHERED: Final = from_arrow_schema(
 
 
 def resolutions(
-    asked: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
+    requests: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
 ) -> DataFrame:
     """Resolve each distinct (O, R) of each sender.
 
     Args:
-        asked: (snapshot_id, viewer, object_name, object_qmgr), distinct.
+        requests: (snapshot_id, viewer, object_name, object_qmgr), distinct.
         known: `first_opens.with_first_opens` of the senders.
         topology: the tables.
         keep: what to do with frames that several steps read.
 
-    Grain: one row per row of `asked`, with the columns of `resolve.Resolution`.
+    Grain: one row per row of `requests`, with the columns of `resolve.Resolution`.
     Source: SEMANTICS 2, S2a, P6.
     """
     definitions = keep(own_definitions(known, topology))
-    names = keep(_names_of_interest(asked, definitions))
+    names = keep(_names_of_interest(requests, definitions))
     gathered = (
-        asked.groupBy(*VIEW_KEY)
+        requests.groupBy(*VIEW_KEY)
         .agg(F.collect_list(F.struct(c.OBJECT_NAME, c.OBJECT_QMGR)).alias("asked"))
         .join(known.select(*VIEW_KEY, c.DEFXMITQ), list(VIEW_KEY))
     )
@@ -140,10 +140,10 @@ def seen_queues(known: DataFrame, topology: Topology, names: DataFrame | None = 
 
     Grain: one row per (snapshot_id, viewer, name), with the DEFBIND of the lowest (qmgr, cluster).
     """
-    found = _others_queues(known, topology, names).where(~_is_qmgr_alias())
+    queues = _others_queues(known, topology, names).where(~_is_qmgr_alias())
     # In one text: for structs Sail reserves many times the memory that they take.
     lowest = F.min_by(c.DEFBIND, F.concat_ws(_BEFORE_ALL, c.QMGR, c.CLUSTER))
-    return found.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
+    return queues.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
 
 
 def seen_qmgrs(known: DataFrame, topology: Topology, names: DataFrame | None = None) -> DataFrame:
@@ -171,8 +171,8 @@ def _others_queues(known: DataFrame, topology: Topology, names: DataFrame | None
     if names is not None:
         looking, also = names.join(looking, list(VIEW_KEY)), (NAME,)
     queues = topology.queues.withColumn(NAME, F.col(c.QUEUE))
-    found = others_asked(looking, queues, sight, (NAME, also))
-    return found.where(in_clusters(c.CLUSTER))
+    rows = others_asked(looking, queues, sight, (NAME, also))
+    return rows.where(in_clusters(c.CLUSTER))
 
 
 def others_named(named: DataFrame, known: DataFrame, queues: DataFrame, name: str) -> DataFrame:
@@ -196,10 +196,10 @@ def _is_qmgr_alias() -> Column:
     return (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
 
 
-def _names_of_interest(asked: DataFrame, definitions: DataFrame) -> DataFrame:
+def _names_of_interest(requests: DataFrame, definitions: DataFrame) -> DataFrame:
     """Every name that a walk can come to: asked for, or named by an own definition."""
     columns = [
-        asked.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
+        requests.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
         definitions.where(F.col(c.QTYPE) != QueueType.QLOCAL.value).select(
             *VIEW_KEY, F.explode(F.array(c.TARGET, c.RNAME, c.RQMNAME)).alias(NAME)
         ),
@@ -209,8 +209,8 @@ def _names_of_interest(asked: DataFrame, definitions: DataFrame) -> DataFrame:
 
 def _only_named(definitions: DataFrame, names: DataFrame) -> DataFrame:
     """The definitions of these names."""
-    kept = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
-    return kept.select(*VIEW_KEY, NAME, *DEFINITION)
+    named = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
+    return named.select(*VIEW_KEY, NAME, *DEFINITION)
 
 
 def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -222,7 +222,7 @@ def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBat
 
 def knowledge(
     sender: Row, definitions: Iterable[Row], queues: Iterable[Row], qmgrs: Iterable[Row]
-) -> Knowledge:
+) -> QmgrView:
     """What one queue manager knows.
 
     Args:
@@ -231,9 +231,11 @@ def knowledge(
         queues: its rows of `seen_queues`.
         qmgrs: its rows of `seen_qmgrs`.
     """
-    return Knowledge(
+    return QmgrView(
         qmgr=sender[VIEWER],
-        definitions={x[NAME]: Definition(**{y: x[y] for y in DEFINITION}) for x in definitions},
+        definitions={
+            x[NAME]: QueueDefinition(**{y: x[y] for y in DEFINITION}) for x in definitions
+        },
         seen_queues={x[NAME]: x[c.DEFBIND] for x in queues},
         seen_qmgrs=frozenset(x[NAME] for x in qmgrs),
         defxmitq=sender[c.DEFXMITQ],
@@ -244,8 +246,8 @@ def _resolve_row(row: Row) -> Iterator[tuple[Any, ...]]:
     """The requests of one sender, as cells in the order of `_ARROW_SCHEMA`."""
     lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
     known = knowledge(row, *lists)
-    for asked in row["asked"]:
-        name = asked[c.OBJECT_NAME], asked[c.OBJECT_QMGR]
+    for request in row["asked"]:
+        name = request[c.OBJECT_NAME], request[c.OBJECT_QMGR]
         x = resolve(known, *name)
         end = x.kind, x.reason, x.resolved_object, x.resolved_qmgr, x.path, x.bind_default, x.xmitq
         yield (row[c.SNAPSHOT_ID], row[VIEWER], *name, *end)

@@ -15,7 +15,7 @@ from clwl_spark.mq.algorithm.ladder import later_than_put_enabled
 from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, ObjectType, PlanKind, Reason
-from clwl_spark.planning.lookup import MET_BY, Looking
+from clwl_spark.planning.lookup import MET_BY, LookupContext
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.exit import seeing_all
 from clwl_spark.rules.marking import CHOICE_KEY, Rule
@@ -44,7 +44,7 @@ class Plans:
 
 
 @dataclass(frozen=True, slots=True)
-class Unjudged:
+class DraftPlans:
     """What requests lead to before they meet the rules.
 
     Attributes:
@@ -118,26 +118,28 @@ def unjudged(
     ladder: Ladder,
     keep: Materialize,
     object_types: Collection[str] = tuple(ObjectType),
-) -> Unjudged:
+) -> DraftPlans:
     """Resolve requests and gather their candidates, whichever rules they meet then.
 
     Arguments as of `make_plans`; of the ladder what comes before the rules.
     """
     edition = ladder.semantics.edition
-    asked = requests.withColumnRenamed(c.QMGR, VIEWER)
-    of = _senders(requests)
-    known = without_asking(keep(with_first_opens(viewers(of, topology), topology, edition, of)))
-    looking = Looking(known, topology, edition, ladder.is_onward, keep)
+    puts = requests.withColumnRenamed(c.QMGR, VIEWER)
+    senders = _senders(requests)
+    known = without_asking(
+        keep(with_first_opens(viewers(senders, topology), topology, edition, senders))
+    )
+    looking = LookupContext(known, topology, edition, ladder.is_onward, keep)
     types = [x for x in MET_BY if x in object_types]
     parts = [
-        MET_BY[x](asked if [x] == types else asked.where(F.col(c.OBJECT_TYPE) == x.value), looking)
+        MET_BY[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), looking)
         for x in types
     ]
     plans = requests.join(reduce(DataFrame.unionByName, (x.resolved for x in parts)), c.PLAN_ID)
     opened = reduce(DataFrame.union, (x.opened for x in parts)).distinct()
     plans = _with_first_open(plans, opened, edition)
-    found = keep(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
-    return Unjudged(plans, found, known, topology)
+    candidates = keep(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
+    return DraftPlans(plans, candidates, known, topology)
 
 
 def _senders(requests: DataFrame) -> DataFrame:
@@ -149,14 +151,14 @@ def _senders(requests: DataFrame) -> DataFrame:
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
 
 
-def judged_by(ladder: Ladder, found: Unjudged, keep: Materialize) -> Plans:
+def judged_by(ladder: Ladder, draft: DraftPlans, keep: Materialize) -> Plans:
     """Apply the rules to what requests lead to; `keep` as of `make_plans`."""
     exit_function = ladder.exit_function
     if exit_function is not None:
-        exit_function = seeing_all(exit_function, found.plans, found.known, found.topology)
-    judged = keep(eliminate(found.candidates, ladder.algorithm, exit_function))
+        exit_function = seeing_all(exit_function, draft.plans, draft.known, draft.topology)
+    judged = keep(eliminate(draft.candidates, ladder.algorithm, exit_function))
     return Plans(
-        _with_reasons(found.plans, judged, ladder.algorithm),
+        _with_reasons(draft.plans, judged, ladder.algorithm),
         select_at_hand(judged, ROUTE_CANDIDATES.names),
     )
 
@@ -173,9 +175,9 @@ def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> D
     """Add `first_open`; what the first edition does not know is null in it."""
     if edition == Edition.FIRST:
         nothing = {c.FIRST_OPEN: "boolean", c.CLROUTE: "string"}
-        return plans.withColumns({x: F.lit(None).cast(of) for x, of in nothing.items()})
-    found = opened.withColumn(c.FIRST_OPEN, F.lit(True))
-    return plans.join(found, c.PLAN_ID, "left").fillna({c.FIRST_OPEN: False})
+        return plans.withColumns({x: F.lit(None).cast(type_) for x, type_ in nothing.items()})
+    flagged = opened.withColumn(c.FIRST_OPEN, F.lit(True))
+    return plans.join(flagged, c.PLAN_ID, "left").fillna({c.FIRST_OPEN: False})
 
 
 def _with_reasons(resolved: DataFrame, judged: DataFrame, algorithm: Algorithm) -> DataFrame:
@@ -194,10 +196,10 @@ def _with_reasons(resolved: DataFrame, judged: DataFrame, algorithm: Algorithm) 
         F.col(c.KIND).isin(*_CHOOSING) & (F.col(c.REASON) == 0),
         F.coalesce("choice_reason", F.lit(Reason.NO_DESTINATIONS_AVAILABLE.value)),
     ).otherwise(F.col(c.REASON))
-    kept = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
+    columns = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
     return (
         resolved.join(of_plan, c.PLAN_ID, "left")
         .fillna({"choices": 1})
         .withColumn(c.REASON, ends)
-        .select(*kept)
+        .select(*columns)
     )

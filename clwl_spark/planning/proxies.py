@@ -32,7 +32,7 @@ def subscribed(
         edition: in the second, user subscriptions tell where a viewer has no proxy subscription.
         keep: what to do with frames that several steps read.
     """
-    asked = reached.select(*_PUBLISHED).distinct()
+    publications = reached.select(*_PUBLISHED).distinct()
     proxies = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value).select(
         c.SNAPSHOT_ID,
         F.col(c.QMGR).alias(VIEWER),
@@ -40,14 +40,14 @@ def subscribed(
         F.col(c.TOPICSTR).alias(PATTERN),
         c.WSCHEMA,
     )
-    found = matching(asked, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
+    by_proxy = matching(publications, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
     if edition == Edition.FIRST or _are_none(topology, SubType.USER):
-        return found
+        return by_proxy
     if _are_none(topology, SubType.PROXY):
         return _by_users(reached, topology, keep)
     having = proxies.select(*VIEW_KEY).distinct()
     left = reached.join(having, list(VIEW_KEY), "left_anti")
-    return found.union(_by_users(left, topology, keep))
+    return by_proxy.union(_by_users(left, topology, keep))
 
 
 def _are_none(topology: Topology, kind: SubType) -> bool:
@@ -69,17 +69,17 @@ def handed_to(arrived: DataFrame, topology: Topology, keep: Materialize) -> Data
     sub_name, topicstr, dest, dest_qmgr).
     """
     users = _users(topology, c.SUB_NAME, c.DEST, c.DEST_QMGR)
-    met = _with_reach(arrived, users, topology, keep)
-    told = (c.SUB_NAME, F.col(PATTERN).alias(c.TOPICSTR), c.DEST, c.DEST_QMGR)
-    getting = met.where(F.col(c.IS_LOCAL) | (F.col(REACH) == Reach.ALL.value))
-    return getting.select(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL, *told)
+    matches = _with_reach(arrived, users, topology, keep)
+    columns = (c.SUB_NAME, F.col(PATTERN).alias(c.TOPICSTR), c.DEST, c.DEST_QMGR)
+    getting = matches.where(F.col(c.IS_LOCAL) | (F.col(REACH) == Reach.ALL.value))
+    return getting.select(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL, *columns)
 
 
 def _by_users(reached: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
     """(plan_id, qmgr) of those with a user subscription, of effective scope ALL, that matches."""
     users = _users(topology).distinct()
-    met = _with_reach(reached.drop(VIEWER), users, topology, keep)
-    return met.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()
+    matches = _with_reach(reached.drop(VIEWER), users, topology, keep)
+    return matches.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()
 
 
 def _users(topology: Topology, *more: str) -> DataFrame:
@@ -97,24 +97,24 @@ def _with_reach(
     return with_scopes(pairs.drop(c.WSCHEMA), topology, keep)
 
 
-def with_scopes(held: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
+def with_scopes(subs: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
     """User subscriptions with their effective scope: their own, else that of the nearest topic.
 
     Args:
-        held: (snapshot_id, qmgr, pattern, sub_scope) and more; it may have rows that are alike.
+        subs: (snapshot_id, qmgr, pattern, sub_scope) and more; it may have rows that are alike.
         topology: the tables.
         keep: what to do with frames that several steps read.
 
-    Grain: as `held`, with `reach`, and viewer and string, which are qmgr and pattern.
+    Grain: as `subs`, with `reach`, and viewer and string, which are qmgr and pattern.
     """
     own = F.when(F.col(c.SUB_SCOPE).isin(*(x.value for x in Reach)), F.col(c.SUB_SCOPE))
-    told = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: own}
+    columns = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: own}
     if is_said_nowhere(topology, c.SUB_SCOPE):
         alone = F.coalesce(c.SUB_SCOPE, F.lit(Reach.ALL.value))
-        return held.withColumns(told).withColumn(REACH, alone)
-    met = keep(held.withColumns(told))
-    strings = keep(met.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct())
+        return subs.withColumns(columns).withColumn(REACH, alone)
+    rows = keep(subs.withColumns(columns))
+    strings = keep(rows.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct())
     known = viewers(strings.select(*VIEW_KEY).distinct(), topology)
     above = scopes_above(strings, known, topology, c.SUB_SCOPE)
     reach = F.coalesce(c.SUB_SCOPE, REACH, F.lit(Reach.ALL.value))
-    return met.join(above, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)
+    return rows.join(above, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)

@@ -26,7 +26,7 @@ DDL: Final = "qmgr string, entity_type string, entity string, profile string, ma
 PUT: Final = "PUT"
 
 
-class Put(NamedTuple):
+class PutPermission(NamedTuple):
     """Whether somebody may put to an object, by which profile; fields as in `SCHEMA`."""
 
     qmgr: str
@@ -36,7 +36,7 @@ class Put(NamedTuple):
     may_put: bool
 
 
-def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[Put]:
+def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[PutPermission]:
     """Whether each principal and group may put to a queue of this name.
 
     Args:
@@ -50,9 +50,9 @@ def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[P
         if row[c.OBJTYPE] == "QUEUE":
             whose = (row[c.QMGR], row[c.ENTITY_TYPE], row[c.ENTITY])
             records.setdefault(whose, {})[row[c.PROFILE]] = row[c.AUTHORITIES] or ""
-    found = []
+    puts = []
     for whose, profiles in sorted(records.items()):
         profile = deciding(profiles, name)
         if profile is not None:
-            found.append(Put(*whose, profile, PUT in profiles[profile].split(",")))
-    return found
+            puts.append(PutPermission(*whose, profile, PUT in profiles[profile].split(",")))
+    return puts

@@ -77,22 +77,22 @@ def published(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
     return requests.where(is_topic).withColumn(CAME_FROM, came)
 
 
-def matching_topics(asked: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def matching_topics(requests: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
     """The rows of the topic object that each publication meets.
 
     Args:
-        asked: `published`.
+        requests: `published`.
         known: `views.viewers` of the senders.
         topology: the tables.
 
     The object is chosen among rows in clusters of the viewer's; hosts in other clusters are rows
     too, which rule 1 eliminates (P4), but say nothing about the object.
 
-    Grain: one row per (plan_id, row of the topic object), the columns of `asked` and the row's,
+    Grain: one row per (plan_id, row of the topic object), the columns of `requests` and the row's,
     with `is_shared` (a cluster of the viewer's), and `is_host_routed` and `forced`, the same in all
     rows of a plan.
     """
-    above = asked.withColumn(c.TOPICSTR, F.explode(ancestors(F.col(c.OBJECT_NAME))))
+    above = requests.withColumn(c.TOPICSTR, F.explode(ancestors(F.col(c.OBJECT_NAME))))
     looking = above.join(known.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
     own = own_rows(known, topology.topics, (c.TOPIC, c.CLUSTER))
     mine = looking.join(own, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
@@ -108,11 +108,11 @@ def matching_topics(asked: DataFrame, known: DataFrame, topology: Topology) -> D
     others = others_rows(of_object, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
     of_others = others.where(F.col(c.CLUSTER) != "")
     its_own = mine.join(best, [*_TOPIC_OBJECT])
-    columns = (*asked.columns, *_TOPIC_COLUMNS, CLUSTERS)
-    met = of_others.select(*columns).unionByName(its_own.select(*columns))
-    met = met.withColumn(IS_SHARED, in_clusters(c.CLUSTER)).drop(CLUSTERS)
+    columns = (*requests.columns, *_TOPIC_COLUMNS, CLUSTERS)
+    matches = of_others.select(*columns).unionByName(its_own.select(*columns))
+    matches = matches.withColumn(IS_SHARED, in_clusters(c.CLUSTER)).drop(CLUSTERS)
     of_plan = Window.partitionBy(c.PLAN_ID)
-    return met.select(
+    return matches.select(
         "*",
         F.bool_or(F.col(IS_SHARED) & _is_host()).over(of_plan).alias("is_host_routed"),
         F.bool_or(F.col(IS_SHARED) & _is_forced()).over(of_plan).alias("forced"),
@@ -120,7 +120,7 @@ def matching_topics(asked: DataFrame, known: DataFrame, topology: Topology) -> D
 
 
 def not_kept_local(
-    asked: DataFrame, matched: DataFrame, known: DataFrame, topology: Topology, edition: Edition
+    requests: DataFrame, matched: DataFrame, known: DataFrame, topology: Topology, edition: Edition
 ) -> DataFrame:
     """The rows of `matching_topics` of the publications that their scope lets go (P38).
 
@@ -129,7 +129,7 @@ def not_kept_local(
     """
     if edition == Edition.FIRST:
         return matched
-    local = kept_local(asked.where(F.col(CAME_FROM).isNull()), known, topology)
+    local = kept_local(requests.where(F.col(CAME_FROM).isNull()), known, topology)
     return matched.join(local, c.PLAN_ID, "left_anti")
 
 
@@ -182,12 +182,12 @@ def destinations(
 
 
 def routed_directly(
-    asked: DataFrame, topology: Topology, edition: Edition, keep: Materialize
+    requests: DataFrame, topology: Topology, edition: Edition, keep: Materialize
 ) -> DataFrame:
     """The publications to topics with CLROUTE(DIRECT).
 
     Args:
-        asked: (plan_id, *REQUEST), `qmgr` called viewer.
+        requests: (plan_id, *REQUEST), `qmgr` called viewer.
         topology: the snapshots that they name.
         edition: of SEMANTICS.
         keep: what to do with frames that several steps read.
@@ -195,28 +195,28 @@ def routed_directly(
     Grain: one row per (plan_id); not of those that their scope keeps local, or that meet no topic
     object.
     """
-    asked = keep(published(asked))
-    if is_known_empty(asked):
-        return asked.select(c.PLAN_ID)
-    known = keep(viewers(asked.select(*VIEW_KEY).distinct(), topology))
-    matched = keep(matching_topics(asked, known, topology))
-    going = not_kept_local(asked, matched, known, topology, edition)
+    requests = keep(published(requests))
+    if is_known_empty(requests):
+        return requests.select(c.PLAN_ID)
+    known = keep(viewers(requests.select(*VIEW_KEY).distinct(), topology))
+    matched = keep(matching_topics(requests, known, topology))
+    going = not_kept_local(requests, matched, known, topology, edition)
     return going.where(~F.col("is_host_routed")).select(c.PLAN_ID).distinct()
 
 
-def topic_resolutions(asked: DataFrame, matched: DataFrame, chosen: DataFrame) -> DataFrame:
+def topic_resolutions(requests: DataFrame, matched: DataFrame, chosen: DataFrame) -> DataFrame:
     """What each publication resolves to: a choice (TOPIC), or the local queue manager (LOCAL).
 
-    Grain: one row per row of `asked`.
+    Grain: one row per row of `requests`.
     """
-    met = matched.groupBy(c.PLAN_ID).agg(F.first(c.TOPIC).alias(c.TOPIC))
+    topics = matched.groupBy(c.PLAN_ID).agg(F.first(c.TOPIC).alias(c.TOPIC))
     one_each = F.when(F.bool_or(IS_COPY), ClusterRoute.DIRECT.value)
     choosing = chosen.groupBy(c.PLAN_ID).agg(
         F.lit(PlanKind.TOPIC.value).alias(c.KIND),
         one_each.otherwise(ClusterRoute.TOPICHOST.value).alias(c.CLROUTE),
     )
     return (
-        asked.join(met, c.PLAN_ID, "left")
+        requests.join(topics, c.PLAN_ID, "left")
         .join(choosing, c.PLAN_ID, "left")
         .select(
             c.PLAN_ID,

@@ -41,10 +41,10 @@ meter { width: 8rem; }
 Rows = Sequence[Mapping[str, Any]]
 
 
-def page(found: Conformity) -> str:
+def page(conformity: Conformity) -> str:
     """All that was found: what it comes to, where, and why."""
-    said = f'<p class="said">{_text(summary(found))}</p>'
-    body = f"<h1>Foretold and seen</h1>{said}{parts(found)}"
+    lead = f'<p class="said">{_text(summary(conformity))}</p>'
+    body = f"<h1>Foretold and seen</h1>{lead}{parts(conformity)}"
     return (
         '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
@@ -53,31 +53,34 @@ def page(found: Conformity) -> str:
     )
 
 
-def parts(found: Conformity, level: int = 2) -> str:
+def parts(conformity: Conformity, level: int = 2) -> str:
     """What was found, with headings from that level on; all that others wrote is text in it."""
     tables = (
-        ("By queue manager", _agreeing(found.by_queue_manager)),
-        ("By object", _agreeing(found.by_object)),
-        ("By channel", _table(found.by_channel)),
-        ("Not compared", _table(found.not_compared)),
-        ("Counts of channels", _table(found.counts)),
+        ("By queue manager", _agreeing(conformity.by_queue_manager)),
+        ("By object", _agreeing(conformity.by_object)),
+        ("By channel", _table(conformity.by_channel)),
+        ("Not compared", _table(conformity.not_compared)),
+        ("Counts of channels", _table(conformity.counts)),
     )
-    told = (("First disagreements", _articles(found.first_disagreements, level + 1)), *tables)
+    sections = (
+        ("First disagreements", _articles(conformity.first_disagreements, level + 1)),
+        *tables,
+    )
     return "".join(
-        f"<h{level}>{_text(title)}</h{level}>{content}" for title, content in told if content
+        f"<h{level}>{_text(title)}</h{level}>{content}" for title, content in sections if content
     )
 
 
-def _articles(told: Sequence[Disagreement], level: int) -> str:
+def _articles(disagreements: Sequence[Disagreement], level: int) -> str:
     """First disagreements, each an article."""
-    return "".join(_article(x, level) for x in told[:_SHOWN]) + _left_out(told)
+    return "".join(_article(x, level) for x in disagreements[:_SHOWN]) + _left_out(disagreements)
 
 
 def _article(one: Disagreement, level: int) -> str:
     """A first disagreement, with all that bears on it."""
     when = f", put {one.put_time}" if one.put_time else ""
     settle = f'<p class="dim">What would settle it: {_text(one.settle)}</p>' if one.settle else ""
-    fewer = f"<p>{_text(said)}.</p>" if (said := narrowed(one)) else ""
+    fewer = f"<p>{_text(narrowing)}.</p>" if (narrowing := narrowed(one)) else ""
     more = [
         ("Hypotheses that were tried", one.hypotheses),
         ("Channels that were tried", one.suspects or ()),

@@ -27,7 +27,7 @@ def printable(text: str, keep: str = "") -> str:
     )
 
 
-class Printable:
+class SafeRenderable:
     """What is shown on a terminal, whose own commands no name can give."""
 
     def __init__(self, part: RenderableType) -> None:

@@ -64,28 +64,28 @@ def faults_named(lake: Lake) -> Iterator[None]:
             raise named from error
         raise
     except _ENGINES as error:
-        if lake.is_here and (named := _named(lake, error)):
+        if lake.is_here and (named := _explained(lake, error)):
             raise named from error
         raise
 
 
 def _of_spark(lake: Lake, error: Exception) -> ClwlError | None:
-    """As `_named`; nothing is known of the disks of a cluster's machines."""
+    """As `_explained`; nothing is known of the disks of a cluster's machines."""
     if _TWO_RUNS.search(str(error)):
         return routed_elsewhere(lake)
     if not lake.is_here:
         return None
     if is_full_disk(error):
-        return _full(lake) if has_all_cores(lake.spark) else None
+        return _disk_full(lake) if has_all_cores(lake.spark) else None
     return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
 
 
-def _named(lake: Lake, error: Exception) -> ClwlError | None:
+def _explained(lake: Lake, error: Exception) -> ClwlError | None:
     """The error in words; None where nothing is known of it."""
     if is_store(lake.root) and (refused := refusal(lake.root, error)):
         return refused
     if is_full_disk(error):
-        return _full(lake)
+        return _disk_full(lake)
     if is_cannot_write(error):
         return CannotWriteError(
             f"lake {lake.root} cannot be written ({_reason(error)}): let this user write to its "
@@ -110,7 +110,7 @@ def _reason(error: Exception) -> str:
     return "no permission" if "ermission" in str(error) else "it is read-only"
 
 
-def _full(lake: Lake) -> CannotWriteError:
+def _disk_full(lake: Lake) -> CannotWriteError:
     """The fuller one of the two places that a batch is written to."""
     places = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
     place, free = min(((x, shutil.disk_usage(x).free) for x in places), key=lambda x: x[1])

@@ -43,8 +43,8 @@ class Note:
         spark = self.lake.spark
         try:
             reader = spark.read.schema(f"{self.schema}, {c.RUN_ID} string")
-            found = reader.parquet(without_patterns(self._folder))
-            of_run = found.where(F.col(c.RUN_ID) == self.run.run_id).drop(c.RUN_ID)
+            rows = reader.parquet(without_patterns(self._folder))
+            of_run = rows.where(F.col(c.RUN_ID) == self.run.run_id).drop(c.RUN_ID)
             # With Spark Connect, this is what looks whether the folder is there.
             return of_run.select(of_run.columns)
         except AnalysisException as error:

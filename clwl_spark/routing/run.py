@@ -123,14 +123,16 @@ def _route(
 ) -> RunSummary:
     """As `route`, with what the run before this one in the same process has left."""
     started = time.monotonic()
-    tell = progress or (lambda _stage, _done, _of: None)
+    on_progress = progress or (lambda _stage, _done, _of: None)
     with releasing(), faults_named(lake):
         lake.expect("messages")
         lake.expect("snapshots")
         lake.create(WRITTEN)
         # The workers load it; a name that is wrong is told before there are messages for it.
         load_message_exit(options.message_exit)
-        call = _Call(lake, options, load_exit(options.exit_function), tell, facts_cache, pool)
+        call = _Call(
+            lake, options, load_exit(options.exit_function), on_progress, facts_cache, pool
+        )
         total = _route_all(call)
     return replace(total, seconds=round(time.monotonic() - started, 3))
 

@@ -45,8 +45,8 @@ def keep_best_status(candidates: DataFrame) -> DataFrame:
 
     Source: SEMANTICS 4, rules 8-11 (IBM's algorithm page, rules 8-11).
     """
-    compared, kept = with_extreme(candidates, F.min, F.col(c.STATUS_TIER)), F.col(EXTREME)
-    return eliminate(compared, F.col(c.STATUS_TIER) > kept, kept + 7).drop(EXTREME)
+    compared, best = with_extreme(candidates, F.min, F.col(c.STATUS_TIER)), F.col(EXTREME)
+    return eliminate(compared, F.col(c.STATUS_TIER) > best, best + 7).drop(EXTREME)
 
 
 def _without_suspended(candidates: DataFrame, unless: Column) -> DataFrame:

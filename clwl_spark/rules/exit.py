@@ -113,7 +113,7 @@ def seeing_all(exit_function: Rule, plans: DataFrame, known: DataFrame, topology
         A function of the candidate rows, as `keep_what_exit_keeps` takes it.
     """
     of_sender = known.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
-    asked = plans.select(c.PLAN_ID, *_REQUEST).join(of_sender, [c.SNAPSHOT_ID, c.QMGR], "left")
+    requests = plans.select(c.PLAN_ID, *_REQUEST).join(of_sender, [c.SNAPSHOT_ID, c.QMGR], "left")
     qmgrs = _attributes(topology.queue_managers, {c.QMGR: c.DEST_QMGR}, (c.QMID,))
     channels = _attributes(
         topology.cluster_channels,
@@ -127,10 +127,10 @@ def seeing_all(exit_function: Rule, plans: DataFrame, known: DataFrame, topology
     ).withColumn(c.KIND, F.lit(PlanKind.QUEUE.value))
 
     def rule(candidates: DataFrame) -> DataFrame:
-        frame = candidates.join(asked, c.PLAN_ID)
-        for found in (qmgrs, channels, queues):
-            shared = [x for x in found.columns if x in frame.columns]
-            frame = frame.join(found, shared, "left")
+        frame = candidates.join(requests, c.PLAN_ID)
+        for attributes in (qmgrs, channels, queues):
+            shared = [x for x in attributes.columns if x in frame.columns]
+            frame = frame.join(attributes, shared, "left")
         unknown = {x: F.lit(None).cast("bigint") for x in (c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR)}
         return exit_function(frame.withColumns(unknown))
 
@@ -167,12 +167,12 @@ def _naming_itself(reference: str, exit_function: Rule) -> Rule:
     return rule
 
 
-def _attributes(table: DataFrame, key: dict[str, str], told: tuple[str, ...]) -> DataFrame:
+def _attributes(table: DataFrame, key: dict[str, str], columns: tuple[str, ...]) -> DataFrame:
     """Attributes of an object, as it is defined, else as somebody sees it.
 
     Grain: one row per (snapshot_id, key), the key's columns renamed.
     """
-    best = greatest_by(F.struct(*told), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
+    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
     return (
         table.groupBy(c.SNAPSHOT_ID, *(F.col(x).alias(name) for x, name in key.items()))
         .agg(best.alias("told"))

@@ -49,5 +49,5 @@ def _first_good(destinations: DataFrame, wanted: Column) -> DataFrame:
     )
     good = wanted & F.col(c.PUT_ENABLED) & F.col(c.STATUS).isin(*GOOD)
     first = F.min(F.when(good, order)).over(Window.partitionBy(*CHOICE_KEY))
-    found = destinations.withColumn(_FIRST, first)
-    return found.where(F.col(_FIRST).isNull() | (F.col(_FIRST) == order)).drop(_FIRST)
+    marked = destinations.withColumn(_FIRST, first)
+    return marked.where(F.col(_FIRST).isNull() | (F.col(_FIRST) == order)).drop(_FIRST)

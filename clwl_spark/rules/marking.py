@@ -45,8 +45,8 @@ def with_extremes(
     Grain: one row per candidate, before and after.
     """
     window = Window.partitionBy(*CHOICE_KEY, *within)
-    held = candidates.withColumns({x: F.when(in_play(), value) for x, (_, value) in wanted.items()})
-    return held.withColumns({x: extreme(x).over(window) for x, (extreme, _) in wanted.items()})
+    rows = candidates.withColumns({x: F.when(in_play(), value) for x, (_, value) in wanted.items()})
+    return rows.withColumns({x: extreme(x).over(window) for x, (extreme, _) in wanted.items()})
 
 
 def with_extreme(candidates: DataFrame, extreme: Extreme, value: Column, *within: str) -> DataFrame:

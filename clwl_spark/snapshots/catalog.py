@@ -103,11 +103,11 @@ class SnapshotCatalog:
     def pins_of(self, names: Iterable[str]) -> tuple[Pin, ...]:
         """Those of some names that are there, whatever their status."""
         used = set(names)
-        found = [x for x in self.ordered if x.snapshot_id in used]
-        before = [None, *(x.snapshot_id for x in found)]
+        heads = [x for x in self.ordered if x.snapshot_id in used]
+        before = [None, *(x.snapshot_id for x in heads)]
         return tuple(
             Pin(x.snapshot_id, x.valid_from or 0, continues=x.continues(earlier))
-            for x, earlier in zip(found, before, strict=False)
+            for x, earlier in zip(heads, before, strict=False)
         )
 
     def in_force(self, at: int) -> str | None:
@@ -161,14 +161,14 @@ class SnapshotCatalog:
         Source: SEMANTICS S1, C1 (order).
         """
         valid = [(x.snapshot_id, moment_at(x.valid_from)) for x in self.pins]
-        found = {name: since for name, since in valid if at is None or since <= at}
-        if found:
-            return found
+        starts = {name: since for name, since in valid if at is None or since <= at}
+        if starts:
+            return starts
         self.chosen(None)
         name, since = valid[0]
-        asked, first = (moment_text(x, "seconds") for x in (at or since, since))
+        requested, first = (moment_text(x, "seconds") for x in (at or since, since))
         raise MissingSnapshotError(
-            f"{asked} is before the first valid snapshot of {self.root}, {name} from {first}: "
+            f"{requested} is before the first valid snapshot of {self.root}, {name} from {first}: "
             "give that moment or a later one"
         )
 
@@ -178,12 +178,12 @@ class SnapshotCatalog:
         Raises:
             MissingSnapshotError: a name is not one of them; it says which there are.
         """
-        there = [x.snapshot_id for x in self.ordered]
-        if unknown := [x for x in names if x not in there]:
-            more = f" and {len(there) - _NAMED} more" if len(there) > _NAMED else ""
+        existing = [x.snapshot_id for x in self.ordered]
+        if unknown := [x for x in names if x not in existing]:
+            more = f" and {len(existing) - _NAMED} more" if len(existing) > _NAMED else ""
             raise MissingSnapshotError(
                 f"no snapshot '{unknown[0]}' in {self.root}: "
-                f"there are {', '.join(there[-_NAMED:]) or 'none'}{more}"
+                f"there are {', '.join(existing[-_NAMED:]) or 'none'}{more}"
             )
 
     def chosen(self, wanted: str | None) -> str:
@@ -220,7 +220,7 @@ def snapshot_catalog(lake: Lake) -> SnapshotCatalog:
 
 def _heads(rows: Iterable[Mapping[str, Any]]) -> list[SnapshotHead]:
     """What rows of `snapshots` say, in order of validity."""
-    found = [
+    heads = [
         SnapshotHead(
             row[c.SNAPSHOT_ID],
             None if row[c.VALID_FROM] is None else micros(row[c.VALID_FROM]),
@@ -231,7 +231,7 @@ def _heads(rows: Iterable[Mapping[str, Any]]) -> list[SnapshotHead]:
         )
         for row in rows
     ]
-    return sorted(found, key=lambda x: x.order)
+    return sorted(heads, key=lambda x: x.order)
 
 
 def chosen_snapshot(lake: Lake, wanted: str | None, at: datetime | None = None) -> str:

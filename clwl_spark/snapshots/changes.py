@@ -92,12 +92,12 @@ def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:
     differing = differences.rows("cluster_channels").select(*in_cluster).distinct()
     # Whose own clusters or view differ, may see other queue managers than before.
     altered = viewing.join(differences.viewers("cluster_channels"), list(VIEW_KEY), "left_semi")
-    found = [
+    frames = [
         wanted.join(unavailable, [VIEWER, c.PREVIOUS_ID]),
         viewing.join(differing, [c.SNAPSHOT_ID, c.CLUSTER]),
         altered.join(members, [c.SNAPSHOT_ID, c.CLUSTER]),
     ]
-    rows = (frame.select(VIEWER, *PAIR, c.QMGR) for frame in found)
+    rows = (frame.select(VIEWER, *PAIR, c.QMGR) for frame in frames)
     return reduce(DataFrame.union, rows).distinct()
 
 

@@ -46,8 +46,8 @@ def _refuse_contradictions(topology: Topology) -> None:
     names = _suspected(topology, unseen)
     if not names:
         return
-    found = reduce(DataFrame.unionAll, (_repeated(topology, name) for name in names))
-    rows = found.limit(_SHOWN + 1).collect()
+    duplicates = reduce(DataFrame.unionAll, (_repeated(topology, name) for name in names))
+    rows = duplicates.limit(_SHOWN + 1).collect()
     if not rows:
         return
     keys = [f"{row['table']} ({row['row']}) {row['count']} times" for row in rows[:_SHOWN]]
@@ -65,8 +65,8 @@ def _suspected(topology: Topology, names: Sequence[str]) -> list[str]:
     """
     if not names:
         return []
-    found = reduce(DataFrame.unionAll, (_hashes(topology, name) for name in names))
-    return [row["table"] for row in found.collect()]
+    collisions = reduce(DataFrame.unionAll, (_hashes(topology, name) for name in names))
+    return [row["table"] for row in collisions.collect()]
 
 
 def _hashes(topology: Topology, name: str) -> DataFrame:

@@ -40,7 +40,7 @@ _MORE_DEFAULTS: Final[Mapping[str, Mapping[str, object]]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class SnapshotDiff:
     """Two snapshots compared.
 
     Attributes:
@@ -73,7 +73,7 @@ class Difference:
         }
 
 
-def compare(lake: Lake, before: str, after: str) -> Difference:
+def compare(lake: Lake, before: str, after: str) -> SnapshotDiff:
     """Compare two snapshots and bring the changes here, for a reader; `diff` is for many.
 
     Raises:
@@ -82,7 +82,7 @@ def compare(lake: Lake, before: str, after: str) -> Difference:
     changes = diff(lake, before, after).orderBy(
         F.array_position(F.array(*map(F.lit, STATE)), F.col(TABLE)), F.map_values(KEY), ATTRIBUTE
     )
-    return Difference(before, after, tuple(_typed(row.asDict()) for row in changes.collect()))
+    return SnapshotDiff(before, after, tuple(_typed(row.asDict()) for row in changes.collect()))
 
 
 def diff(lake: Lake, before: str, after: str) -> DataFrame:
@@ -109,12 +109,12 @@ def diff(lake: Lake, before: str, after: str) -> DataFrame:
 
 def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
     """False where a table's rows are at hand, and the same in both snapshots."""
-    held = rows_at_hand(rows)
-    if held is None:
+    in_memory = rows_at_hand(rows)
+    if in_memory is None:
         return True
     compared = [x for x in table.names if x not in (c.SNAPSHOT_ID, *_NO_ATTRIBUTES)]
-    held = held.sort_by([(x, "ascending") for x in table.keys])
-    old, new = (held.filter(pc.equal(held[c.SNAPSHOT_ID], x)) for x in (before, after))
+    in_memory = in_memory.sort_by([(x, "ascending") for x in table.keys])
+    old, new = (in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], x)) for x in (before, after))
     return not old.select(compared).equals(new.select(compared))
 
 
@@ -157,8 +157,8 @@ def _attribute(table: str, name: str) -> Column:
     both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
     default = default_of(table, name)
     changed = ~F.coalesce(old, F.lit(default)).eqNullSafe(F.coalesce(new, F.lit(default)))
-    there = F.coalesce(old, new).isNotNull()
-    return _cell(name, old, new, F.when(both, changed).otherwise(there))
+    is_set = F.coalesce(old, new).isNotNull()
+    return _cell(name, old, new, F.when(both, changed).otherwise(is_set))
 
 
 def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column:

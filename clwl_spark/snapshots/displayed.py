@@ -9,7 +9,7 @@ from clwl_spark.mq.read.display import SECOND_COLUMN
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.snapshots.diff import default_of
 from clwl_spark.snapshots.owned import EVERYBODY
-from clwl_spark.snapshots.spelling import LeftOut, key_of, left_out_of, shown, stamp_pairs
+from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of, shown, stamp_pairs
 from clwl_spark.tables import columns as c
 
 Row = Mapping[str, Any]
@@ -33,7 +33,7 @@ _HEADS: Final = {
 }
 
 
-def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[LeftOut]]:
+def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[Omission]]:
     """The output of DISPLAY commands on one queue manager.
 
     Args:
@@ -43,8 +43,8 @@ def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[L
     Returns:
         The output, and each row or attribute that DISPLAY cannot show.
     """
-    seen = {table: _seen(table, found, qmgr) for table, found in rows.items()}
-    left_out: list[LeftOut] = []
+    seen = {table: _seen(table, table_rows, qmgr) for table, table_rows in rows.items()}
+    left_out: list[Omission] = []
     objects: list[tuple[str, Pairs]] = []
     own = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == EVERYBODY]
     objects += _cluster_queue_managers(qmgr, seen, own[0] if own else {}, left_out)
@@ -72,13 +72,13 @@ def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[L
 
 
 def _commands(
-    views: Sequence[Row], there: AbstractSet[str], left_out: list[LeftOut]
+    views: Sequence[Row], shown_tables: AbstractSet[str], left_out: list[Omission]
 ) -> dict[str, str]:
     """The commands that show a view to be whole, by table; they stand before its first object."""
     commands: dict[str, str] = {}
     for row in views:
         table = row[c.TABLE]
-        if row.get(c.WHOLE) and table in _COMMANDS and table in there:
+        if row.get(c.WHOLE) and table in _COMMANDS and table in shown_tables:
             commands[table] = _COMMANDS[table]
         else:
             why = "only a view with objects of the cluster can be shown to be whole"
@@ -89,11 +89,13 @@ def _commands(
 def _seen(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
     """The rows that no definition says, in the order of their keys."""
     whole = table in _OF_VIEWER
-    found = [row for row in rows if whole or row.get(c.OBSERVER) == qmgr]
+    visible = [row for row in rows if whole or row.get(c.OBSERVER) == qmgr]
     if not whole and table in KEYS:
         defined = {_object(table, x): x for x in rows if x.get(c.OBSERVER) == EVERYBODY}
-        found = [_said(table, row, defined.get(_object(table, row), {})) for row in found]
-    return sorted(found, key=lambda row: key_of(table, row))
+        visible = [
+            _with_defaults(table, row, defined.get(_object(table, row), {})) for row in visible
+        ]
+    return sorted(visible, key=lambda row: key_of(table, row))
 
 
 def _object(table: str, row: Row) -> tuple[object, ...]:
@@ -101,7 +103,7 @@ def _object(table: str, row: Row) -> tuple[object, ...]:
     return tuple(row.get(x) for x in KEYS[table] if x != c.OBSERVER)
 
 
-def _said(table: str, row: Row, defined: Row) -> Row:
+def _with_defaults(table: str, row: Row, defined: Row) -> Row:
     """A row with MQ's defaults said, where what is left open would be read as it is defined."""
     return {
         x: default_of(table, x) if value is None and defined.get(x) is not None else value
@@ -110,7 +112,7 @@ def _said(table: str, row: Row, defined: Row) -> Row:
 
 
 def _cluster_queue_managers(
-    qmgr: str, seen: Mapping[str, Sequence[Row]], own: Row, left_out: list[LeftOut]
+    qmgr: str, seen: Mapping[str, Sequence[Row]], own: Row, left_out: list[Omission]
 ) -> list[tuple[str, Pairs]]:
     """DISPLAY CLUSQMGR: the channels that a queue manager sees, and the identities it knows.
 
@@ -133,7 +135,7 @@ def _cluster_queue_managers(
         left_out += [
             left_out_of("queue_managers", row, name, "DISPLAY CLUSQMGR does not show it")
             for name in values.QUEUE_MANAGER
-            if name != c.QMID and _plain(row, name) != _plain(read, name)
+            if name != c.QMID and _value_or_default(row, name) != _value_or_default(read, name)
         ]
         # Shown as a manually defined CLUSSDR, since such a one gives no other row.
         head = _clusqmgr(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
@@ -142,7 +144,7 @@ def _cluster_queue_managers(
     return shown_as
 
 
-def _plain(row: Row, column: str) -> object:
+def _value_or_default(row: Row, column: str) -> object:
     """An attribute of a queue manager; null is MQ's default."""
     value = row.get(column)
     return default_of("queue_managers", column) if value is None else value

@@ -33,10 +33,10 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
     require_snapshots(lake, snapshot_id)
     refuse_followed(lake, snapshot_id)
     _refuse_needed(lake, snapshot_id)
-    there = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
-    lake.create(there)  # those of an earlier version get what they lack
+    existing = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
+    lake.create(existing)  # those of an earlier version get what they lack
     withdraw(lake, frozenset({snapshot_id}), DROPPED)
-    for table in there:
+    for table in existing:
         lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
     heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
     return sorted(x[c.SNAPSHOT_ID] for x in heads if x[c.BASE] == snapshot_id)

@@ -24,7 +24,7 @@ from clwl_spark.snapshots.own_display import (
     own_key,
 )
 from clwl_spark.snapshots.owned import OF, ROW, TEXT_OF, by_table, owned_rows
-from clwl_spark.snapshots.spelling import LeftOut
+from clwl_spark.snapshots.spelling import Omission
 from clwl_spark.snapshots.texts import texts_of
 from clwl_spark.snapshots.views import DEFAULTS
 
@@ -33,7 +33,7 @@ _MADE: Final = "text_of string, texts array<string>, rows int, left_out array<ar
 
 
 @dataclass(slots=True)
-class Exported:
+class ExportSummary:
     """What an export wrote.
 
     Attributes:
@@ -46,10 +46,10 @@ class Exported:
     files: list[Path] = field(default_factory=list)
     texts: list[str] = field(default_factory=list)
     rows: int = 0
-    left_out: list[LeftOut] = field(default_factory=list)
+    left_out: list[Omission] = field(default_factory=list)
 
 
-def export(lake: Lake, snapshot_id: str, qmgr: str | None, folder: Path | None) -> Exported:
+def export(lake: Lake, snapshot_id: str, qmgr: str | None, folder: Path | None) -> ExportSummary:
     """Write a snapshot as MQSC and DISPLAY output, which `ingest` reads back to the same rows.
 
     Args:
@@ -65,16 +65,16 @@ def export(lake: Lake, snapshot_id: str, qmgr: str | None, folder: Path | None) 
     """
     require_snapshots(lake, snapshot_id)
     if folder is not None:
-        _make(folder)
-    exported = Exported()
+        _make_folder(folder)
+    exported = ExportSummary()
     with _emptied_again(folder):
         for row in made_texts(lake, snapshot_id, qmgr).orderBy(TEXT_OF).toLocalIterator():
             exported.rows += row["rows"]
-            exported.left_out += [LeftOut(*found) for found in row["left_out"]]
+            exported.left_out += [Omission(*omission) for omission in row["left_out"]]
             if folder is None:
                 _add_one(exported, row[TEXT_OF], row["texts"])
             else:
-                exported.files += _written(folder, row[TEXT_OF], row["texts"])
+                exported.files += _write_files(folder, row[TEXT_OF], row["texts"])
     if not exported.files and not exported.texts:
         of_whom = f" of {qmgr}" if qmgr else ""
         raise InputError(f"snapshot '{snapshot_id}' has nothing{of_whom} that a text can say")
@@ -107,21 +107,24 @@ def made_texts(lake: Lake, snapshot_id: str, qmgr: str | None = None) -> DataFra
 def _make_texts(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
     """Texts of queue managers, in a worker."""
     for batch in batches:
-        made = [_made(qmgr, rows) for qmgr, rows in zip(batch[TEXT_OF], batch["rows"], strict=True)]
-        yield pd.DataFrame(made, columns=[TEXT_OF, "texts", "rows", "left_out"])
+        records = [
+            _qmgr_texts(qmgr, rows)
+            for qmgr, rows in zip(batch[TEXT_OF], batch["rows"], strict=True)
+        ]
+        yield pd.DataFrame(records, columns=[TEXT_OF, "texts", "rows", "left_out"])
 
 
-def _made(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
+def _qmgr_texts(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
     """The texts of one queue manager; `rows` are (table, JSON), in any order."""
-    tables = by_table([(found[OF], json.loads(found[ROW])) for found in rows])
-    _tell_defaults(qmgr, tables)
+    tables = by_table([(row[OF], json.loads(row[ROW])) for row in rows])
+    _fill_defaults(qmgr, tables)
     texts, left_out = texts_of(qmgr, tables)
     whole = sum(1 for x in left_out if not x.column)
-    told = [[x.row, x.column, x.why] for x in left_out]
-    return qmgr, texts, len(rows) - whole, told
+    omissions = [[x.row, x.column, x.why] for x in left_out]
+    return qmgr, texts, len(rows) - whole, omissions
 
 
-def _tell_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
+def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
     """Give what a queue manager displays of its own the defaults that its nulls mean (P1).
 
     Ingest fills what a display leaves open with what the definition tells.
@@ -136,18 +139,18 @@ def _tell_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
                     row[name] = default
 
 
-def _make(folder: Path) -> None:
+def _make_folder(folder: Path) -> None:
     """Make the folder; files of an earlier export in it would be read with the new ones."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        there = any(folder.iterdir())
+        has_files = any(folder.iterdir())
     except OSError as error:
         raise UsageError(f"--out {folder}: {error.strerror}; give a new folder") from error
-    if there:
+    if has_files:
         raise UsageError(f"--out {folder} is not empty: give a new folder")
 
 
-def _written(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
+def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
     """Write the files of one queue manager; `/` and `%` of its name are escaped.
 
     So is a dot at its beginning: `ingest` passes over hidden files.
@@ -162,9 +165,9 @@ def _written(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
     return paths
 
 
-def _add_one(exported: Exported, qmgr: str, texts: list[str]) -> None:
+def _add_one(exported: ExportSummary, qmgr: str, texts: list[str]) -> None:
     """Add the first text of a queue manager: in one text, a second one would undo the first."""
     exported.texts += texts[:1]
     if texts[1:]:
         why = f"{len(texts) - 1} more text(s) with other definitions of the same objects"
-        exported.left_out.append(LeftOut(qmgr, "", f"{why}: give --out a folder"))
+        exported.left_out.append(Omission(qmgr, "", f"{why}: give --out a folder"))

@@ -38,7 +38,7 @@ _LOOKED_UP: Final = (
 
 
 def with_first_opens(
-    known: DataFrame, topology: Topology, edition: Edition, of: DataFrame | None = None
+    known: DataFrame, topology: Topology, edition: Edition, senders: DataFrame | None = None
 ) -> DataFrame:
     """Add whether the senders ask for queues and queue managers that their own view lacks.
 
@@ -46,7 +46,7 @@ def with_first_opens(
         known: `viewers`.
         topology: the tables.
         edition: in the first one nobody asks.
-        of: the senders' (snapshot_id, viewer), where these are simpler to have than `known`.
+        senders: the senders' (snapshot_id, viewer), where these are simpler to have than `known`.
 
     Grain: as `known`, with the arrays `queues_full_in` and `channels_full_in`: clusters that the
     sender has the whole of, for it is a full repository; null where it does not ask at all.
@@ -57,7 +57,9 @@ def with_first_opens(
         nobody = F.lit(None).cast("array<string>")
         return known.withColumns({QUEUES_FULL_IN: nobody, CHANNELS_FULL_IN: nobody})
     repositories = (
-        own_rows(known if of is None else of, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
+        own_rows(
+            known if senders is None else senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)
+        )
         .where(F.col(c.QMTYPE) == QmType.REPOS.value)
         .groupBy(*VIEW_KEY)
         .agg(F.collect_set(c.CLUSTER).alias(_REPOSITORIES))
@@ -79,8 +81,8 @@ def without_asking(known: DataFrame) -> DataFrame:
     full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
     if rows is None or any(rows[x].null_count < rows.num_rows for x in full):
         return known
-    kept = StructType([x for x in known.schema if x.name not in full])
-    return frame_from_arrow(known.sparkSession, rows.drop_columns(full), kept)
+    schema = StructType([x for x in known.schema if x.name not in full])
+    return frame_from_arrow(known.sparkSession, rows.drop_columns(full), schema)
 
 
 def sight_of(known: DataFrame, sight: Sequence[str]) -> tuple[str, ...]:
@@ -106,8 +108,8 @@ def repositories_asked(qmgr: str, snapshot_id: str, topology: Topology) -> list[
     )
     its_own = defined.where((F.col(c.QMGR) == qmgr) & (F.col(c.CLUSTER) != ""))
     full = defined.where((F.col(c.QMTYPE) == QmType.REPOS.value) & (F.col(c.QMGR) != qmgr))
-    asked = full.join(its_own.select(c.CLUSTER).distinct(), c.CLUSTER, "left_semi")
-    return sorted(row[c.QMGR] for row in asked.select(c.QMGR).distinct().collect())
+    repositories = full.join(its_own.select(c.CLUSTER).distinct(), c.CLUSTER, "left_semi")
+    return sorted(row[c.QMGR] for row in repositories.select(c.QMGR).distinct().collect())
 
 
 def clusters_held(qmgr: str, snapshot_id: str, topology: Topology) -> set[str]:
@@ -167,10 +169,10 @@ def others_asked(
     known = table.where(F.col(c.OBSERVER) != F.col(c.QMGR)).select(
         c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER), name
     )
-    told = (
+    looked_up = (
         others_rows(asking, table, seen_by, also)
         .where(~F.array_contains(full_in, F.col(c.CLUSTER)))
         .drop(full_in)
         .join(known, [*VIEW_KEY, name], "left_anti")
     )
-    return seen.unionByName(told.withColumn(c.FIRST_OPEN, F.lit(True)))
+    return seen.unionByName(looked_up.withColumn(c.FIRST_OPEN, F.lit(True)))

@@ -44,7 +44,7 @@ _PLACE: Final = "place"
 
 
 @dataclass(frozen=True, slots=True)
-class Disagreement:
+class RepositoryConflict:
     """Full repositories that show an object differently; no CLUSDATE says which is newer.
 
     Attributes:
@@ -65,7 +65,7 @@ class Disagreement:
 
 
 @dataclass(frozen=True, slots=True)
-class ForEverybody:
+class CommonRows:
     """All rows of a snapshot, with those that stand for everybody.
 
     Attributes:
@@ -76,7 +76,7 @@ class ForEverybody:
 
     frames: Frames
     rows: Mapping[str, int] = field(default_factory=dict)
-    disagreements: tuple[Disagreement, ...] = ()
+    disagreements: tuple[RepositoryConflict, ...] = ()
 
 
 def is_shown(source: str | None) -> bool:
@@ -84,7 +84,7 @@ def is_shown(source: str | None) -> bool:
     return (source or "").endswith(SHOWS_IT)
 
 
-def for_everybody(frames: Frames, *, merging: bool) -> ForEverybody:
+def for_everybody(frames: Frames, *, merging: bool) -> CommonRows:
     """Complete everybody's rows by what full repositories show.
 
     What they showed before is taken for what definitions leave open now, and what these texts
@@ -101,14 +101,14 @@ def for_everybody(frames: Frames, *, merging: bool) -> ForEverybody:
     fulls = checkpoint(_full_repositories(plain[CLUSTER_CHANNELS.name]))
     seen = {name: _seen(frames[name], fulls) for name in TABLES_SHOWN}
     if reduce(DataFrame.unionAll, [x.select(c.OBSERVER) for x in seen.values()]).isEmpty():
-        return ForEverybody(plain)
+        return CommonRows(plain)
     completed = {
         name: checkpoint(_completed(frames[name], _shown(seen[name], name), name, merging=merging))
         for name in TABLES_SHOWN
     }
-    rows, disagreements = _told(completed)
+    rows, disagreements = _summary(completed)
     done = {name: completed[name].select(*TABLES[name].names) for name in TABLES_SHOWN}
-    return ForEverybody({**plain, **done}, rows, disagreements)
+    return CommonRows({**plain, **done}, rows, disagreements)
 
 
 def _full_repositories(channels: DataFrame) -> DataFrame:
@@ -151,7 +151,7 @@ def _shown(rows: DataFrame, table: str) -> DataFrame:
         F.array(*(F.when(F.size(F.collect_set(x)) > 1, x) for x in attributes)),
         lambda x: x.isNotNull(),
     )
-    found = seen.groupBy(*keys).agg(
+    grouped = seen.groupBy(*keys).agg(
         *(value.alias(f"{_BEST}_{x}") for x, value in first.items()),
         _first(c.SOURCE).alias(f"{_BEST}_{c.SOURCE}"),
         F.max(TOLD).alias(f"{_BEST}_{TOLD}"),
@@ -159,7 +159,7 @@ def _shown(rows: DataFrame, table: str) -> DataFrame:
         F.min(_RANK).alias("first"),
         differing.alias(_DIFFERING),
     )
-    return found.withColumn("first", F.expr("substring(first, 2)"))
+    return grouped.withColumn("first", F.expr("substring(first, 2)"))
 
 
 def _first(column: str) -> Column:
@@ -216,14 +216,14 @@ def _placed(mine: DataFrame, shown: DataFrame, name: str) -> DataFrame:
     is_open = F.coalesce(F.col(c.SOURCE).endswith(NOT_PLACED), F.lit(False))
     places = shown.select(c.QMGR, name, F.col(c.CLUSTER).alias(_PLACE))
     open_rows = mine.where(is_open).join(places, [c.QMGR, name], "left")
-    found = {
+    placement = {
         c.CLUSTER: F.coalesce(_PLACE, c.CLUSTER),
         c.SOURCE: F.when(F.col(_PLACE).isNull(), F.col(c.SOURCE)).otherwise(
             F.split_part(c.SOURCE, F.lit(NOT_PLACED), F.lit(1))
         ),
     }
     others = mine.where(~is_open).withColumn(_PLACE, F.lit(None).cast("string"))
-    return others.unionByName(open_rows.withColumns(found))
+    return others.unionByName(open_rows.withColumns(placement))
 
 
 def _value(column: str, takes: Column, fills: Column, is_told: Column) -> Column:
@@ -232,13 +232,13 @@ def _value(column: str, takes: Column, fills: Column, is_told: Column) -> Column
     filled = F.coalesce(own, best)
     if column == c.SUSPENDED:
         # A definition never tells it, so that what is shown last counts.
-        kept = F.when(F.col(TOLD), filled).otherwise(own)
-        filled = F.when(is_told, F.coalesce(best, own)).when(fills, filled).otherwise(kept)
+        fallback = F.when(F.col(TOLD), filled).otherwise(own)
+        filled = F.when(is_told, F.coalesce(best, own)).when(fills, filled).otherwise(fallback)
         return F.when(takes, best).otherwise(filled)
     return F.when(takes, best).when(fills, filled).otherwise(own)
 
 
-def _told(completed: Frames) -> tuple[dict[str, int], tuple[Disagreement, ...]]:
+def _summary(completed: Frames) -> tuple[dict[str, int], tuple[RepositoryConflict, ...]]:
     """How many rows came about so, and where full repositories differ."""
     frames = [
         frame.where(F.col(_COMES) | (F.size(_DIFFERING) > 0)).select(
@@ -252,14 +252,14 @@ def _told(completed: Frames) -> tuple[dict[str, int], tuple[Disagreement, ...]]:
     rows = {x[c.TABLE]: x["count"] for x in counts}
     keys = [c.TABLE, c.QMGR, "name", c.CLUSTER]
     differing = every.where(F.col(_DIFFERING).isNotNull()).select(*keys, _DIFFERING, _RANK)
-    found = sorted(map(_disagreement, differing.collect()), key=_key)
-    return {name: rows[name] for name in TABLES_SHOWN if name in rows}, tuple(found)
+    conflicts = sorted(map(_disagreement, differing.collect()), key=_key)
+    return {name: rows[name] for name in TABLES_SHOWN if name in rows}, tuple(conflicts)
 
 
-def _disagreement(row: Row) -> Disagreement:
-    of = (row[c.TABLE], row[c.QMGR], row["name"], row[c.CLUSTER])
-    return Disagreement(*of, tuple(row[_DIFFERING]), tuple(row[_RANK]))
+def _disagreement(row: Row) -> RepositoryConflict:
+    key = (row[c.TABLE], row[c.QMGR], row["name"], row[c.CLUSTER])
+    return RepositoryConflict(*key, tuple(row[_DIFFERING]), tuple(row[_RANK]))
 
 
-def _key(of: Disagreement) -> tuple[str, ...]:
-    return of.table, of.qmgr, of.name, of.cluster
+def _key(conflict: RepositoryConflict) -> tuple[str, ...]:
+    return conflict.table, conflict.qmgr, conflict.name, conflict.cluster

@@ -17,7 +17,7 @@ from clwl_spark.logs import OnProgress, tell_nobody
 from clwl_spark.mq.read import PassedOver, Reject
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
-from clwl_spark.snapshots.for_everybody import Disagreement
+from clwl_spark.snapshots.for_everybody import RepositoryConflict
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect
 from clwl_spark.snapshots.reading import OF_A_TOPIC, Sources, sources_of
 from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
@@ -88,7 +88,7 @@ class IngestSummary:
     rebuilt: bool = False
     stale: tuple[str, ...] = ()
     for_everybody: Mapping[str, int] = field(default_factory=dict)
-    disagreements: tuple[Disagreement, ...] = ()
+    disagreements: tuple[RepositoryConflict, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """The document of `clwl ingest --json`."""
@@ -105,7 +105,7 @@ class IngestSummary:
             "rebuilt": self.rebuilt,
             "stale": list(self.stale),
             "for_everybody": dict(self.for_everybody),
-            "disagreements": [asdict(found) for found in self.disagreements],
+            "disagreements": [asdict(conflict) for conflict in self.disagreements],
         }
 
 
@@ -114,7 +114,7 @@ def ingest(
     paths: Sequence[Path],
     snapshot_id: str,
     options: IngestOptions = IngestOptions(),
-    tell: OnProgress | None = None,
+    on_progress: OnProgress | None = None,
 ) -> IngestSummary:
     """Read files and folders into a snapshot; what it has already is merged with them.
 
@@ -127,7 +127,7 @@ def ingest(
             standard input.
         snapshot_id: the snapshot, which may be there.
         options: how they are read.
-        tell: told (stage, done, total) as work goes on.
+        on_progress: told (stage, done, total) as work goes on.
 
     Raises:
         IngestError: no file, nothing that can be used, a text of which the queue manager is not
@@ -141,7 +141,7 @@ def ingest(
         lake.create([SNAPSHOTS])
     old = _known(lake, snapshot_id)
     base = None if options.base is None else _base(lake, options.base, old)
-    work = _Work(lake, sources, snapshot_id, options.strict, tell or tell_nobody)
+    work = _IngestContext(lake, sources, snapshot_id, options.strict, on_progress or tell_nobody)
     earlier = options.base or (snapshot_id if old else None)
     outcome, inspection, rebuilt = _inspected(work, earlier, old, base)
     written = earlier is not None or _gives_state(outcome)
@@ -162,14 +162,17 @@ def ingest(
         written=written,
         changes=outcome.changes,
         rebuilt=rebuilt,
-        stale=_made_of(lake, snapshot_id) if inspection.changed_content and old else (),
+        stale=_derived_snapshots(lake, snapshot_id) if inspection.changed_content and old else (),
         for_everybody=outcome.shown,
         disagreements=outcome.disagreements,
     )
 
 
 def _inspected(
-    work: "_Work", earlier: str | None, old: "_Known | None", base: "_Known | None"
+    work: "_IngestContext",
+    earlier: str | None,
+    old: "_KnownSnapshot | None",
+    base: "_KnownSnapshot | None",
 ) -> tuple[Outcome, Inspection, bool]:
     """What the files make of the earlier snapshot, and whether it is made of its base anew."""
     outcome, inspection = work.inspected(earlier)
@@ -184,7 +187,7 @@ def _inspected(
 
 
 @dataclass(frozen=True, slots=True)
-class _Known:
+class _KnownSnapshot:
     """A snapshot that is there."""
 
     snapshot_id: str
@@ -196,14 +199,14 @@ class _Known:
     loaded_at: datetime | None
     base_loaded_at: datetime | None
 
-    def is_behind(self, base: "_Known") -> bool:
+    def is_behind(self, base: "_KnownSnapshot") -> bool:
         """Whether it was made of a snapshot that has changed since."""
         is_of_it = self.base == base.snapshot_id
         return is_of_it and is_stale(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
 
 @dataclass(frozen=True, slots=True)
-class _Work:
+class _IngestContext:
     """What an ingest works with."""
 
     lake: Lake
@@ -252,17 +255,17 @@ def _gives_state(outcome: Outcome) -> bool:
 
 
 def _head(
-    known: tuple[_Known | None, _Known | None],
-    work: _Work,
+    known: tuple[_KnownSnapshot | None, _KnownSnapshot | None],
+    work: _IngestContext,
     options: IngestOptions,
     *,
     changed: bool,
     rebuilt: bool,
 ) -> Snapshot:
     """The snapshot's row; known are the one that is there, and the base."""
-    old, of = known
+    old, base_head = known
     snapshot_id, sources = work.snapshot_id, work.sources
-    loaded = of.loaded_at if of else None
+    loaded = base_head.loaded_at if base_head else None
     valid = SnapshotStatus.VALID.value
     start = options.valid_from or (old.valid_from if old else datetime.now(UTC))
     base = options.base if options.base != snapshot_id else None
@@ -276,7 +279,7 @@ def _head(
     return Snapshot(snapshot_id, start, old.source, old.status, old.base, then)
 
 
-def _known(lake: Lake, snapshot_id: str) -> _Known | None:
+def _known(lake: Lake, snapshot_id: str) -> _KnownSnapshot | None:
     """The snapshot's row, if it is there and not half dropped."""
     rows = (
         lake.read_or_empty(SNAPSHOTS.name)
@@ -286,7 +289,7 @@ def _known(lake: Lake, snapshot_id: str) -> _Known | None:
         .collect()
     )
     for row in rows:
-        return _Known(
+        return _KnownSnapshot(
             snapshot_id=snapshot_id,
             valid_from=EPOCH + timedelta(microseconds=row[c.VALID_FROM]),
             source=row[c.SOURCE] or "",
@@ -299,7 +302,7 @@ def _known(lake: Lake, snapshot_id: str) -> _Known | None:
     return None
 
 
-def _base(lake: Lake, base: str, old: _Known | None) -> _Known | None:
+def _base(lake: Lake, base: str, old: _KnownSnapshot | None) -> _KnownSnapshot | None:
     """The row of a base, which is whole; unless it is the snapshot that is there itself."""
     if old is not None and old.snapshot_id == base:
         return old
@@ -310,7 +313,9 @@ def _moment(microseconds: int | None) -> datetime | None:
     return None if microseconds is None else EPOCH + timedelta(microseconds=microseconds)
 
 
-def _is_to_be_rebuilt(work: _Work, old: _Known, base: _Known | None) -> bool:
+def _is_to_be_rebuilt(
+    work: _IngestContext, old: _KnownSnapshot, base: _KnownSnapshot | None
+) -> bool:
     """Whether a snapshot that is there has to be made of its base anew.
 
     Raises:
@@ -319,24 +324,24 @@ def _is_to_be_rebuilt(work: _Work, old: _Known, base: _Known | None) -> bool:
     """
     if base is None:
         return False
-    of = f"snapshot '{old.snapshot_id}' of {work.lake.root}"
+    subject = f"snapshot '{old.snapshot_id}' of {work.lake.root}"
     if old.base != base.snapshot_id:
-        made = f"of '{old.base}'" if old.base else "without a base"
+        origin = f"of '{old.base}'" if old.base else "without a base"
         raise LakeStateError(
-            f"{of} was made {made}, not of '{base.snapshot_id}'; nothing was written: give "
+            f"{subject} was made {origin}, not of '{base.snapshot_id}'; nothing was written: give "
             "--snapshot a new name, or leave out --base to merge the texts into it"
         )
     if not old.is_behind(base):
         return False
     if old.source != work.sources.named or work.sources.text is not None:
         raise LakeStateError(
-            f"{of} was made of '{base.snapshot_id}', which has changed since, with {old.source}; "
-            "nothing was written: give all of these files, or --snapshot a new name"
+            f"{subject} was made of '{base.snapshot_id}', which has changed since, with "
+            f"{old.source}; nothing was written: give all of these files, or --snapshot a new name"
         )
     return True
 
 
-def _made_of(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
+def _derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
     """The snapshots that were made of one."""
     heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
     return tuple(sorted(x[c.SNAPSHOT_ID] for x in heads if x[c.BASE] == snapshot_id))

@@ -108,20 +108,20 @@ def inspect_all(
         if not (name in new and _is_seen_to_be_empty(frame))
     ]
     rows = reduce(DataFrame.unionAll, queries).collect() if queries else []
-    found = dict.fromkeys(frames, _NOTHING) | {row["table"]: row for row in rows}
+    by_table = dict.fromkeys(frames, _NOTHING) | {row["table"]: row for row in rows}
     for name in frames:
-        if found[name]["first"] is not None:
-            place, text = found[name]["first"]
+        if by_table[name]["first"] is not None:
+            place, text = by_table[name]["first"]
             offence = json.loads(text)
             raise TopologyError(
                 name, offence["column"], offence.get("value"), place, offence["why"]
             )
     return Inspection(
         frames=typed,
-        rows={name: found[name]["rows"] or 0 for name in frames},
-        replaced={name: found[name]["replaced"] for name in frames},
-        changed={name: frozenset(found[name]["changed"]) for name in frames},
-        few=frozenset(name for name in frames if TABLES[name].keys and found[name]["few"]),
+        rows={name: by_table[name]["rows"] or 0 for name in frames},
+        replaced={name: by_table[name]["replaced"] for name in frames},
+        changed={name: frozenset(by_table[name]["changed"]) for name in frames},
+        few=frozenset(name for name in frames if TABLES[name].keys and by_table[name]["few"]),
     )
 
 
@@ -138,9 +138,9 @@ def differences(
 
     Grain: one row per key: the new row, or the old one with `GONE` true.
     """
-    there = _of(lake, table, snapshot_ids).withColumn(_NEW, F.lit(False))
+    existing = _existing_rows(lake, table, snapshot_ids).withColumn(_NEW, F.lit(False))
     of_these = F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids))
-    both = frame.where(of_these).withColumn(_NEW, F.lit(True)).unionByName(there)
+    both = frame.where(of_these).withColumn(_NEW, F.lit(True)).unionByName(existing)
     whole = F.struct(*table.names)
     by_key = both.groupBy(*table.keys).agg(
         F.max(F.when(F.col(_NEW), whole)).alias("new_row"),
@@ -153,15 +153,15 @@ def differences(
         )
         for side in ("new_row", "old_row")
     )
-    kept = F.coalesce("new_row", "old_row").alias("row")
+    latest = F.coalesce("new_row", "old_row").alias("row")
     gone = F.col("new_row").isNull().alias(GONE)
-    return by_key.where(~new.eqNullSafe(old)).select(kept, gone).select("row.*", GONE)
+    return by_key.where(~new.eqNullSafe(old)).select(latest, gone).select("row.*", GONE)
 
 
 def _is_new(lake: Lake, table: str, snapshot_ids: Sequence[str]) -> bool:
     """Whether a table is seen to have no rows of these snapshots."""
-    there = lake.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
-    return there is not None
+    existing = lake.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
+    return existing is not None
 
 
 def _is_seen_to_be_empty(frame: DataFrame) -> bool:
@@ -187,9 +187,9 @@ def _inspected(
     looked_at = frame.select(*_looked_at(compared, frame))
     if is_new:
         return _of_new(table, looked_at, snapshot_ids)
-    there = _of(lake, table, snapshot_ids)
+    existing = _existing_rows(lake, table, snapshot_ids)
     both = looked_at.withColumn(_NEW, F.lit(True)).unionByName(
-        there.select(*_looked_at(compared, there)).withColumn(_NEW, F.lit(False))
+        existing.select(*_looked_at(compared, existing)).withColumn(_NEW, F.lit(False))
     )
     row = F.struct(*(x.name for x in compared))
     keys = list(table.keys or (x.name for x in compared))
@@ -232,7 +232,7 @@ def _offence_of_key(table: Table) -> Column:
 
 def _first(keys: Sequence[str], offence: Column) -> Column:
     """The first row, by key, that has an offence."""
-    row = F.struct(_shown(keys).alias("row"), offence.alias("found"))
+    row = F.struct(_key_text(keys).alias("row"), offence.alias("found"))
     return F.min(F.when(offence.isNotNull(), row))
 
 
@@ -241,39 +241,39 @@ def _compared(table: Table) -> list[TableColumn]:
     return [x for x in table.columns if x.name not in _NOT_COMPARED]
 
 
-def _of(lake: Lake, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
+def _existing_rows(lake: Lake, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
     """The rows of these snapshots that are there."""
     return lake.read_or_empty(table.name, c.SNAPSHOT_ID, snapshot_ids)
 
 
 def _looked_at(columns: Sequence[TableColumn], frame: DataFrame) -> list[Column]:
     """The columns of a frame that need not have been typed yet."""
-    there = set(frame.columns)
+    present = set(frame.columns)
     looked_at = []
     for x in columns:
-        value = F.col(x.name) if x.name in there else F.lit(None).cast(x.type).alias(x.name)
+        value = F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)
         # Integers are looked at as they are: a cast of one that is far out of range would fail.
         looked_at.append(value.cast(x.type) if x.type == "timestamp" else value)
     return looked_at
 
 
 def _offence(table: Table, snapshot_ids: Sequence[str]) -> Column:
-    """The first thing wrong with a row, `_found`, or null."""
+    """The first thing wrong with a row, `_offence_json`, or null."""
     tests = [(key, F.col(key).isNull(), "is null") for key in table.keys]
     of_these = F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids))
     tests.append((c.SNAPSHOT_ID, ~of_these, "is not a row of the table 'snapshots'"))
     tests += [(x.name, ~F.expr(x.check), x.reason) for x in table.columns if x.check]
-    return F.coalesce(*(F.when(test, _found(name, reason)) for name, test, reason in tests))
+    return F.coalesce(*(F.when(test, _offence_json(name, reason)) for name, test, reason in tests))
 
 
 def _duplicate(table: Table) -> Column:
     """The offence of a key that occurs more than once, or null."""
     last = table.keys[-1]
     reason = f"is the last part of a key ({', '.join(table.keys)}) that occurs more than once"
-    return F.when(F.col("new") > 1, _found(last, reason))
+    return F.when(F.col("new") > 1, _offence_json(last, reason))
 
 
-def _found(column: str, reason: str) -> Column:
+def _offence_json(column: str, reason: str) -> Column:
     """An offence: JSON of column, value (absent where it is null) and why."""
     value = F.col(column).cast("string")
     # As text: Sail takes structs for two types where a part may be null in one of them only.
@@ -282,7 +282,7 @@ def _found(column: str, reason: str) -> Column:
     )
 
 
-def _shown(columns: Iterable[str]) -> Column:
+def _key_text(columns: Iterable[str]) -> Column:
     """A row's key as text, nulls included."""
     parts = [
         F.concat(F.lit(f"{x}="), F.coalesce(F.col(x).cast("string"), F.lit("null")))

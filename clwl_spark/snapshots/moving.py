@@ -37,35 +37,35 @@ def move(rows: dict[Key, Values], qmgr: str, merged: Sequence[Row], *, merging: 
     earlier: dict[Key, list[Key]] = {}
     for key in rows:
         earlier.setdefault(key[:-1], []).append(key)
-    for name, told in objects.items():
-        clusters = {row.values[c.CLUSTER] for row in told}
-        there = earlier.get(name, [])
+    for name, new_rows in objects.items():
+        clusters = {row.values[c.CLUSTER] for row in new_rows}
+        old_keys = earlier.get(name, [])
         if not merging:
-            there = [*there, *earlier.get(own_key(name, qmgr), [])]
-        elsewhere = [key for key in there if key[-1] not in clusters]
-        if not all(row.knows(c.CLUSTER) for row in told):
+            old_keys = [*old_keys, *earlier.get(own_key(name, qmgr), [])]
+        elsewhere = [key for key in old_keys if key[-1] not in clusters]
+        if not all(row.knows(c.CLUSTER) for row in new_rows):
             continue
-        _leave(rows, elsewhere, told)
-        _join(rows, [key for key in earlier.get(name, []) if key in rows], told)
+        _leave(rows, elsewhere, new_rows)
+        _join(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
 
 
-def _leave(rows: dict[Key, Values], elsewhere: Sequence[Key], told: Sequence[Row]) -> None:
+def _leave(rows: dict[Key, Values], elsewhere: Sequence[Key], new_rows: Sequence[Row]) -> None:
     """Drop an object's rows elsewhere, unless they are newer than the ones that move it."""
-    newest = max(row.stamp for row in told)
+    newest = max(row.stamp for row in new_rows)
     for key in elsewhere:
         if is_newer(rows[key], newest):
             continue
         old = rows.pop(key)
-        for row in told:
+        for row in new_rows:
             if row.partial:
                 cluster = row.values[c.CLUSTER]
                 rows.setdefault((*key[:-1], cluster), {**old, c.CLUSTER: cluster})
 
 
-def _join(rows: dict[Key, Values], there: Sequence[Key], told: Sequence[Row]) -> None:
+def _join(rows: dict[Key, Values], old_keys: Sequence[Key], new_rows: Sequence[Row]) -> None:
     """Let a row of a cluster that is new have what is known of the object in one that stays."""
-    for key in sorted(there):
-        for row in told:
+    for key in sorted(old_keys):
+        for row in new_rows:
             if row.partial and not is_newer(rows[key], row.stamp):
                 cluster = row.values[c.CLUSTER]
                 rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
@@ -86,14 +86,14 @@ def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: b
     """
     qmgr = states[0].qmgr
     observers = (EVERYBODY,) if merging else (EVERYBODY, qmgr)
-    told = _channels(states) if rows else {}
+    channels = _channels(states) if rows else {}
     gone = [
         key
         for key, row in rows.items()
         if key[0] in _CHANNELS
         and row[c.QMGR] == qmgr
         and row.get(c.OBSERVER, EVERYBODY) in observers
-        and _is_out(key[0], row, told.get(row[c.CHANNEL]))
+        and _is_out(key[0], row, channels.get(row[c.CHANNEL]))
     ]
     for key in gone:
         del rows[key]
@@ -102,8 +102,8 @@ def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: b
 
 def _channels(states: Sequence[TextState]) -> dict[str, Definition]:
     """The channels that texts have in the end, by name."""
-    found = (x for state in together(states) for x in state.objects.values())
-    return {x.name: x for x in found if x.kind == "channel"}
+    definitions = (x for state in together(states) for x in state.objects.values())
+    return {x.name: x for x in definitions if x.kind == "channel"}
 
 
 def _is_out(table: str, row: Values, new: Definition | None) -> bool:

@@ -25,44 +25,45 @@ def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject
     """
     anew = {key for state in states for key, x in state.objects.items() if not x.implied}
     clusters = [set(_clusters(x, base)) for key, x in base.objects.items() if key not in anew]
-    used = {x for state in states for x in _used(state)}
-    used |= {x for state in states for script in state.open for x in _named(script)}
+    used = {x for state in states for x in _lists_used(state)}
+    used |= {x for state in states for script in state.open for x in _lists_named(script)}
     for state in states:
-        for of in state.objects.values():
-            names = _names(of)
-            if names and of.name not in used and any(x and x != names for x in clusters):
+        for namelist in state.objects.values():
+            names = _names(namelist)
+            if names and namelist.name not in used and any(x and x != names for x in clusters):
                 reason = (
-                    f"a snapshot keeps no name lists, so nothing follows {of.name}: say "
-                    f"CLUSNL({of.name}) or REPOSNL({of.name}) again for what is to hang on it"
+                    f"a snapshot keeps no name lists, so nothing follows {namelist.name}: say "
+                    f"CLUSNL({namelist.name}) or REPOSNL({namelist.name}) again for what is to "
+                    "hang on it"
                 )
-                yield Reject(state.source, of.line, f"NAMELIST({of.name})", reason)
+                yield Reject(state.source, namelist.line, f"NAMELIST({namelist.name})", reason)
 
 
-def _names(of: Definition) -> set[str]:
+def _names(definition: Definition) -> set[str]:
     """What a name list says that is defined, and not only shown."""
-    if of.kind != "namelist" or of.shown:
+    if definition.kind != "namelist" or definition.shown:
         return set()
-    return set(cook_list(of.attributes.get("NAMES", ""))) - {""}
+    return set(cook_list(definition.attributes.get("NAMES", ""))) - {""}
 
 
-def _clusters(of: Definition, base: TextState) -> list[str]:
+def _clusters(definition: Definition, base: TextState) -> list[str]:
     """The clusters of an object of the snapshot."""
-    found: list[str] = []
+    clusters: list[str] = []
     for keyword in _SHARED:
-        value = of.attributes.get(keyword, "")
+        value = definition.attributes.get(keyword, "")
         listed = base.objects.get(("namelist", value)) if keyword in _LISTS else None
-        found += cook_list(listed.attributes["NAMES"]) if listed else [value] if value else []
-    return found
+        clusters += cook_list(listed.attributes["NAMES"]) if listed else [value] if value else []
+    return clusters
 
 
-def _used(state: TextState) -> Iterator[str]:
+def _lists_used(state: TextState) -> Iterator[str]:
     """The name lists that a text's definitions, and its SUSPEND and RESUME, name."""
-    for of in state.objects.values():
-        yield from (of.attributes[x] for x in _LISTS if x in of.attributes)
+    for definition in state.objects.values():
+        yield from (definition.attributes[x] for x in _LISTS if x in definition.attributes)
     yield from (name for keyword, name in state.suspensions if keyword in _LISTS)
 
 
-def _named(script: Script) -> Iterator[str]:
+def _lists_named(script: Script) -> Iterator[str]:
     """The name lists that a command about an object of another text names."""
     try:
         attributes = parse(script.text).attributes

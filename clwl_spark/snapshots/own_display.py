@@ -81,7 +81,7 @@ def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Values]]:
 
     Grain: one row per such row, with observer `*`; a table without one is left out.
     """
-    found = {
+    by_table = {
         table: [
             {**row, c.OBSERVER: EVERYBODY}
             for row in tables.get(table, ())
@@ -89,22 +89,22 @@ def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Values]]:
         ]
         for table in TABLES_DISPLAYED
     }
-    return {table: rows for table, rows in found.items() if rows}
+    return {table: rows for table, rows in by_table.items() if rows}
 
 
-def supersede(rows: dict[Key, Values], key: Key, told: Values, own: Key) -> None:
+def supersede(rows: dict[Key, Values], key: Key, stated: Values, own: Key) -> None:
     """Let what a later text tells of an object count against what was displayed of it.
 
     Args:
         rows: (table, key) -> row of a queue manager.
         key: of the definition.
-        told: what the text tells.
+        stated: what the text tells.
         own: key of what is displayed; where it is not there, nothing happens.
     """
     if own not in rows:
         return
-    left = {*KEYS[own[0]], *_PLACES} | {x for x in _UNDEFINED if told.get(x) is None}
-    new = {x: value for x, value in told.items() if x not in left}
+    left = {*KEYS[own[0]], *_PLACES} | {x for x in _UNDEFINED if stated.get(x) is None}
+    new = {x: value for x, value in stated.items() if x not in left}
     shown = rows[own]
     if key not in rows:
         rows[own] = {**shown, **new}

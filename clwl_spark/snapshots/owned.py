@@ -49,9 +49,9 @@ def owned_rows(lake: Lake, snapshot_id: str) -> DataFrame:
     for name in CONTENT:
         columns = [column for column in TABLES[name].names if column != c.SNAPSHOT_ID]
         rows = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
-        of = F.lit(name).alias(OF)
+        table = F.lit(name).alias(OF)
         row = F.to_json(F.struct(*columns)).alias(ROW)
-        frames.append(rows.select(owner_column(TABLES[name]).alias(TEXT_OF), of, row))
+        frames.append(rows.select(owner_column(TABLES[name]).alias(TEXT_OF), table, row))
     return reduce(DataFrame.unionByName, frames)
 
 

@@ -104,13 +104,13 @@ def sources_of(
     decode(b"", encoding)
     folders = [path for path in paths if str(path) != STANDARD_INPUT]
     text = _standard_input() if len(folders) < len(paths) else None
-    found, passed = _files_in(folders)
-    if not found and text is None:
+    listed, passed = _files_in(folders)
+    if not listed and text is None:
         places = ", ".join(map(str, paths))
         why = "; ".join(f"{x.file} is {x.why}" for x in passed[:_NAMED])
         raise IngestError(f"no files in {places}: {why or _REMEDY}")
     named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else _name(path) for path in paths)
-    files = tuple(dict.fromkeys(found))
+    files = tuple(dict.fromkeys(listed))
     return Sources(files, named, observer, encoding, text, tuple(dict.fromkeys(passed)))
 
 
@@ -129,7 +129,7 @@ def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
     Raises:
         IngestError: a path is not there.
     """
-    found: list[Path] = []
+    files: list[Path] = []
     passed: list[PassedOver] = []
     for path in paths:
         if not path.exists():
@@ -138,8 +138,8 @@ def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
             if why := _why_not(file, path):
                 passed.append(PassedOver(_name(file), why))
             else:
-                found.append(file)
-    return found, passed
+                files.append(file)
+    return files, passed
 
 
 def _name(path: Path) -> str:
@@ -185,7 +185,7 @@ def _why_not(file: Path, given: Path) -> str:
     return "" if file.is_file() else "a pipe or a device: pipe what it holds into `-`"
 
 
-def read_here(sources: Sources, tell: OnProgress) -> list[FileReading]:
+def read_here(sources: Sources, on_progress: OnProgress) -> list[FileReading]:
     """Read the files one after the other.
 
     Raises:
@@ -194,14 +194,14 @@ def read_here(sources: Sources, tell: OnProgress) -> list[FileReading]:
     readings = []
     for done, path in enumerate(sources.files):
         if done % _TOLD_EVERY == 0:
-            tell("reading", done, sources.count)
+            on_progress("reading", done, sources.count)
         readings.append(_read(_bytes(path), str(path), sources))
     if sources.text is not None:
         # It has no file name that an observer's pattern could be filled with.
         observer = None if "{" in (sources.observer or "") else sources.observer
         plain = replace(sources, observer=observer)
         readings.append(_read(sources.text, _INPUT_NAME, plain))
-    tell("reading", sources.count, sources.count)
+    on_progress("reading", sources.count, sources.count)
     for reading in readings:
         if reading.error:
             raise IngestError(reading.error)
@@ -289,31 +289,31 @@ def unpacked(payload: bytes, key: bytes) -> FileReading:
 
 def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
     """Files of which nothing gives a row, commands that are not carried out, aliases of topics."""
-    found: list[PassedOver] = []
+    passed: list[PassedOver] = []
     for reading in readings:
         if reading.needless:
-            why = f"it says nothing of a cluster; it holds {_counted(reading.needless)}"
-            found.append(PassedOver(reading.source, why))
-        found += [
+            why = f"it says nothing of a cluster; it holds {_counts_text(reading.needless)}"
+            passed.append(PassedOver(reading.source, why))
+        passed += [
             PassedOver(reading.source, _ACTS, line, text) for text, line in reading.actions.items()
         ]
-        found += [
+        passed += [
             PassedOver(reading.source, OF_A_TOPIC, x.line, f"QALIAS({x.name})")
             for state in reading.states
             for x in state.objects.values()
             if x.attributes.get("TARGTYPE") == "TOPIC"
         ]
-    return found
+    return passed
 
 
-def _counted(held: Mapping[str, int]) -> str:
-    return ", ".join(f"{count} x {kind}" for kind, count in held.items())
+def _counts_text(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{count} x {kind}" for kind, count in counts.items())
 
 
 def receivers(state: TextState) -> list[str]:
     """Names of the CLUSRCVRs that a text defines."""
-    found = state.objects.values()
-    return [x.name for x in found if (x.kind, x.subtype) == ("channel", "CLUSRCVR")]
+    definitions = state.objects.values()
+    return [x.name for x in definitions if (x.kind, x.subtype) == ("channel", "CLUSRCVR")]
 
 
 def refuse_errors(pieces: DataFrame) -> None:
@@ -330,7 +330,7 @@ def refuse_errors(pieces: DataFrame) -> None:
 def owners_of(pieces: DataFrame) -> Mapping[str, set[str]]:
     """Channel -> queue managers that define a CLUSRCVR of this name."""
     owners: dict[str, set[str]] = {}
-    found = pieces.select(F.explode(CHANNELS).alias("channel"), QMGR).distinct()
-    for channel, qmgr in found.collect():
+    pairs = pieces.select(F.explode(CHANNELS).alias("channel"), QMGR).distinct()
+    for channel, qmgr in pairs.collect():
         owners.setdefault(channel, set()).add(qmgr)
     return owners

@@ -39,8 +39,8 @@ def standing_rejects(
     """
     again = {*map(str, sources.files), *(x.file for x in outcome.rejects)}
     rows = lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id])
-    told = rows.select([x.name for x in fields(Reject)]).to_pylist()
-    earlier = [Reject(**x) for x in told if x["file"] not in again]
+    stored = rows.select([x.name for x in fields(Reject)]).to_pylist()
+    earlier = [Reject(**x) for x in stored if x["file"] not in again]
     if not earlier:
         return []
     file = F.regexp_replace(F.from_json(ROW, f"{c.SOURCE} string")[c.SOURCE], r":\d+$", "")

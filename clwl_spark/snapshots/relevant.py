@@ -29,14 +29,16 @@ def as_met_by(
     seen = F.col(c.OBSERVER).isin(EVERYBODY, *qmgrs)
     named = F.array(c.TARGET, c.RNAME, c.RQMNAME)
     leads_to = topology.queues.where(seen & own).select(F.explode(named)).distinct().collect()
-    met = own | in_own_view | F.col(c.QUEUE).isin(sorted({*names, *(row[0] for row in leads_to)}))
+    relevant = (
+        own | in_own_view | F.col(c.QUEUE).isin(sorted({*names, *(row[0] for row in leads_to)}))
+    )
     everything = F.lit(published)
     return replace(
         topology,
         queue_managers=inline(topology.queue_managers.where(seen)),
         cluster_channels=inline(topology.cluster_channels.where(seen | everything)),
         channel_status=inline(topology.channel_status.where(own)),
-        queues=inline(topology.queues.where(seen & met)),
+        queues=inline(topology.queues.where(seen & relevant)),
         topics=inline(topology.topics.where(seen | everything)),
         subscriptions=inline(topology.subscriptions.where(own | everything)),
         views=inline(topology.views.where(in_own_view)),

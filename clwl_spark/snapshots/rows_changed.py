@@ -19,7 +19,7 @@ _PLACES: Final = frozenset({c.SOURCE, c.ALTERED})
 
 def rows_changed(earlier: Tables, rows: Mapping[Key, Values]) -> dict[str, dict[str, int]]:
     """Count what is added, changed and removed; where a row was read from does not matter."""
-    before = {key_of(table, row): row for table, found in earlier.items() for row in found}
+    before = {key_of(table, row): row for table, old_rows in earlier.items() for row in old_rows}
     counts: dict[str, dict[str, int]] = {}
     for key in before.keys() | rows.keys():
         old, new = before.get(key), rows.get(key)
@@ -34,11 +34,11 @@ def rows_changed(earlier: Tables, rows: Mapping[Key, Values]) -> dict[str, dict[
 def changes_of_tables(
     lake: Lake, frames: Mapping[str, DataFrame], earlier_id: str
 ) -> dict[str, Counter[str]]:
-    """Rows of the tables that are filled behind the texts, counted as in `Settled.changes`."""
+    """Rows of the tables that are filled behind the texts, counted as in `SettledRows.changes`."""
     counts = [_changes_of(lake, TABLES[x], frames[x], earlier_id) for x in TABLES_DISPLAYED]
-    found = {row["table"]: row.asDict() for row in reduce(DataFrame.unionAll, counts).collect()}
+    by_table = {row["table"]: row.asDict() for row in reduce(DataFrame.unionAll, counts).collect()}
     kinds = ("added", "removed", "changed")
-    return {x: Counter({kind: found[x][kind] for kind in kinds}) for x in TABLES_DISPLAYED}
+    return {x: Counter({kind: by_table[x][kind] for kind in kinds}) for x in TABLES_DISPLAYED}
 
 
 def _changes_of(lake: Lake, table: Table, frame: DataFrame, earlier_id: str) -> DataFrame:
@@ -66,9 +66,11 @@ def _same(table: str, old: Values, new: Values) -> bool:
     """Whether two rows say the same; null is MQ's default."""
     columns = set(TABLES[table].names) - _PLACES
     differing = (x for x in columns if old.get(x) != new.get(x))
-    return all(_plain(table, x, old) == _plain(table, x, new) for x in differing)
+    return all(
+        _value_or_default(table, x, old) == _value_or_default(table, x, new) for x in differing
+    )
 
 
-def _plain(table: str, column: str, row: Values) -> object:
+def _value_or_default(table: str, column: str, row: Values) -> object:
     value = row.get(column)
     return default_of(table, column) if value is None else value

@@ -24,8 +24,8 @@ from clwl_spark.snapshots import reading as r
 from clwl_spark.snapshots.for_everybody import (
     TABLES_SHOWN,
     TOLD,
-    Disagreement,
-    ForEverybody,
+    CommonRows,
+    RepositoryConflict,
     for_everybody,
 )
 from clwl_spark.snapshots.inspection import CONTENT
@@ -47,10 +47,10 @@ from clwl_spark.snapshots.settled_rows import (
     REJECT,
     Piece,
     packed,
+    reports_of,
     rows_here,
-    told_of,
 )
-from clwl_spark.snapshots.settling import Settled, settle
+from clwl_spark.snapshots.settling import SettledRows, settle
 from clwl_spark.spark.files import sees_file
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
@@ -88,7 +88,7 @@ class Outcome:
     passed: list[PassedOver]
     changes: dict[str, dict[str, int]]
     shown: Mapping[str, int]
-    disagreements: tuple[Disagreement, ...]
+    disagreements: tuple[RepositoryConflict, ...]
     qmgrs: frozenset[str]
 
 
@@ -97,7 +97,7 @@ def settle_files(
     sources: r.Sources,
     snapshot_id: str,
     earlier_id: str | None,
-    tell: OnProgress,
+    on_progress: OnProgress,
     *,
     merging: bool = False,
 ) -> Outcome:
@@ -108,37 +108,37 @@ def settle_files(
         sources: the files.
         snapshot_id: the snapshot that the rows are to be of.
         earlier_id: the snapshot whose rows the files are about; None = there are none.
-        tell: told of the progress.
+        on_progress: told of the progress.
         merging: the files are added to those that the snapshot was made of; else they change it.
 
     Raises:
         IngestError: a file cannot be read, or is of no queue manager.
     """
     if not sources.are_many or not sees_file(lake.spark, sources.files[0]):
-        readings = r.read_here(sources, tell)
+        readings = r.read_here(sources, on_progress)
         settled, names = _settled_here(lake, readings, earlier_id, merging=merging)
-        told = [x for one in settled for x in told_of(one)]
+        reports = [x for one in settled for x in reports_of(one)]
         rows_of = partial(rows_here, lake.spark, settled)
     else:
-        tell("reading", 0, sources.count)
+        on_progress("reading", 0, sources.count)
         key = secrets.token_bytes()
         files = r.read_by_workers(lake.spark, sources, key)
         r.refuse_errors(files)
-        tell("reading", sources.count, sources.count)
-        tell("settling", 0, 1)
+        on_progress("reading", sources.count, sources.count)
+        on_progress("settling", 0, 1)
         names = [x[0] for x in files.select(r.QMGR).distinct().collect()]
         workers = _settled_by_workers(lake, files, key, names, earlier_id, merging=merging)
         pieces = checkpoint(workers)
-        tell("settling", 1, 1)
+        on_progress("settling", 1, 1)
         rows = pieces.where(F.col(OF).isin(REJECT, PASSED, GIVEN)).collect()
-        told = [(row[OF], json.loads(row[ROW])) for row in rows]
+        reports = [(row[OF], json.loads(row[ROW])) for row in rows]
         rows_of = partial(rows_of_table, pieces)
-    about = _About(snapshot_id, earlier_id, names, merging or earlier_id is None)
-    return _outcome(lake, rows_of, told, about)
+    about = _SettleScope(snapshot_id, earlier_id, names, merging or earlier_id is None)
+    return _outcome(lake, rows_of, reports, about)
 
 
 @dataclass(frozen=True, slots=True)
-class _About:
+class _SettleScope:
     """What is settled."""
 
     snapshot_id: str
@@ -147,12 +147,14 @@ class _About:
     merging: bool
 
 
-def _outcome(lake: Lake, rows_of: _RowsOf, told: Sequence[Piece], about: _About) -> Outcome:
+def _outcome(
+    lake: Lake, rows_of: _RowsOf, reports: Sequence[Piece], about: _SettleScope
+) -> Outcome:
     """Typed frames, and the sums of what the queue managers' texts told."""
-    of: dict[str, list[dict[str, Any]]] = {REJECT: [], PASSED: [], GIVEN: []}
-    for kind, piece in told:
-        of[kind].append(piece)
-    texts = of[GIVEN]
+    by_kind: dict[str, list[dict[str, Any]]] = {REJECT: [], PASSED: [], GIVEN: []}
+    for kind, piece in reports:
+        by_kind[kind].append(piece)
+    texts = by_kind[GIVEN]
     given: Counter[str] = Counter()
     for text in texts:
         given.update(text["rows"])
@@ -161,18 +163,18 @@ def _outcome(lake: Lake, rows_of: _RowsOf, told: Sequence[Piece], about: _About)
     return Outcome(
         frames=everybody.frames,
         given={x: given[x] for x in CONTENT if given[x] or x not in _WHERE_GIVEN},
-        rejects=[Reject(**x) for x in of[REJECT]],
+        rejects=[Reject(**x) for x in by_kind[REJECT]],
         used=any(x["used"] for x in texts),
-        passed=[PassedOver(**x) for x in of[PASSED]],
-        changes=_counted(lake, texts, everybody, about),
+        passed=[PassedOver(**x) for x in by_kind[PASSED]],
+        changes=_change_counts(lake, texts, everybody, about),
         shown=everybody.rows,
         disagreements=everybody.disagreements,
         qmgrs=frozenset(about.names),
     )
 
 
-def _counted(
-    lake: Lake, texts: Sequence[dict[str, Any]], everybody: ForEverybody, about: _About
+def _change_counts(
+    lake: Lake, texts: Sequence[dict[str, Any]], everybody: CommonRows, about: _SettleScope
 ) -> dict[str, dict[str, int]]:
     """Rows added, changed and removed, by table; a table without a change is left out."""
     if about.earlier_id is None:
@@ -189,10 +191,10 @@ def _counted(
 def _frames(
     lake: Lake,
     rows_of: _RowsOf,
-    about: _About,
+    about: _SettleScope,
     tables: Sequence[str],
     texts: Sequence[dict[str, Any]],
-) -> ForEverybody:
+) -> CommonRows:
     """All rows of the snapshot, by table, with what full repositories and owners show of them."""
     shows = any(x["shows"] for x in texts)
     also = [StructField(TOLD, BooleanType())]
@@ -207,15 +209,15 @@ def _frames(
             )
             for table, frame in frames.items()
         }
-    found = for_everybody(frames, merging=about.merging) if shows else ForEverybody(frames)
+    everybody = for_everybody(frames, merging=about.merging) if shows else CommonRows(frames)
     if not shows and not any(x["displays"] for x in texts):
-        return found
-    there = [x for x in TABLES_DISPLAYED if x in found.frames]
-    own = {x: checkpoint(filled(found.frames[x], x)) for x in there}
-    return replace(found, frames={**found.frames, **own})
+        return everybody
+    displayed = [x for x in TABLES_DISPLAYED if x in everybody.frames]
+    own = {x: checkpoint(filled(everybody.frames[x], x)) for x in displayed}
+    return replace(everybody, frames={**everybody.frames, **own})
 
 
-def _untouched(lake: Lake, table: str, about: _About) -> DataFrame:
+def _untouched(lake: Lake, table: str, about: _SettleScope) -> DataFrame:
     """The rows of queue managers that no file is about.
 
     Grain: one row per row of the table.
@@ -230,14 +232,14 @@ def _untouched(lake: Lake, table: str, about: _About) -> DataFrame:
 
 def _settled_here(
     lake: Lake, readings: Sequence[FileReading], earlier_id: str | None, *, merging: bool
-) -> tuple[list[Settled], list[str]]:
+) -> tuple[list[SettledRows], list[str]]:
     """The rows of each queue manager that the files are about."""
     states: dict[str, list[TextState]] = {}
     rejects: list[Reject] = []
     owners: dict[str, set[str]] = {}
-    for found in readings:
-        rejects += found.rejects
-        for state in found.states:
+    for reading in readings:
+        rejects += reading.rejects
+        for state in reading.states:
             states.setdefault(state.qmgr, []).append(state)
             for channel in r.receivers(state):
                 owners.setdefault(channel, set()).add(state.qmgr)
@@ -246,13 +248,13 @@ def _settled_here(
     if earlier_id is not None:
         rows = owned_rows(lake, earlier_id).where(F.col(TEXT_OF).isin(names))
         for qmgr, table, row in rows.select(TEXT_OF, OF, ROW).collect():
-            earlier.setdefault(qmgr, []).append((table, _whole(table, json.loads(row))))
+            earlier.setdefault(qmgr, []).append((table, _with_nulls(table, json.loads(row))))
         owners = _with_earlier(lake, owners, earlier_id)
     settled = [
         settle(name, of_it, by_table(earlier.get(name, [])), owners, merging=merging)
         for name, of_it in states.items()
     ]
-    nobody = Settled({}, rejects=rejects, passed=r.passed_over(readings))
+    nobody = SettledRows({}, rejects=rejects, passed=r.passed_over(readings))
     return [nobody, *settled], names
 
 
@@ -282,7 +284,7 @@ def _settling(owners: Owners, key: bytes) -> Callable[[pd.DataFrame], pd.DataFra
     """What a worker does with the files of one queue manager."""
 
     def of_one(files: pd.DataFrame) -> pd.DataFrame:
-        return _of_one(files, key, [], owners, merging=True)
+        return _settle_qmgr(files, key, [], owners, merging=True)
 
     return of_one
 
@@ -294,13 +296,13 @@ def _settling_on(
 
     def of_one(files: pd.DataFrame, earlier: pd.DataFrame) -> pd.DataFrame:
         pairs = zip(earlier[OF], earlier[ROW], strict=True)
-        rows = [(of, _whole(of, json.loads(row))) for of, row in pairs]
-        return _of_one(files, key, rows, owners, merging=merging)
+        rows = [(table, _with_nulls(table, json.loads(row))) for table, row in pairs]
+        return _settle_qmgr(files, key, rows, owners, merging=merging)
 
     return of_one
 
 
-def _of_one(
+def _settle_qmgr(
     files: pd.DataFrame,
     key: bytes,
     earlier: Sequence[tuple[str, dict[str, Any]]],
@@ -311,16 +313,16 @@ def _of_one(
     """The rows of one queue manager, in a worker."""
     ordered = files.sort_values(r.POSITION)
     readings = [r.unpacked(x, key) for x in ordered[r.PAYLOAD]]
-    states = [state for found in readings for state in found.states]
-    rejects = [reject for found in readings for reject in found.rejects]
-    settled = Settled({})
+    states = [state for reading in readings for state in reading.states]
+    rejects = [reject for reading in readings for reject in reading.rejects]
+    settled = SettledRows({})
     if states:
         settled = settle(states[0].qmgr, states, by_table(earlier), owners, merging=merging)
     own = replace(settled, rejects=[*rejects, *settled.rejects], passed=r.passed_over(readings))
     return pd.DataFrame(packed(own), columns=[OF, ROW])
 
 
-def _whole(table: str, row: dict[str, Any]) -> dict[str, Any]:
+def _with_nulls(table: str, row: dict[str, Any]) -> dict[str, Any]:
     """A row of which JSON left out the nulls."""
     return {name: row.get(name) for name in TABLES[table].names if name != c.SNAPSHOT_ID}
 

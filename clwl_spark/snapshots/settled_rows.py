@@ -14,7 +14,7 @@ from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.snapshots.for_everybody import TABLES_SHOWN, TOLD
 from clwl_spark.snapshots.own_display import Key, is_own
-from clwl_spark.snapshots.settling import Settled
+from clwl_spark.snapshots.settling import SettledRows
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
@@ -27,19 +27,19 @@ PASSED: Final = "passed"
 GIVEN: Final = "given"
 
 
-def packed(settled: Settled) -> list[tuple[str, str]]:
+def packed(settled: SettledRows) -> list[tuple[str, str]]:
     """(table, row) of every row, and what else there is to tell, as JSON."""
     rows = ((key[0], _marked(settled, key)) for key in settled.rows)
-    return [(of, json.dumps(x)) for of, x in (*rows, *told_of(settled))]
+    return [(kind, json.dumps(x)) for kind, x in (*rows, *reports_of(settled))]
 
 
-def _marked(settled: Settled, key: Key) -> dict[str, Any]:
+def _marked(settled: SettledRows, key: Key) -> dict[str, Any]:
     """A row, and whether these texts tell it."""
     row = settled.rows[key]
     return {**row, TOLD: True} if key in settled.told else dict(row)
 
 
-def told_of(settled: Settled) -> list[Piece]:
+def reports_of(settled: SettledRows) -> list[Piece]:
     """(reject, ...) of every reject, (passed, ...) likewise, and what the texts gave."""
     shows = any(key[0] in TABLES_SHOWN for key in settled.told)
     displays = any(is_own(row) for row in settled.rows.values())
@@ -53,7 +53,7 @@ def told_of(settled: Settled) -> list[Piece]:
 
 def rows_here(
     spark: SparkSession,
-    settled: Sequence[Settled],
+    settled: Sequence[SettledRows],
     table: str,
     snapshot_id: str,
     also: Sequence[StructField] = (),

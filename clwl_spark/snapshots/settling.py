@@ -70,7 +70,7 @@ _NAMES: Final = {
 
 
 @dataclass(slots=True)
-class Settled:
+class SettledRows:
     """The rows of one queue manager after its texts.
 
     Attributes:
@@ -105,7 +105,7 @@ def settle(
     owners: Mapping[str, Iterable[str]],
     *,
     merging: bool,
-) -> Settled:
+) -> SettledRows:
     """Bring the rows of one queue manager up to what its texts say.
 
     Args:
@@ -117,9 +117,9 @@ def settle(
         merging: the texts are added to what the rows were made of; else they are later.
     """
     earlier = {t: [as_displayed(t, row) for row in rows] for t, rows in earlier.items()}
-    settled = Settled({key_of(t, row): {**row} for t, rows in earlier.items() for row in rows})
+    settled = SettledRows({key_of(t, row): {**row} for t, rows in earlier.items() for row in rows})
     base = earlier_state(earlier, qmgr, _EARLIER)
-    fresh, after, rejects = _told(base, states)
+    fresh, after, rejects = _rows_of_texts(base, states)
     _change(settled, _before(base), after, _places(states))
     if not merging:
         displayed = earlier_state(own_objects(earlier, qmgr), qmgr, _EARLIER)
@@ -134,10 +134,10 @@ def settle(
     for row in sorted(merged, key=lambda x: is_displayed(x.values)):
         settled.count(row.table)
         for key, values in _aimed_at(settled, row):
-            told = _take(settled, row, key, values)
+            stated = _take(settled, row, key, values)
             own = own_key(key, qmgr)
             if not (merging or is_newer(settled.rows.get(own, {}), row.stamp)):
-                supersede(settled.rows, key, told, own)
+                supersede(settled.rows, key, stated, own)
     say_memberships(settled.rows, states)
     if merging:
         settled.told |= seen_of_new_repository(settled.rows, earlier, qmgr)
@@ -147,31 +147,31 @@ def settle(
         for state in states
     )
     settled.changes = rows_changed(earlier, settled.rows)
-    there = {(_KINDS[key[0]], _named(key)) for key in settled.rows if key[0] in _KINDS}
-    settled.rejects = [_with_consequence(x, there) for x in settled.rejects]
+    existing = {(_KINDS[key[0]], _object_name(key)) for key in settled.rows if key[0] in _KINDS}
+    settled.rejects = [_with_consequence(x, existing) for x in settled.rejects]
     return settled
 
 
-def _with_consequence(reject: Reject, there: AbstractSet[tuple[str, str]]) -> Reject:
+def _with_consequence(reject: Reject, existing: AbstractSet[tuple[str, str]]) -> Reject:
     """A rejected DEFINE with what that means for its object."""
-    about = _defined(reject)
+    about = _refused_object(reject)
     if about is None or about[0] not in _KINDS.values() or reject.reason.endswith(IN_PART):
         return reject
-    means = "stays as it was" if about in there else "is not there"
+    means = "stays as it was" if about in existing else "is not there"
     return replace(reject, reason=f"{reject.reason}; {about[0]} {about[1]} {means}")
 
 
-def _defined(reject: Reject) -> tuple[str, str] | None:
+def _refused_object(reject: Reject) -> tuple[str, str] | None:
     """Kind and name of the object, where it is a definition that was refused."""
     return defined_name(reject.text) or defined_name(f"DEFINE {reject.text}")
 
 
-def _named(key: Key) -> str:
+def _object_name(key: Key) -> str:
     """The object's name in a key of a row."""
     return str(key[1 + KEYS[key[0]].index(_NAMES[_KINDS[key[0]]])])
 
 
-def _told(
+def _rows_of_texts(
     base: TextState, states: Sequence[TextState]
 ) -> tuple[list[Row], dict[Key, Row], list[Reject]]:
     """Rows of the texts, earlier definitions after the texts' commands, and what was refused."""
@@ -203,7 +203,7 @@ def _places(states: Sequence[TextState]) -> dict[tuple[str, str], str]:
 
 
 def _change(
-    settled: Settled,
+    settled: SettledRows,
     before: Mapping[Key, Row],
     after: Mapping[Key, Row],
     places: Mapping[tuple[str, str], str],
@@ -224,7 +224,7 @@ def _change(
 
 
 def _change_displayed(
-    settled: Settled, base: TextState, states: Sequence[TextState], rejects: Sequence[Reject]
+    settled: SettledRows, base: TextState, states: Sequence[TextState], rejects: Sequence[Reject]
 ) -> list[Reject]:
     """Carry the texts' commands out on what was displayed of the queue manager's own as well.
 
@@ -240,7 +240,7 @@ def _change_displayed(
     """
     if not base.objects:
         return [*rejects]
-    _, after, refused = _told(base, states)
+    _, after, refused = _rows_of_texts(base, states)
     before = _before(base)
     for key in before.keys() - after.keys():
         settled.rows.pop(own_key(key, base.qmgr), None)
@@ -255,7 +255,7 @@ def _change_displayed(
             settled.rows[own] = {**known, c.SOURCE: source, c.ALTERED: None}
             settled.count(row.table)
     still = {(x.file, x.line) for x in refused}
-    return [x for x in rejects if (x.file, x.line) in still or _defined(x)]
+    return [x for x in rejects if (x.file, x.line) in still or _refused_object(x)]
 
 
 def _new_of(before: Row | None, after: Row) -> Values:
@@ -272,7 +272,7 @@ def _place(row: Row, key: Key, places: Mapping[tuple[str, str], str]) -> str | N
 
 
 def _with_remote(
-    fresh: Sequence[Row], settled: Settled, owners: Mapping[str, Iterable[str]]
+    fresh: Sequence[Row], settled: SettledRows, owners: Mapping[str, Iterable[str]]
 ) -> list[Row]:
     """The rows, a CLUSSDR's status with the queue manager that only other rows name."""
     blank = {
@@ -293,36 +293,36 @@ def _with_remote(
     return list(with_remote([*fresh, *helpers]))[: len(fresh)]
 
 
-def _aimed_at(settled: Settled, row: Row) -> list[tuple[Key, Values]]:
+def _aimed_at(settled: SettledRows, row: Row) -> list[tuple[Key, Values]]:
     """The keys that a row is about, and its values with that key."""
     key = key_of(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
-        found = [x for x in settled.rows if x[:-1] == key[:-1]]
-        if found:
-            return [(x, {**row.values, c.CLUSTER: x[-1]}) for x in found]
+        keys = [x for x in settled.rows if x[:-1] == key[:-1]]
+        if keys:
+            return [(x, {**row.values, c.CLUSTER: x[-1]}) for x in keys]
     if row.values.get(c.CHLTYPE) == "CLUSSDR" and row.values[c.REMOTE_QMGR]:
         # The end that was not known before.
         settled.rows.pop((*key[:-1], ""), None)
     return [(key, row.values)]
 
 
-def _take(settled: Settled, row: Row, key: Key, values: Values) -> Values:
+def _take(settled: SettledRows, row: Row, key: Key, values: Values) -> Values:
     """Take a row in: whole, or what it tells of one that is there; give what it told."""
     old = settled.rows.get(key)
     if old is not None and is_newer(old, row.stamp):
         return {}
     settled.told.add(key)
-    known = _known(row, values)
-    told = values if known is None else {x: values[x] for x in values if x in known}
+    known = _stated_columns(row, values)
+    stated = values if known is None else {x: values[x] for x in values if x in known}
     place = _read_from(row, values)
     if old is None:
         settled.rows[key] = {**values, c.SOURCE: place, c.ALTERED: row.stamp or None}
-        return told
-    kept = {} if known is None else old
-    altered = row.stamp or kept.get(c.ALTERED)
-    source = _source(old, told) or place
-    settled.rows[key] = {**kept, **told, c.SOURCE: source, c.ALTERED: altered}
-    return told
+        return stated
+    retained = {} if known is None else old
+    altered = row.stamp or retained.get(c.ALTERED)
+    source = _source(old, stated) or place
+    settled.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
+    return stated
 
 
 def _read_from(row: Row, values: Values) -> str:
@@ -331,15 +331,15 @@ def _read_from(row: Row, values: Values) -> str:
     return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
 
 
-def _source(old: Values, told: Values) -> str | None:
+def _source(old: Values, stated: Values) -> str | None:
     """Where a row was read from of which nothing new is told; else None."""
-    same = all(old.get(column) == value for column, value in told.items())
+    same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
-    is_open = c.CLUSTER in told and (source or "").endswith(NOT_PLACED)
+    is_open = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
     return source if same and not is_shown(source) and not is_open else None
 
 
-def _known(row: Row, values: Values) -> frozenset[str] | None:
+def _stated_columns(row: Row, values: Values) -> frozenset[str] | None:
     """The columns that a row tells; None = all.
 
     ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone. What a dump leaves out
@@ -347,8 +347,8 @@ def _known(row: Row, values: Values) -> frozenset[str] | None:
     """
     if row.table != "queue_managers":
         return row.known()
-    told = frozenset(column for column, value in values.items() if value is not None)
-    return told | (values.keys() - _IDENTITY) if row.known() is None else told
+    stated = frozenset(column for column, value in values.items() if value is not None)
+    return stated | (values.keys() - _IDENTITY) if row.known() is None else stated
 
 
 def _name(row: Row) -> str:

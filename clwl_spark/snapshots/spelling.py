@@ -13,7 +13,7 @@ _AS_IT_IS: Final = re.compile(r"[A-Z0-9._/%]+")
 
 
 @dataclass(frozen=True, slots=True)
-class LeftOut:
+class Omission:
     """What no text of MQ's can say of a snapshot.
 
     Attributes:
@@ -31,9 +31,9 @@ class LeftOut:
         return f"{self.row}{column}: {self.why}"
 
 
-def left_out_of(table: str, row: Mapping[str, Any], column: str, why: str) -> LeftOut:
+def left_out_of(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
     """Note a row, or an attribute of it, that a text leaves out."""
-    return LeftOut(key_of(table, row), column, why)
+    return Omission(key_of(table, row), column, why)
 
 
 def named(name: str) -> str:

@@ -17,7 +17,7 @@ from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.records import BESIDE
 from clwl_spark.snapshots.diff import default_of
 from clwl_spark.snapshots.displayed import displayed
-from clwl_spark.snapshots.spelling import LeftOut, key_of, left_out_of, spelled, stamp_pairs
+from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of, spelled, stamp_pairs
 from clwl_spark.tables import columns as c
 
 Row = Mapping[str, Any]
@@ -31,7 +31,7 @@ _BETWEEN: Final = " +\n       "
 
 
 @dataclass(slots=True)
-class _Part:
+class _Draft:
     """One text while it is made: an object can be defined once in it."""
 
     commands: list[str] = field(default_factory=list)
@@ -39,13 +39,13 @@ class _Part:
 
 
 @dataclass(slots=True)
-class _Texts:
+class _QmgrTexts:
     """The texts of one queue manager while they are made."""
 
     qmgr: str
-    parts: list[_Part] = field(default_factory=lambda: [_Part()])
+    parts: list[_Draft] = field(default_factory=lambda: [_Draft()])
     namelists: dict[tuple[str, ...], str] = field(default_factory=dict)
-    left_out: list[LeftOut] = field(default_factory=list)
+    left_out: list[Omission] = field(default_factory=list)
 
     def namelist(self, names: Sequence[str]) -> str:
         """The name list of these names, defined where it is new."""
@@ -63,14 +63,14 @@ class _Texts:
             if (kind, name) not in part.defined:
                 break
         else:
-            part = _Part()
+            part = _Draft()
             self.parts.append(part)
         part.defined.add((kind, name))
         note = "" if part is self.parts[0] else f"* {BESIDE}(an earlier definition of it)\n"
         part.commands.append(note + command)
 
 
-def texts_of(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[list[str], list[LeftOut]]:
+def texts_of(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[list[str], list[Omission]]:
     """The texts of one queue manager, and what they cannot say.
 
     One text is enough where every object has one definition; rows of one object that differ in
@@ -86,24 +86,26 @@ def texts_of(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[list[str], l
     if not _NAME.fullmatch(qmgr):
         why = f"'{qmgr}' is no name that a text can give"
         return [], [
-            left_out_of(table, row, "", why) for table, found in rows.items() for row in found
+            left_out_of(table, row, "", why)
+            for table, table_rows in rows.items()
+            for row in table_rows
         ]
-    texts = _Texts(qmgr)
-    own = {table: _ordered(table, found) for table, found in rows.items()}
+    texts = _QmgrTexts(qmgr)
+    own = {table: _ordered(table, table_rows) for table, table_rows in rows.items()}
     _queue_manager(texts, own)
     _channels(texts, own.get("cluster_channels", []))
     for row in own.get("cluster_senders", []):
         texts.define("channel", row[c.CHANNEL], _channel("CLUSSDR", row, row[c.CLUSTER], ""))
     for row in own.get("message_channels", []):
         texts.define("channel", row[c.CHANNEL], _message_channel(row))
-    _several(texts, "queues", own)
-    _several(texts, "topics", own)
+    _queues_or_topics(texts, "queues", own)
+    _queues_or_topics(texts, "topics", own)
     texts.parts[0].commands += [_authority(row) for row in own.get("authorities", [])]
     shown, left_out = displayed(qmgr, rows)
     head = f"{_LINE}\n* Queue manager name: {qmgr}\n{_LINE}\n"
-    made = ["".join(f"{x}\n" for x in part.commands) for part in texts.parts]
-    made[0] += shown
-    return [f"{head}{text}" for text in made if text], [*texts.left_out, *left_out]
+    bodies = ["".join(f"{x}\n" for x in part.commands) for part in texts.parts]
+    bodies[0] += shown
+    return [f"{head}{text}" for text in bodies if text], [*texts.left_out, *left_out]
 
 
 def _ordered(table: str, rows: Iterable[Row]) -> list[Row]:
@@ -122,33 +124,33 @@ def _command(start: str, row: Row, mapping: Mapping[str, str], more: Sequence[st
         for column, keyword in mapping.items()
         if row.get(column) is not None and column != c.QMID
     ]
-    told = [*pairs, *more]
+    attributes = [*pairs, *more]
     if not notes:
-        return _BETWEEN.join([start, *told])
+        return _BETWEEN.join([start, *attributes])
     # A comment has to be within the command, so something has to follow it.
-    return " +".join([start, *notes, "\n       " + (_BETWEEN.join(told) or ";")])
+    return " +".join([start, *notes, "\n       " + (_BETWEEN.join(attributes) or ";")])
 
 
-def _queue_manager(texts: _Texts, own: Mapping[str, Sequence[Row]]) -> None:
+def _queue_manager(texts: _QmgrTexts, own: Mapping[str, Sequence[Row]]) -> None:
     """ALTER QMGR with the clusters that it is a full repository of, SUSPEND and RESUME."""
     channels = own.get("cluster_channels", [])
     clusters = sorted({row[c.CLUSTER] for row in channels if row.get(c.QMTYPE) == "REPOS"})
-    found = own.get("queue_managers", [])
+    qmgr_rows = own.get("queue_managers", [])
     more = []
     if len(clusters) > 1:
         more = [f"REPOSNL({spelled(texts.namelist(clusters))})"]
     elif clusters:
         more = [f"REPOS({spelled(clusters[0])})"]
-    if clusters and not found:
+    if clusters and not qmgr_rows:
         row = {c.OBSERVER: _EVERYONE, c.QMGR: texts.qmgr}
         why = f"added by the text, since it has to say REPOS({clusters[0]})"
         texts.left_out.append(left_out_of("queue_managers", row, "", why))
-    if found or clusters:
-        row_of = found[0] if found else {}
+    if qmgr_rows or clusters:
+        row_of = qmgr_rows[0] if qmgr_rows else {}
         texts.parts[0].commands.append(_command("ALTER QMGR", row_of, values.QUEUE_MANAGER, more))
 
 
-def _channels(texts: _Texts, rows: Sequence[Row]) -> None:
+def _channels(texts: _QmgrTexts, rows: Sequence[Row]) -> None:
     """CLUSRCVRs; what is said of the queue manager in a cluster is the same for all of them."""
     _memberships(texts, rows)
     unlike = _PLACES | {c.CLUSTER, c.SUSPENDED, c.QMTYPE}
@@ -164,7 +166,7 @@ def _channels(texts: _Texts, rows: Sequence[Row]) -> None:
         texts.define("channel", row[c.CHANNEL], command)
 
 
-def _memberships(texts: _Texts, rows: Sequence[Row]) -> None:
+def _memberships(texts: _QmgrTexts, rows: Sequence[Row]) -> None:
     """SUSPEND and RESUME; what channels of one cluster tell differently is left out."""
     repositories = {row[c.CLUSTER] for row in rows if row.get(c.QMTYPE) == "REPOS"}
     suspended: dict[str, bool | None] = {}
@@ -175,9 +177,9 @@ def _memberships(texts: _Texts, rows: Sequence[Row]) -> None:
             c.SUSPENDED: (bool(row.get(c.SUSPENDED)), bool(first)),
             c.QMTYPE: (row.get(c.QMTYPE) or "NORMAL", kind),
         }
-        for column, (value, told) in columns.items():
-            if value != told:
-                why = f"all channels of a cluster have the same: {told}"
+        for column, (value, common) in columns.items():
+            if value != common:
+                why = f"all channels of a cluster have the same: {common}"
                 texts.left_out.append(left_out_of("cluster_channels", row, column, why))
     for cluster, value in suspended.items():
         if value is not None:
@@ -204,7 +206,7 @@ _SEVERAL: Final = {
 }
 
 
-def _several(texts: _Texts, table: str, own: Mapping[str, Sequence[Row]]) -> None:
+def _queues_or_topics(texts: _QmgrTexts, table: str, own: Mapping[str, Sequence[Row]]) -> None:
     """Queues or topics, each shared in any number of clusters."""
     kind, name, mapping, unlike = _SEVERAL[table]
     for alike in _alike(own.get(table, []), name, unlike):
@@ -214,8 +216,8 @@ def _several(texts: _Texts, table: str, own: Mapping[str, Sequence[Row]]) -> Non
         subtype = _subtype(row)
         more = [_shared(clusters[0], namelist)] if clusters != [""] else []
         start = f"DEFINE {subtype or 'TOPIC'}({spelled(row[name])})"
-        told = _columns_of(texts, table, alike, DEFINED[kind, subtype])
-        fit = {column: word for column, word in mapping.items() if column in told}
+        columns = _columns_of(texts, table, alike, DEFINED[kind, subtype])
+        fit = {column: word for column, word in mapping.items() if column in columns}
         texts.define(table, row[name], _command(start, row, fit, [*more, "REPLACE"]))
 
 
@@ -236,20 +238,20 @@ def _subtype(row: Row) -> str:
 
 
 def _columns_of(
-    texts: _Texts, table: str, alike: Sequence[Row], keywords: frozenset[str]
+    texts: _QmgrTexts, table: str, alike: Sequence[Row], keywords: frozenset[str]
 ) -> set[str]:
     """The columns that a definition of this kind has; other values than MQ's default are noted."""
     mapping = values.QUEUE if table == "queues" else values.TOPIC
-    told = set()
+    columns = set()
     for column, keyword in mapping.items():
         value = alike[0].get(column)
         if keyword in keywords:
-            told.add(column)
+            columns.add(column)
         elif value is not None and value != default_of(table, column):
             kind = alike[0].get(c.QTYPE) or "QLOCAL"
             why = f"a {kind} has no {keyword}"
             texts.left_out += [left_out_of(table, x, column, why) for x in alike]
-    return told
+    return columns
 
 
 def _shared(cluster: str, namelist: str) -> str:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.stored_changes import Step
+from clwl_spark.delta.stored_changes import StoredChange
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import Pin, SnapshotHead, snapshot_catalog
@@ -60,7 +60,7 @@ class Moment:
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class SnapshotLine:
     """A whole snapshot, and those that follow it as changes.
 
     Attributes:
@@ -77,7 +77,7 @@ class Line:
     successor: Pin | None
 
 
-def line_of(lake: Lake, base: str) -> Line:
+def line_of(lake: Lake, base: str) -> SnapshotLine:
     """The line that begins with a snapshot.
 
     Raises:
@@ -98,10 +98,10 @@ def line_of(lake: Lake, base: str) -> Line:
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
     since = root.valid_from or 0
     later = (x for x in catalog.pins if x.valid_from > since and x.snapshot_id not in steps)
-    return Line(root, name, rows[0][c.VALID_FROM], next(later, None))
+    return SnapshotLine(root, name, rows[0][c.VALID_FROM], next(later, None))
 
 
-def _place(step: Step) -> int:
+def _place(step: StoredChange) -> int:
     return step.place
 
 
@@ -111,16 +111,16 @@ def refuse_taken(lake: Lake, moments: Iterable[Moment]) -> None:
     Raises:
         LakeStateError: one has.
     """
-    there = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
+    existing = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
     for x in moments:
-        if x.snapshot_id in there:
+        if x.snapshot_id in existing:
             raise LakeStateError(
                 f"snapshot '{x.snapshot_id}' of {lake.root} has the name that one of the timeline "
                 "would get; nothing was written: drop it first, with `clwl snapshots --drop`"
             )
 
 
-def write_moments(lake: Lake, line: Line, moments: Sequence[Moment]) -> None:
+def write_moments(lake: Lake, line: SnapshotLine, moments: Sequence[Moment]) -> None:
     """Write the snapshots that follow a line, in order; those of a killed run are written anew."""
     if not moments:
         return
@@ -138,8 +138,8 @@ def write_moments(lake: Lake, line: Line, moments: Sequence[Moment]) -> None:
 
 def _change_rows(moment: Moment) -> Iterable[tuple[Any, ...]]:
     for x in moment.changes:
-        there = {name: value for name, value in x.row.items() if value is not None}
-        values = None if x.change == REMOVED else json.dumps(there, ensure_ascii=False)
+        non_null = {name: value for name, value in x.row.items() if value is not None}
+        values = None if x.change == REMOVED else json.dumps(non_null, ensure_ascii=False)
         yield moment.snapshot_id, x.table, x.key, x.change, values, x.source
 
 
@@ -175,10 +175,10 @@ def refuse_steps(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     Raises:
         LakeStateError: it is one of these.
     """
-    asked = sorted(snapshot_ids)
-    steps = lake.steps() if asked else {}
+    names = sorted(snapshot_ids)
+    steps = lake.steps() if names else {}
     roots = {x.root for x in steps.values()}
-    for name in asked:
+    for name in names:
         if name in steps or name in roots:
             raise LakeStateError(
                 f"snapshot '{name}' of {lake.root} is of a timeline and would change, and those "

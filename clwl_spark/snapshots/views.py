@@ -136,11 +136,11 @@ def topology_of(tables: Mapping[str, DataFrame]) -> Topology:
 
 def _at_hand(lake: Lake, name: str, rows: pa.Table) -> DataFrame:
     """Rows of a topology table, with MQ's defaults in place of nulls."""
-    of, defaults = TABLES[name].schema, DEFAULTS[name]
-    kept = {x.name: rows[x.name] for x in of if x.name not in _UNUSED}
+    schema, defaults = TABLES[name].schema, DEFAULTS[name]
+    columns = {x.name: rows[x.name] for x in schema if x.name not in _UNUSED}
     for x, default in defaults.items():
-        kept[x] = pc.fill_null(kept[x], pa.scalar(default, kept[x].type))
-    return frame_at_hand(lake.spark, pa.table(kept), StructType([of[x] for x in kept]))
+        columns[x] = pc.fill_null(columns[x], pa.scalar(default, columns[x].type))
+    return frame_at_hand(lake.spark, pa.table(columns), StructType([schema[x] for x in columns]))
 
 
 def viewers(senders: DataFrame, topology: Topology) -> DataFrame:
@@ -192,8 +192,8 @@ def observers_of(qmgr: str, snapshot_id: str, topology: Topology) -> dict[str, s
         ).select(F.lit(name).alias(c.TABLE))
         for name, table in tables.items()
     )
-    found = {row[0] for row in reduce(DataFrame.union, own).distinct().collect()}
-    return {name: qmgr if name in found else EVERYBODY for name in tables}
+    with_own_view = {row[0] for row in reduce(DataFrame.union, own).distinct().collect()}
+    return {name: qmgr if name in with_own_view else EVERYBODY for name in tables}
 
 
 def in_clusters(cluster: str) -> Column:
@@ -209,12 +209,12 @@ def own_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFr
     columns = [x for x in table.columns if x not in VIEW_KEY and x not in key]
     here = _of_owners(table, tuple(key))
     rows = table if here is None else here
-    found = senders.select(*VIEW_KEY).join(rows.withColumn(VIEWER, F.col(c.QMGR)), list(VIEW_KEY))
+    joined = senders.select(*VIEW_KEY).join(rows.withColumn(VIEWER, F.col(c.QMGR)), list(VIEW_KEY))
     if here is not None:
-        return found.select(*VIEW_KEY, *key, *columns)
-    found = found.where(F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(VIEWER)))
+        return joined.select(*VIEW_KEY, *key, *columns)
+    joined = joined.where(F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(VIEWER)))
     best = F.max_by(F.struct(*columns), F.col(c.OBSERVER) != EVERYBODY)
-    return found.groupBy(*VIEW_KEY, *key).agg(best.alias("row")).select(*VIEW_KEY, *key, "row.*")
+    return joined.groupBy(*VIEW_KEY, *key).agg(best.alias("row")).select(*VIEW_KEY, *key, "row.*")
 
 
 def own_qmgrs(queue_managers: DataFrame) -> DataFrame:
@@ -222,8 +222,8 @@ def own_qmgrs(queue_managers: DataFrame) -> DataFrame:
 
     Grain: one row per (snapshot_id, qmgr), with the table's columns.
     """
-    of = queue_managers.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    return own_rows(of, queue_managers, ()).drop(VIEWER)
+    senders = queue_managers.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
+    return own_rows(senders, queue_managers, ()).drop(VIEWER)
 
 
 def _of_owners(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
@@ -235,13 +235,13 @@ def _of_owners(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
     rows = rows_at_hand(table)
     if rows is None:
         return None
-    made: dict[tuple[str, ...], DataFrame | None] = vars(table).setdefault(_OWNERS, {})
-    if key not in made:
-        found = _owners_rows(rows, [c.SNAPSHOT_ID, c.QMGR, *key])
-        made[key] = (
-            None if found is None else frame_at_hand(table.sparkSession, found, table.schema)
+    cache: dict[tuple[str, ...], DataFrame | None] = vars(table).setdefault(_OWNERS, {})
+    if key not in cache:
+        owned = _owners_rows(rows, [c.SNAPSHOT_ID, c.QMGR, *key])
+        cache[key] = (
+            None if owned is None else frame_at_hand(table.sparkSession, owned, table.schema)
         )
-    return made[key]
+    return cache[key]
 
 
 def _owners_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
@@ -255,10 +255,10 @@ def _owners_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
         )
         left = numbered.join(own.select(keys), [*keys], join_type="left anti")[_ROW]
         everybodys = everybodys.take(left.sort())
-    found = pa.concat_tables([everybodys, own])
-    is_whole = not any(found[x].null_count for x in keys)
-    differ = found.group_by([*keys]).aggregate([]).num_rows == found.num_rows
-    return found if is_whole and differ else None
+    owned = pa.concat_tables([everybodys, own])
+    is_whole = not any(owned[x].null_count for x in keys)
+    differ = owned.group_by([*keys]).aggregate([]).num_rows == owned.num_rows
+    return owned if is_whole and differ else None
 
 
 def has_own_views(table: DataFrame) -> bool:
@@ -299,8 +299,8 @@ def others_rows(
     Grain: one row per (row of `looking`, row of the table). Source: SEMANTICS S2.
     """
     seen = table.withColumnRenamed(c.OBSERVER, seen_by)
-    found = looking.join(seen, [c.SNAPSHOT_ID, seen_by, *also])
-    return found.where(F.col(VIEWER) != F.col(c.QMGR))
+    joined = looking.join(seen, [c.SNAPSHOT_ID, seen_by, *also])
+    return joined.where(F.col(VIEWER) != F.col(c.QMGR))
 
 
 def _with_sight(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:

@@ -188,9 +188,9 @@ def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None
     if not snapshot_ids:
         return frozenset()
     of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
-    there = lake.read(SNAPSHOTS.name).where(of_these)
-    ids = frozenset(row[0] for row in there.select(c.SNAPSHOT_ID).collect())
-    quarantined = there.withColumns(
+    existing = lake.read(SNAPSHOTS.name).where(of_these)
+    ids = frozenset(row[0] for row in existing.select(c.SNAPSHOT_ID).collect())
+    quarantined = existing.withColumns(
         {
             c.STATUS: F.lit(SnapshotStatus.QUARANTINED.value),
             c.BEING_WRITTEN: F.lit(True),

@@ -38,10 +38,10 @@ def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
             signal.raise_signal(number)
         except BaseException:
             # By another thread: this one's connection to Java is in the midst of a call.
-            held.enter_context(
+            stack.enter_context(
                 repeating(context.cancelAllJobs, _CANCEL_SECONDS, (Py4JError, OSError))
             )
             raise
 
-    with ExitStack() as held, on_stop(stop, once=True):
+    with ExitStack() as stack, on_stop(stop, once=True):
         yield

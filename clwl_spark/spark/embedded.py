@@ -57,11 +57,11 @@ _PLAIN: Final = re.compile(r"[\w./+=-]*", re.ASCII)
 def why_not_here() -> str:
     """Why this Python has no embedded engine; '' = it has one."""
     try:
-        found = metadata.version("pysail")
+        installed = metadata.version("pysail")
     except metadata.PackageNotFoundError:
         return f"pysail is not installed: pip install pysail=={SAIL} (extra embedded)"
-    if found != SAIL:
-        return f"pysail is {found}, this version works with {SAIL}: pip install pysail=={SAIL}"
+    if installed != SAIL:
+        return f"pysail is {installed}, this version works with {SAIL}: pip install pysail=={SAIL}"
     if fault := pyspark_fault():
         return fault
     absent = [x for x in _CLIENT if not _is_there(x)]
@@ -179,17 +179,17 @@ def without_panic_texts() -> Iterator[None]:
     if sys.stderr is not sys.__stderr__ or sys.stderr is None or sys.stderr.fileno() != _STDERR:
         yield
         return
-    before, kept = sys.stderr, os.dup(_STDERR)
+    before, saved_fd = sys.stderr, os.dup(_STDERR)
     before.flush()
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, _STDERR)
     os.close(nowhere)
-    sys.stderr = os.fdopen(kept, "w", buffering=1, encoding="utf-8", errors="backslashreplace")
+    sys.stderr = os.fdopen(saved_fd, "w", buffering=1, encoding="utf-8", errors="backslashreplace")
     try:
         yield
     finally:
         sys.stderr.flush()
-        os.dup2(kept, _STDERR)
+        os.dup2(saved_fd, _STDERR)
         sys.stderr.close()
         sys.stderr = before
 

@@ -99,8 +99,8 @@ def keeps_files_here(spark: SparkSession) -> bool:
 def files_at(spark: SparkSession, place: str, column: Literal["path", "content"]) -> list[str]:
     """Paths, or texts, of a small file or a folder's, as a session sees them; there may be none."""
     try:
-        found = spark.read.format("binaryFile").load(without_patterns(place))
-        return [x[0] for x in found.selectExpr(f"CAST({column} AS STRING)").collect()]
+        frame = spark.read.format("binaryFile").load(without_patterns(place))
+        return [x[0] for x in frame.selectExpr(f"CAST({column} AS STRING)").collect()]
     except AnalysisException as error:
         if error.getCondition() != "PATH_NOT_FOUND":
             raise
@@ -127,8 +127,8 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
         # A volume is a folder of the driver's, too; which name a folder has here was drawn.
         files.delete_folder(folder.removeprefix("file:"))
         return
-    if found := hadoop_path(spark, folder):
-        found.delete()
+    if path := hadoop_path(spark, folder):
+        path.delete()
     elif not _in_worker(spark, partial(_deleted, folder.removeprefix("file:"))):
         raise EngineError(
             f"a Spark Connect server's Python does not see {folder}, which has to be deleted: "

@@ -74,11 +74,13 @@ def frame_from_arrow(
     whole: pa.Table = table if table.num_rows else table.schema.empty_table()
     bare = whole.replace_schema_metadata(None)
     # Connect's client does not look for the types of a table without rows.
-    found = from_arrow_schema(bare.schema) if types is None else types
-    columns = StructType([StructField(x.name, x.dataType, x.nullable) for x in found])
+    schema = from_arrow_schema(bare.schema) if types is None else types
+    columns = StructType([StructField(x.name, x.dataType, x.nullable) for x in schema])
     if is_embedded(spark) and bare.nbytes > INLINE_BYTES:
         return _in_a_file(spark, bare)
-    frame = _held(spark, bare, columns) or spark.createDataFrame(_without_gaps(bare), columns)
+    frame = _local_relation(spark, bare, columns) or spark.createDataFrame(
+        _without_gaps(bare), columns
+    )
     known_to_have(frame, columns)
     return with_rows(frame, bare) if bare.nbytes <= INLINE_BYTES else frame
 
@@ -125,7 +127,7 @@ def known_to_have(frame: DataFrame, types: StructType) -> None:
         setattr(frame, _KNOWN_TYPES, types)
 
 
-def _held(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame | None:
+def _local_relation(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame | None:
     """A frame of the embedded engine's whose plan holds the rows; None where PySpark makes it.
 
     PySpark would ask the server for a dozen settings before, and write the rows down anew in each
@@ -153,13 +155,15 @@ def _held(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame 
 
 def _as_of_sail(field: pa.Field) -> pa.Field:
     """A column whose lists call their elements as Sail's do; to Sail, others are other types."""
-    of = field.type
-    if pa.types.is_list(of):
-        return field.with_type(pa.list_(_as_of_sail(of.value_field).with_name("item")))
-    if pa.types.is_map(of):
-        return field.with_type(pa.map_(_as_of_sail(of.key_field), _as_of_sail(of.item_field)))
-    if pa.types.is_struct(of):
-        return field.with_type(pa.struct(map(_as_of_sail, of)))
+    arrow_type = field.type
+    if pa.types.is_list(arrow_type):
+        return field.with_type(pa.list_(_as_of_sail(arrow_type.value_field).with_name("item")))
+    if pa.types.is_map(arrow_type):
+        return field.with_type(
+            pa.map_(_as_of_sail(arrow_type.key_field), _as_of_sail(arrow_type.item_field))
+        )
+    if pa.types.is_struct(arrow_type):
+        return field.with_type(pa.struct(map(_as_of_sail, arrow_type)))
     return field
 
 

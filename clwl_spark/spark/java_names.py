@@ -22,10 +22,10 @@ def _remember(owner: type, kind: type) -> None:
         return
 
     def remembering(self: Any, name: str) -> Any:  # noqa: ANN401  (as py4j's)
-        found = look_up(self, name)
-        if isinstance(found, kind):
-            vars(self)[name] = found
-        return found
+        member = look_up(self, name)
+        if isinstance(member, kind):
+            vars(self)[name] = member
+        return member
 
     remembering.remembers = True  # type: ignore[attr-defined]
     owner.__getattr__ = remembering  # type: ignore[attr-defined]

@@ -167,8 +167,8 @@ def _start_local(settings: Mapping[str, str], app_name: str) -> SparkSession:
     folder = TemporaryFolder("clwl-spark-")
     scratch = folder.path
     atexit.register(folder.close)
-    kept = archive_options(cache, java)
-    wanted = {"spark.app.name": app_name, **_local_settings(settings, jars, scratch, kept)}
+    archive_flags = archive_options(cache, java)
+    wanted = {"spark.app.name": app_name, **_local_settings(settings, jars, scratch, archive_flags)}
     with _environment(
         JAVA_HOME=str(java.path),
         SPARK_HOME=str(Path(pyspark.__file__).parent),
@@ -194,7 +194,7 @@ def _locale(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def _local_settings(
-    settings: Mapping[str, str], jars: tuple[Path, ...], scratch: Path, kept: str = ""
+    settings: Mapping[str, str], jars: tuple[Path, ...], scratch: Path, archive_flags: str = ""
 ) -> dict[str, str]:
     """Defaults, then what this machine gives, then the caller's settings.
 
@@ -203,7 +203,7 @@ def _local_settings(
         jars: Delta's. On this machine they go before Spark's own on the class path; elsewhere
             Spark sends them to the workers.
         scratch: folder for temporary files.
-        kept: `archive_options`; they hold where the workers are threads of the driver.
+        archive_flags: `archive_options`; they hold where the workers are threads of the driver.
     """
     master = settings.get("spark.master", LAPTOP_SETTINGS["spark.master"])
     log = scratch / "log4j2.properties"
@@ -223,7 +223,7 @@ def _local_settings(
     own = settings.get(_JAVA_OPTIONS, _COLLECTOR)
     if _is_local(master):
         merged.setdefault(_WORKERS_OF, _WORKERS)
-        options = " ".join(filter(None, [options, kept]))
+        options = " ".join(filter(None, [options, archive_flags]))
     merged[_JAVA_OPTIONS] = f"{options} {own}".strip()
     return merged
 
@@ -237,8 +237,8 @@ def _cores(master: str) -> int:
     """Threads that a master such as `local[2]` runs; this process's cores for `local[*]`."""
     if master == "local":
         return 1
-    asked = master.removeprefix("local[").rstrip("]").split(",")[0]
-    return int(asked) if asked.isdecimal() else machine_cores()
+    threads = master.removeprefix("local[").rstrip("]").split(",")[0]
+    return int(threads) if threads.isdecimal() else machine_cores()
 
 
 def _memory_gigabytes() -> int:

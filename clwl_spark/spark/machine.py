@@ -36,9 +36,9 @@ def machine_memory_mib(root: Path = _ROOT) -> int:
     Args:
         root: of the file system that has `proc` and `sys`.
     """
-    there = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    physical = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     limits = (*_limits(root, "", "memory.max"), *_limits(root, "memory", "memory.limit_in_bytes"))
-    return min([there, *(most for (most,) in limits)]) // _MEBIBYTE
+    return min([physical, *(most for (most,) in limits)]) // _MEBIBYTE
 
 
 def peak_mib() -> float:

@@ -40,7 +40,7 @@ ROWS_HERE: Final = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class _Kept:
+class _Resources:
     """What a block keeps.
 
     Attributes:
@@ -52,7 +52,7 @@ class _Kept:
     folders: dict[SparkSession, str] = field(default_factory=dict)
 
 
-_KEPT: Final[ContextVar[_Kept | None]] = ContextVar("kept", default=None)
+_KEPT: Final[ContextVar[_Resources | None]] = ContextVar("kept", default=None)
 
 _IS_KEPT: Final = "_clwl_kept"
 """Attribute of a frame whose rows are worked out."""
@@ -71,11 +71,11 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
         with _in_own_files(frame) as rows:
             yield rows
         return
-    kept = frame.persist(StorageLevel.MEMORY_AND_DISK)
+    cached = frame.persist(StorageLevel.MEMORY_AND_DISK)
     try:
-        yield kept
+        yield cached
     finally:
-        kept.unpersist()
+        cached.unpersist()
 
 
 def as_it_is(frame: DataFrame) -> DataFrame:
@@ -90,9 +90,9 @@ def checkpoint(frame: DataFrame) -> DataFrame:
     Sail's own `localCheckpoint` takes the rows to be spread as the plan had them before it was
     optimized, and then finds a group in two places: its rows are kept in Parquet files instead.
     """
-    kept = _worked_out(frame)
-    setattr(kept, _IS_KEPT, True)
-    return kept
+    stored = _worked_out(frame)
+    setattr(stored, _IS_KEPT, True)
+    return stored
 
 
 def _worked_out(frame: DataFrame) -> DataFrame:
@@ -100,27 +100,27 @@ def _worked_out(frame: DataFrame) -> DataFrame:
         return _in_files(frame)
     if limited_to(frame.sparkSession):
         return _in_limited_files(frame)
-    kept = frame.localCheckpoint()
+    stored = frame.localCheckpoint()
     block = _KEPT.get()
-    if block is not None and hasattr(kept, "_jdf"):
-        block.rdds.append(kept._jdf.queryExecution().logical().rdd().id())  # noqa: SLF001
-    return _with_own_columns(kept)
+    if block is not None and hasattr(stored, "_jdf"):
+        block.rdds.append(stored._jdf.queryExecution().logical().rdd().id())  # noqa: SLF001
+    return _with_own_columns(stored)
 
 
-def _with_own_columns(kept: DataFrame) -> DataFrame:
+def _with_own_columns(frame: DataFrame) -> DataFrame:
     """The rows, as columns that Spark knows from those of the frame that was worked out.
 
     Else it may refuse to join the rows with what else comes from that frame.
     """
-    return kept.select(*(F.col(f"`{x}`").alias(x) for x in kept.columns))
+    return frame.select(*(F.col(f"`{x}`").alias(x) for x in frame.columns))
 
 
 def _in_files(frame: DataFrame) -> DataFrame:
     """A frame whose rows are in files of the session; where there are none, in its plan."""
     folder = _new_folder(frame)
     frame.write.parquet(folder)
-    kept = frame.sparkSession.read.parquet(folder)
-    return kept if kept.columns else frame_from_rows(frame.sparkSession, [], frame.schema)
+    stored = frame.sparkSession.read.parquet(folder)
+    return stored if stored.columns else frame_from_rows(frame.sparkSession, [], frame.schema)
 
 
 def _in_limited_files(frame: DataFrame) -> DataFrame:
@@ -178,7 +178,7 @@ def releasing() -> Iterator[None]:
     By itself Spark does so some time after Java has forgotten the frames. With Spark Connect, the
     server forgets a frame when this process does.
     """
-    block = _Kept()
+    block = _Resources()
     outer = _KEPT.set(block)
     try:
         with scratch_released():
@@ -190,8 +190,8 @@ def releasing() -> Iterator[None]:
             forget_folder(spark, folder)
         context = SparkContext._active_spark_context  # noqa: SLF001
         if block.rdds and context is not None:
-            there = context._jsc.getPersistentRDDs()  # noqa: SLF001
-            for rdd in filter(None, map(there.get, block.rdds)):
+            rdds_by_id = context._jsc.getPersistentRDDs()  # noqa: SLF001
+            for rdd in filter(None, map(rdds_by_id.get, block.rdds)):
                 rdd.unpersist(False)
 
 
@@ -229,8 +229,8 @@ def mapped(
     """
     if keep is not inline:
         return frame.mapInArrow(function, from_arrow_schema(schema))
-    made = pa.Table.from_batches(function(typed_rows(frame)[0].to_batches()), schema)
-    return frame_at_hand(frame.sparkSession, made, from_arrow_schema(schema))
+    table = pa.Table.from_batches(function(typed_rows(frame)[0].to_batches()), schema)
+    return frame_at_hand(frame.sparkSession, table, from_arrow_schema(schema))
 
 
 def frame_at_hand(
@@ -266,8 +266,8 @@ def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) ->
     """
     rows = rows_at_hand(frame)
     if rows is not None:
-        asked = [(x, "count_distinct", pc.CountOptions("all")) for x in names]
-        counts = rows.group_by([*within], use_threads=False).aggregate(asked)
+        aggregates = [(x, "count_distinct", pc.CountOptions("all")) for x in names]
+        counts = rows.group_by([*within], use_threads=False).aggregate(aggregates)
         most = {x: pc.max(counts[f"{x}_count_distinct"]).as_py() or 0 for x in names}
         return frozenset(x for x in names if most[x] <= 1)
     if _IS_KEPT not in vars(frame):
@@ -275,8 +275,8 @@ def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) ->
     all_rows = F.count(F.lit(1))
     same = (((F.min(x) == F.max(x)) & (F.count(x) == all_rows)).alias(x) for x in names)
     groups = frame.groupBy(*within).agg(*same)
-    (found,) = groups.agg(*(F.min(x).alias(x) for x in names)).collect()
-    return frozenset(x for x in names if found[x])
+    (is_alike,) = groups.agg(*(F.min(x).alias(x) for x in names)).collect()
+    return frozenset(x for x in names if is_alike[x])
 
 
 def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
@@ -286,8 +286,8 @@ def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
     """
     if keep is not checkpoint:
         return frame
-    kept = keep(frame)
-    return F.broadcast(kept) if kept.count() <= BROADCAST_ROWS else kept
+    stored = keep(frame)
+    return F.broadcast(stored) if stored.count() <= BROADCAST_ROWS else stored
 
 
 def fitting(rows: int) -> Materialize:

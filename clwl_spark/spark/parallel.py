@@ -25,8 +25,8 @@ def run_parallel(
     """What `do` makes of each, in their order; four at a time."""
     target = inheritable_thread_target(spark)(do)
     with ThreadPoolExecutor(_AT_A_TIME) as pool:
-        made = [pool.submit(copy_context().run, target, x) for x in many]
-        return [x.result() for x in made]
+        futures = [pool.submit(copy_context().run, target, x) for x in many]
+        return [x.result() for x in futures]
 
 
 def run_whole(

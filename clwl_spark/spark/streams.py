@@ -97,16 +97,16 @@ def released_callback(function: BatchFunction, rows_in: str = "") -> Iterator[Ba
         function: of the stream.
         rows_in: where the session of its batches, which may be another, has to keep rows (`limit`).
     """
-    held = [function]
+    slot = [function]
 
     def call(frame: DataFrame, batch_id: int) -> None:
         limit(frame.sparkSession, rows_in)
-        held[0](frame, batch_id)
+        slot[0](frame, batch_id)
 
     try:
         yield call
     finally:
-        held.clear()
+        slot.clear()
 
 
 @contextmanager

@@ -56,11 +56,11 @@ def sweep() -> None:
 def _is_left(folder: Path) -> bool:
     """Whether a folder may be one that was left behind: this user's, and not made just now."""
     try:
-        found = folder.lstat()
+        status = folder.lstat()
     except OSError:
         return False
-    is_ours = stat.S_ISDIR(found.st_mode) and found.st_uid == os.getuid()
-    return is_ours and time.time() - found.st_mtime > _YOUNG_SECONDS
+    is_ours = stat.S_ISDIR(status.st_mode) and status.st_uid == os.getuid()
+    return is_ours and time.time() - status.st_mtime > _YOUNG_SECONDS
 
 
 def _take_away(folder: Path) -> None:

@@ -43,12 +43,12 @@ class Storage(BaseModel):
 
     def endpoint_of(self, kind: str) -> str:
         """The address of a kind of store (`store_kind`); '' = the provider's own."""
-        return (self.endpoint or _first(_ENDPOINTS[kind])).rstrip("/")
+        return (self.endpoint or _first_variable(_ENDPOINTS[kind])).rstrip("/")
 
     @property
     def s3_region(self) -> str:
         """The bucket's region; '' = neither settings nor environment name one."""
-        return self.region or _first(_REGIONS)
+        return self.region or _first_variable(_REGIONS)
 
 
 @dataclass(slots=True)
@@ -104,13 +104,13 @@ def options(place: str) -> dict[str, str]:
     kind = store_kind(place)
     if not kind:
         return {}
-    found = in_use()
+    storage = in_use()
     given = {
-        "timeout": f"{found.timeout_seconds}s",
-        "max_retries": str(found.retries),
-        "retry_timeout": f"{int(_all_tries(found).total_seconds())}s",
+        "timeout": f"{storage.timeout_seconds}s",
+        "max_retries": str(storage.retries),
+        "retry_timeout": f"{int(_all_tries(storage).total_seconds())}s",
     }
-    return given | _address(found, kind)
+    return given | _address(storage, kind)
 
 
 def sail_variables() -> dict[str, str]:
@@ -130,7 +130,7 @@ def _address(storage: Storage, kind: str) -> dict[str, str]:
     return {name: value for name, value in given.items() if value}
 
 
-def _first(names: tuple[str, ...]) -> str:
+def _first_variable(names: tuple[str, ...]) -> str:
     return next((os.environ[x] for x in names if os.environ.get(x)), "")
 
 
@@ -142,16 +142,16 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
     """
     from obstore.store import from_url  # noqa: PLC0415  (20 ms that lakes in folders do without)
 
-    kind, found = store_kind(root), in_use()
+    kind, storage = store_kind(root), in_use()
     given: dict[str, Any] = {
-        "config": {x: y for x, y in _address(found, kind).items() if x != _ALLOW_HTTP.get(kind)},
+        "config": {x: y for x, y in _address(storage, kind).items() if x != _ALLOW_HTTP.get(kind)},
         "client_options": {
-            "timeout": timedelta(seconds=found.timeout_seconds),
-            "allow_http": found.endpoint_of(kind).startswith("http:"),
+            "timeout": timedelta(seconds=storage.timeout_seconds),
+            "allow_http": storage.endpoint_of(kind).startswith("http:"),
         },
         "retry_config": {
-            "max_retries": found.retries,
-            "retry_timeout": _all_tries(found),
+            "max_retries": storage.retries,
+            "retry_timeout": _all_tries(storage),
             "backoff": {"init_backoff": _FIRST_WAIT, "max_backoff": _LONGEST_WAIT, "base": 2},
         },
     }
@@ -174,13 +174,13 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
 
     if store_kind(root) != "s3":
         return fs.PyFileSystem(DeltaStorageHandler(f"{root}/", options(root)))
-    found = in_use()
-    given = {"region": found.s3_region, "endpoint_override": found.endpoint_of("s3")}
+    storage = in_use()
+    given = {"region": storage.s3_region, "endpoint_override": storage.endpoint_of("s3")}
     buckets = fs.S3FileSystem(
         **{name: value for name, value in given.items() if value},
-        request_timeout=found.timeout_seconds,
-        connect_timeout=found.timeout_seconds,
-        retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=found.retries + 1),
+        request_timeout=storage.timeout_seconds,
+        connect_timeout=storage.timeout_seconds,
+        retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=storage.retries + 1),
     )
     return fs.SubTreeFileSystem(root.partition("://")[2], buckets)
 

@@ -43,10 +43,10 @@ def fingerprint(file: str) -> tuple[object, ...] | None:
     """
     if not is_store(file):
         try:
-            found = Path(file).stat()
+            status = Path(file).stat()
         except OSError:
             return None
-        return (found.st_ino, found.st_size, found.st_mtime_ns)
+        return (status.st_ino, status.st_size, status.st_mtime_ns)
     store, path = _at(file)
     try:
         with answers(file):
@@ -66,8 +66,8 @@ def first_missing(files: Sequence[str]) -> str | None:
     if not files or not is_store(files[0]):
         return next((x for x in files if not Path(x).is_file()), None)
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        there = pool.map(is_file, files)
-        return next((x for x, found in zip(files, there, strict=True) if not found), None)
+        presence = pool.map(is_file, files)
+        return next((x for x, exists in zip(files, presence, strict=True) if not exists), None)
 
 
 def size_of(file: str) -> int:
@@ -99,7 +99,7 @@ def read_text(file: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class FileEntry:
     """A file of a folder: its place, its bytes, and when it was last changed."""
 
     place: str
@@ -112,7 +112,7 @@ class Listed:
         return name_of(self.place)
 
 
-def files_in(folder: str) -> list[Listed]:
+def files_in(folder: str) -> list[FileEntry]:
     """The files in a folder, by name; none where there is no folder.
 
     Raises:
@@ -122,10 +122,10 @@ def files_in(folder: str) -> list[Listed]:
         return [*_files_here(Path(folder))]
     store, path = _at(folder)
     with answers(folder):
-        found = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
+        objects = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
     return [
-        Listed(joined(folder, name_of(x["path"])), x["size"], x["last_modified"])
-        for x in sorted(found, key=lambda x: x["path"])
+        FileEntry(joined(folder, name_of(x["path"])), x["size"], x["last_modified"])
+        for x in sorted(objects, key=lambda x: x["path"])
     ]
 
 
@@ -135,18 +135,18 @@ def folders_in(folder: str) -> list[str]:
         return sorted(str(x) for x in Path(folder).glob("*") if x.is_dir())
     store, path = _at(folder)
     with answers(folder):
-        found = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
-    return sorted(joined(folder, name_of(x)) for x in found)
+        prefixes = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
+    return sorted(joined(folder, name_of(x)) for x in prefixes)
 
 
-def _files_here(folder: Path) -> Iterator[Listed]:
+def _files_here(folder: Path) -> Iterator[FileEntry]:
     for file in sorted(folder.iterdir()) if folder.is_dir() else ():
         try:
-            found = file.stat()
+            status = file.stat()
         except FileNotFoundError:  # its writer has just given it another name
             continue
-        if S_ISREG(found.st_mode):
-            yield Listed(str(file), found.st_size, datetime.fromtimestamp(found.st_mtime, UTC))
+        if S_ISREG(status.st_mode):
+            yield FileEntry(str(file), status.st_size, datetime.fromtimestamp(status.st_mtime, UTC))
 
 
 def delete_file(file: str) -> None:
@@ -248,8 +248,8 @@ def delete_folder(folder: str) -> None:
         return
     store, path = _at(folder)
     with answers(folder):
-        for found in _obstore().list(store, f"{path}/"):
-            _obstore().delete(store, [x["path"] for x in found])
+        for page in _obstore().list(store, f"{path}/"):
+            _obstore().delete(store, [x["path"] for x in page])
 
 
 def parquet_source(file: str) -> Any:  # noqa: ANN401  (Arrow takes either)
@@ -290,7 +290,7 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
         raise
 
 
-def unfinished_in(folder: str) -> list[Listed]:
+def unfinished_in(folder: str) -> list[FileEntry]:
     """The files that `parquet_sink` writes in a folder, or wrote when its process was killed."""
     return (
         [] if is_store(folder) else [x for x in files_in(folder) if _UNFINISHED.fullmatch(x.name)]
@@ -326,9 +326,9 @@ def is_late(error: Exception) -> bool:
 def store_error(place: str, error: Exception) -> StorageError:
     """An object store did not answer, or refused, in one sentence without secrets."""
     root, _ = parts_of(place)
-    said = " ".join(without_secrets(_first_line(str(error))).split())
+    cause = " ".join(without_secrets(_first_line(str(error))).split())
     return StorageError(
-        f"object store {root} cannot be used ({said}): look at the settings [storage], and at the "
+        f"object store {root} cannot be used ({cause}): look at the settings [storage], and at the "
         "credentials in the environment"
     )
 
@@ -336,8 +336,8 @@ def store_error(place: str, error: Exception) -> StorageError:
 def _first_line(text: str) -> str:
     """What an error says, without the debug text; of the document that stores add, its code."""
     words, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
-    said = [x.strip() for x in words.splitlines() if x.strip()]
-    return " ".join([*said[:4], *_CODE.findall(document)[:1]])[:700]
+    lines = [x.strip() for x in words.splitlines() if x.strip()]
+    return " ".join([*lines[:4], *_CODE.findall(document)[:1]])[:700]
 
 
 def _refusals() -> tuple[type[Exception], ...]:

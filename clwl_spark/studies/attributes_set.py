@@ -24,11 +24,11 @@ from clwl_spark.mq.vocabulary import LARGEST_STEP, PlanKind, Reason
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, Topology, own_qmgrs
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Base
+from clwl_spark.studies.sweep.sweep import Baseline
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
-Decides = Callable[["_Met"], DataFrame]
+Decides = Callable[["_AttributeUse"], DataFrame]
 
 _NAMES: Final = {
     "queue_managers": (c.QMGR,),
@@ -39,7 +39,7 @@ _NAMES: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Met:
+class _AttributeUse:
     """Where an attribute is met.
 
     Attributes:
@@ -49,7 +49,7 @@ class _Met:
         having: the objects that have it set.
     """
 
-    base: Base
+    base: Baseline
     judged: DataFrame
     touched: DataFrame
     having: DataFrame
@@ -74,7 +74,7 @@ class _Attribute:
     messages: str = MESSAGES_OF
 
 
-def attributes_set(base: Base, judged: DataFrame, topology: Topology) -> list[Row]:
+def attributes_set(base: Baseline, judged: DataFrame, topology: Topology) -> list[Row]:
     """Attributes that are set on some object; those that decide least first.
 
     Args:
@@ -87,19 +87,19 @@ def attributes_set(base: Base, judged: DataFrame, topology: Topology) -> list[Ro
     """
     defined = {x: _defined(topology, x) for x in dict.fromkeys(x.table for x in _ATTRIBUTES)}
     counts = {x: _times_set(rows, x) for x, rows in defined.items()}
-    found = []
+    attributes = []
     for attribute in _ATTRIBUTES:
         set_on = counts[attribute.table][attribute.column]
         if set_on:
             having = defined[attribute.table].where(_is_set(attribute.table, attribute.column))
             touched = _of_objects(judged, having, attribute.table)
-            decided = attribute.decided(_Met(base, judged, touched, having))
+            decided = attribute.decided(_AttributeUse(base, judged, touched, having))
             counted = _counted(base, decided, attribute.messages)
-            found.append({"attribute": attribute.name, "set_on": set_on, **counted})
-    return sorted(found, key=lambda row: (row["messages_decided"], row["attribute"]))
+            attributes.append({"attribute": attribute.name, "set_on": set_on, **counted})
+    return sorted(attributes, key=lambda row: (row["messages_decided"], row["attribute"]))
 
 
-def _counted(base: Base, decided: DataFrame, those: str) -> Row:
+def _counted(base: Baseline, decided: DataFrame, those: str) -> Row:
     """How many requests these rows are of, and how many messages, of those that count."""
     plans = base.plans.join(decided.select(c.PLAN_ID).distinct(), c.PLAN_ID)
     deciding = plans.where(F.col(those) > 0)
@@ -149,37 +149,37 @@ def _of_objects(judged: DataFrame, having: DataFrame, table: str) -> DataFrame:
 def _by_rules(*rules: int) -> Decides:
     """Requests of which one of these rules took a candidate away."""
 
-    def decided(met: _Met) -> DataFrame:
-        acted = met.judged.where(F.col(c.ELIMINATED_BY).isin(*rules)).select(c.PLAN_ID)
-        return met.touched.join(acted, c.PLAN_ID, "left_semi")
+    def decided(usage: _AttributeUse) -> DataFrame:
+        acted = usage.judged.where(F.col(c.ELIMINATED_BY).isin(*rules)).select(c.PLAN_ID)
+        return usage.touched.join(acted, c.PLAN_ID, "left_semi")
 
     return decided
 
 
-def _by_disabled_puts(met: _Met) -> DataFrame:
+def _by_disabled_puts(usage: _AttributeUse) -> DataFrame:
     """Requests that lose a candidate by it, or that end at a definition of their queue manager."""
-    ended = met.base.plans.where(F.col(c.REASON) == Reason.PUT_INHIBITED.value)
-    return _by_rules(5)(met).select(c.PLAN_ID).union(ended.select(c.PLAN_ID))
+    ended = usage.base.plans.where(F.col(c.REASON) == Reason.PUT_INHIBITED.value)
+    return _by_rules(5)(usage).select(c.PLAN_ID).union(ended.select(c.PLAN_ID))
 
 
-def _by_locality(met: _Met) -> DataFrame:
-    return met.touched.where(c.IS_LOCAL)
+def _by_locality(usage: _AttributeUse) -> DataFrame:
+    return usage.touched.where(c.IS_LOCAL)
 
 
-def _by_locality_of_qmgr(met: _Met) -> DataFrame:
+def _by_locality_of_qmgr(usage: _AttributeUse) -> DataFrame:
     """Requests whose local instance is one among others, and has no CLWLUSEQ of its own."""
-    queues = _defined(met.base.topology, "queues").where(_is_set("queues", c.CLWLUSEQ))
-    of_queues = met.base.plans.where(F.col(c.KIND) == PlanKind.QUEUE.value).select(c.PLAN_ID)
-    local = met.judged.where(F.col(c.IS_LOCAL) & ~F.col(c.USES_LOCAL))
+    queues = _defined(usage.base.topology, "queues").where(_is_set("queues", c.CLWLUSEQ))
+    of_queues = usage.base.plans.where(F.col(c.KIND) == PlanKind.QUEUE.value).select(c.PLAN_ID)
+    local = usage.judged.where(F.col(c.IS_LOCAL) & ~F.col(c.USES_LOCAL))
     own = queues.select(F.col(c.QMGR).alias(c.DEST_QMGR), F.col(c.QUEUE).alias(c.DEST_OBJECT))
     return local.join(own, [c.DEST_QMGR, c.DEST_OBJECT], "left_anti").join(of_queues, c.PLAN_ID)
 
 
-def _by_recent_use(met: _Met) -> DataFrame:
-    return by_recent_use(met.base, met.having)
+def _by_recent_use(usage: _AttributeUse) -> DataFrame:
+    return by_recent_use(usage.base, usage.having)
 
 
-def by_recent_use(base: Base, qmgrs: DataFrame) -> DataFrame:
+def by_recent_use(base: Baseline, qmgrs: DataFrame) -> DataFrame:
     """Choices of a queue manager with more remote routes than its CLWLMRUC.
 
     Args:
@@ -194,24 +194,24 @@ def by_recent_use(base: Base, qmgrs: DataFrame) -> DataFrame:
     return counts.join(limits, c.QMGR).where(F.col("routes") > F.col(c.CLWLMRUC))
 
 
-def _by_weight(met: _Met) -> DataFrame:
+def _by_weight(usage: _AttributeUse) -> DataFrame:
     """Choices among routes of different steps."""
     step = F.floor(F.lit(LARGEST_STEP) / F.col(c.CLWLWGHT))
-    used = _routes(met.base).where(F.col(SHARE) > 0)
+    used = _routes(usage.base).where(F.col(SHARE) > 0)
     steps = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count_distinct(step).alias("steps"))
     return steps.where("steps > 1")
 
 
-def _by_binding(met: _Met) -> DataFrame:
+def _by_binding(usage: _AttributeUse) -> DataFrame:
     """Requests with several routes whose binding is not MQ's default, whichever object says so."""
-    used = _routes(met.base).where(F.col(SHARE) > 0)
+    used = _routes(usage.base).where(F.col(SHARE) > 0)
     routes = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count(F.lit(1)).alias("routes"))
     usual = DEFAULTS["queues"][c.DEFBIND]
-    unlike = met.base.plans.where(F.col(c.BIND_DEFAULT) != F.lit(usual)).select(c.PLAN_ID)
+    unlike = usage.base.plans.where(F.col(c.BIND_DEFAULT) != F.lit(usual)).select(c.PLAN_ID)
     return routes.where("routes > 1").join(unlike, c.PLAN_ID)
 
 
-def _routes(base: Base) -> DataFrame:
+def _routes(base: Baseline) -> DataFrame:
     """The routes that are left after the rules, with their shares."""
     return base.ends.where(F.col(c.CHANNEL).isNotNull())
 

@@ -26,7 +26,7 @@ from clwl_spark.studies.attributes_set import attributes_set, by_recent_use
 from clwl_spark.studies.release_balancing import balancing_moves
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Base, bases_of
+from clwl_spark.studies.sweep.sweep import Baseline, bases_of
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -96,14 +96,14 @@ def insights(
     )
 
 
-def _failing(base: Base) -> list[Row]:
+def _failing(base: Baseline) -> list[Row]:
     """Requests whose messages end with a reason, the most messages first."""
-    asked = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
-    rows = base.plans.where(F.col(c.REASON) != 0).select(*asked, c.REASON, MESSAGES_OF)
+    request = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
+    rows = base.plans.where(F.col(c.REASON) != 0).select(*request, c.REASON, MESSAGES_OF)
     return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED, c.OBJECT_TYPE, c.VIA))
 
 
-def _deciding(base: Base, judged: DataFrame, topology: Topology) -> list[Row]:
+def _deciding(base: Baseline, judged: DataFrame, topology: Topology) -> list[Row]:
     """By rule, the messages whose last eliminated destination it took; the most first.
 
     Rule 15 takes some from each choice that has more remote routes than the CLWLMRUC of its queue
@@ -131,7 +131,7 @@ def _deciding(base: Base, judged: DataFrame, topology: Topology) -> list[Row]:
     return _rows(rows.orderBy(F.desc(MESSAGES_OF), "rule"))
 
 
-def _illusions(base: Base, judged: DataFrame) -> list[Row]:
+def _illusions(base: Baseline, judged: DataFrame) -> list[Row]:
     """Queues with several hosts of which the messages of a put, or of an open, hang on one.
 
     They hang on it if ranks and disabled puts, which look at no status, leave no other. A host that
@@ -183,7 +183,7 @@ def _hosts_not_taken_by(*rules: int) -> Column:
     return F.count_distinct(F.when(~is_taken, F.col(c.DEST_QMGR)))
 
 
-def _releases(base: Base, other: Base) -> list[Row]:
+def _releases(base: Baseline, other: Baseline) -> list[Row]:
     """Requests whose messages the other algorithm sends elsewhere, with how many."""
     keys = [c.PLAN_ID, c.CHOICE, c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
     sides = [

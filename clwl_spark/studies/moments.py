@@ -21,10 +21,10 @@ def moment_of(option: str, given: Moment) -> datetime:
         UsageError: it is none; the sentence names the option.
     """
     try:
-        found = moment(given if isinstance(given, str) else given.isoformat())
+        parsed = moment(given if isinstance(given, str) else given.isoformat())
     except UsageError as error:
         raise UsageError(f"{option} {error}") from error
-    return found if FIRST <= micros(found) <= LAST else moment_at(micros(found))
+    return parsed if FIRST <= micros(parsed) <= LAST else moment_at(micros(parsed))
 
 
 def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:
@@ -64,5 +64,5 @@ def micros_before(option: str, given: Moment, last: int) -> int:
         return micros_of(option, given)
     zone = "" if given[-1] == "Z" or given[5:].strip("0123456789:") else "Z"
     days = [moment_at(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
-    found = (micros_of(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
-    return next(x for x in found if x <= last)
+    candidates = (micros_of(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
+    return next(x for x in candidates if x <= last)

@@ -28,7 +28,7 @@ def own_views(lake: Lake, snapshot_id: str) -> list[Row]:
     Grain: one row per observer and table where anything is wrong: (observer, table, differs,
     unknown, absent), the last three numbers of objects.
     """
-    found = []
+    mismatches = []
     clusters = _clusters(lake, snapshot_id)
     for name, kind, object_name, _ in OBJECT_TABLES:
         keys = (c.QMGR, object_name, c.CLUSTER)
@@ -47,8 +47,8 @@ def own_views(lake: Lake, snapshot_id: str) -> list[Row]:
         absent = _absent(seen.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
         counts = counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
         wrong = counts.where("differs + unknown + absent > 0").orderBy(c.OBSERVER)
-        found += [{**row.asDict(), "table": name} for row in wrong.collect()]
-    return found
+        mismatches += [{**row.asDict(), "table": name} for row in wrong.collect()]
+    return mismatches
 
 
 def _clusters(lake: Lake, snapshot_id: str) -> DataFrame:
@@ -75,7 +75,7 @@ def _absent(seen: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFra
     expected = defined_there.groupBy(c.OBSERVER).agg(
         F.sum(F.col("size") - F.col("own")).alias("expected")
     )
-    met = seen.join(defined, defined.columns, "left_semi").join(clusters, here, "left_semi")
-    known = met.groupBy(c.OBSERVER).agg(F.count(F.lit(1)).alias("known"))
-    found = expected.join(known, c.OBSERVER, "left").fillna({"known": 0})
-    return found.select(c.OBSERVER, (F.col("expected") - F.col("known")).alias("absent"))
+    visible = seen.join(defined, defined.columns, "left_semi").join(clusters, here, "left_semi")
+    known = visible.groupBy(c.OBSERVER).agg(F.count(F.lit(1)).alias("known"))
+    counts = expected.join(known, c.OBSERVER, "left").fillna({"known": 0})
+    return counts.select(c.OBSERVER, (F.col("expected") - F.col("known")).alias("absent"))

@@ -20,7 +20,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Edition
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.views import VIEWER, Topology, own_rows
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Base
+from clwl_spark.studies.sweep.sweep import Baseline
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -36,7 +36,7 @@ _LEAST_COUNTED: Final = 1e-3
 _ASKED: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
-def balancing_moves(base: Base, topology: Topology, edition: Edition) -> list[Row]:
+def balancing_moves(base: Baseline, topology: Topology, edition: Edition) -> list[Row]:
     """Requests whose messages the other release's balancing sends elsewhere, with how many.
 
     Args:
@@ -52,16 +52,16 @@ def balancing_moves(base: Base, topology: Topology, edition: Edition) -> list[Ro
         return []
     rows = _routes(base).collect()
     limits = _most_recently_used(base, topology)
-    found: list[Row] = []
+    moves: list[Row] = []
     for qmgr, own in groupby((row.asDict() for row in rows), key=lambda row: row[c.QMGR]):
         requests = [list(x) for _, x in groupby(own, key=lambda row: row[c.PLAN_ID])]
         requests = [x for x in requests if not all(row[c.IS_LOCAL] for row in x)]
         if _overlap(requests):
-            found += _moves(requests, limits.get(qmgr, DEFAULT_MRUC))
-    return sorted(found, key=lambda row: (-row["moved"], *(row[x] for x in _ASKED)))
+            moves += _moves(requests, limits.get(qmgr, DEFAULT_MRUC))
+    return sorted(moves, key=lambda row: (-row["moved"], *(row[x] for x in _ASKED)))
 
 
-def _routes(base: Base) -> DataFrame:
+def _routes(base: Baseline) -> DataFrame:
     """The routes of requests that make one choice, in route order within a request.
 
     Grain: one row per route.
@@ -78,7 +78,7 @@ def _routes(base: Base) -> DataFrame:
     )
 
 
-def _most_recently_used(base: Base, topology: Topology) -> dict[str, int]:
+def _most_recently_used(base: Baseline, topology: Topology) -> dict[str, int]:
     """CLWLMRUC of the queue managers that put."""
     senders = base.plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     rows = own_rows(senders, topology.queue_managers, ()).select(VIEWER, c.CLWLMRUC).collect()
@@ -113,11 +113,11 @@ def _differences(
     rows: Request, one: Sequence[Fraction], other: Sequence[Fraction]
 ) -> Mapping[tuple[Any, ...], Fraction]:
     """By how much each way's shares differ; what stays on the queue manager is one way."""
-    found: dict[tuple[Any, ...], Fraction] = defaultdict(Fraction)
+    by_way: dict[tuple[Any, ...], Fraction] = defaultdict(Fraction)
     for row, x, y in zip(rows, one, other, strict=True):
         way = () if row[c.IS_LOCAL] else tuple(row[name] for name in ROUTE_ORDER)
-        found[way] += x - y
-    return found
+        by_way[way] += x - y
+    return by_way
 
 
 def _in_choice(rows: Request) -> list[Route]:

@@ -32,8 +32,8 @@ def ways_that_wait(lake: Lake, outcomes: DataFrame) -> DataFrame:
     used = [row[0] for row in outcomes.select(c.SNAPSHOT_ID).distinct().collect()]
     down = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
     is_sender = F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value
-    found = lake.read_or_empty(
+    statuses = lake.read_or_empty(
         CHANNEL_STATUS.name, c.SNAPSHOT_ID, [x for x in used if x is not None]
     ).where(is_sender & F.col(c.STATUS).isin(down))
     to = F.col(c.REMOTE_QMGR).alias(c.DEST_QMGR)
-    return found.select(c.SNAPSHOT_ID, c.QMGR, to, c.CHANNEL).distinct()
+    return statuses.select(c.SNAPSHOT_ID, c.QMGR, to, c.CHANNEL).distinct()

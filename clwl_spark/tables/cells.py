@@ -52,8 +52,8 @@ def in_type(
     if isinstance(cells, pa.ExtensionArray):
         cells = cells.storage
     if not pa.types.is_dictionary(cells.type):
-        return _plain(cells, wanted)
-    words, unread = _plain(cells.dictionary, wanted)
+        return _flat_in_type(cells, wanted)
+    words, unread = _flat_in_type(cells.dictionary, wanted)
     if unread is not None:
         codes = cells.indices.fill_null(0).to_numpy()
         unread = unread[codes] & cells.indices.is_valid().to_numpy(zero_copy_only=False)
@@ -75,7 +75,7 @@ def _is_text(kind: pa.DataType) -> bool:
     return kind in (pa.string(), pa.large_string(), pa.string_view())
 
 
-def _plain(cells: pa.Array, wanted: pa.DataType) -> tuple[pa.Array, Unread]:
+def _flat_in_type(cells: pa.Array, wanted: pa.DataType) -> tuple[pa.Array, Unread]:
     """As `in_type`, of cells that are no dictionary."""
     if pa.types.is_string(wanted):
         return _texts(cells)
@@ -97,9 +97,9 @@ def _texts(cells: pa.Array) -> tuple[pa.Array, Unread]:
         cells = cells.cast(pa.binary())
         return cells.cast(pa.string()), None
     except pa.ArrowInvalid:
-        found: list[bytes | None] = cells.cast(pa.binary()).to_pylist()
-    texts = [None if x is None else x.decode(errors="replace") for x in found]
-    unread = [x is not None and not _is_utf8(x) for x in found]
+        raw: list[bytes | None] = cells.cast(pa.binary()).to_pylist()
+    texts = [None if x is None else x.decode(errors="replace") for x in raw]
+    unread = [x is not None and not _is_utf8(x) for x in raw]
     return pa.array(texts, pa.string()), np.array(unread, dtype=np.bool_)
 
 
@@ -120,10 +120,10 @@ def _whole_numbers(cells: pa.Array, wanted: pa.DataType) -> tuple[pa.Array, Unre
     except pa.ArrowInvalid:
         numbers: list[Decimal | int | None] = cells.to_pylist()
     most = 2 ** (wanted.bit_width - 1)
-    found = [
+    fitting = [
         int(x) if x is not None and -most <= x < most and x == int(x) else None for x in numbers
     ]
-    return _less(cells, pa.array(found, wanted))
+    return _with_unread(cells, pa.array(fitting, wanted))
 
 
 def _moments(cells: pa.Array) -> tuple[pa.Array, Unread]:
@@ -133,12 +133,12 @@ def _moments(cells: pa.Array) -> tuple[pa.Array, Unread]:
         numbers, unit = cells.view(pa.int64()), kind.unit
         if unit == "ns":
             numbers, unit = _whole_micros(numbers), "us"
-        found = _in_micros(numbers, _MICROS[unit])
+        moments = _in_micros(numbers, _MICROS[unit])
     elif pa.types.is_date(kind):
-        found = _in_micros(cells.cast(pa.date32()).view(pa.int32()).cast(pa.int64()), DAY)
+        moments = _in_micros(cells.cast(pa.date32()).view(pa.int32()).cast(pa.int64()), DAY)
     else:
-        found = _in_micros(_spelled(_texts(cells)[0]).view(pa.int64()), 1)
-    return _less(cells, found)
+        moments = _in_micros(_spelled(_texts(cells)[0]).view(pa.int64()), 1)
+    return _with_unread(cells, moments)
 
 
 def _whole_micros(nanos: pa.Array) -> pa.Array:
@@ -151,8 +151,8 @@ def _whole_micros(nanos: pa.Array) -> pa.Array:
 def _in_micros(numbers: pa.Array, micros: int) -> pa.Array:
     """Numbers, each of so many microseconds, as moments; null outside of the years 1 to 9999."""
     least, most = -(-FIRST // micros), LAST // micros
-    met = pc.min_max(numbers).as_py()
-    if met["min"] is not None and (met["min"] < least or met["max"] > most):
+    bounds = pc.min_max(numbers).as_py()
+    if bounds["min"] is not None and (bounds["min"] < least or bounds["max"] > most):
         inside = pc.and_(pc.greater_equal(numbers, least), pc.less_equal(numbers, most))
         numbers = pc.if_else(inside, numbers, None)
     return (numbers if micros == 1 else pc.multiply(numbers, micros)).view(_MOMENT)
@@ -178,9 +178,9 @@ def _moment(spelled: str | None) -> datetime | None:
         return None
 
 
-def _less(cells: pa.Array, found: pa.Array) -> tuple[pa.Array, Unread]:
+def _with_unread(cells: pa.Array, converted: pa.Array) -> tuple[pa.Array, Unread]:
     """What was found, and which cells became null by it."""
-    if found.null_count == cells.null_count:
-        return found, None
-    lost = pc.and_(found.is_null(), cells.is_valid())
-    return found, lost.to_numpy(zero_copy_only=False)
+    if converted.null_count == cells.null_count:
+        return converted, None
+    lost = pc.and_(converted.is_null(), cells.is_valid())
+    return converted, lost.to_numpy(zero_copy_only=False)

@@ -46,14 +46,14 @@ def require(frame: DataFrame, table: Table) -> DataFrame:
     Raises:
         MissingColumnsError: columns are missing or have types that cannot mean the same.
     """
-    found = dict(frame.dtypes)
-    refuse_wrong(found, table)
-    if [*found.items()] == [(x.name, x.type) for x in table.columns]:
+    dtypes = dict(frame.dtypes)
+    refuse_wrong(dtypes, table)
+    if [*dtypes.items()] == [(x.name, x.type) for x in table.columns]:
         return frame
-    columns = [_typed(x, found.get(x.name), table).alias(x.name) for x in table.columns]
-    judged = [x for x in table.columns if x.name in _JUDGED and _may_fail(x, found.get(x.name))]
+    columns = [_typed(x, dtypes.get(x.name), table).alias(x.name) for x in table.columns]
+    judged = [x for x in table.columns if x.name in _JUDGED and _may_fail(x, dtypes.get(x.name))]
     lost = (
-        (F.col(x.name).isNotNull() & _typed(x, found[x.name], table).isNull()).alias(
+        (F.col(x.name).isNotNull() & _typed(x, dtypes[x.name], table).isNull()).alias(
             unread_name(x.name)
         )
         for x in judged
@@ -62,34 +62,34 @@ def require(frame: DataFrame, table: Table) -> DataFrame:
     return frame.select(*columns, *lost)
 
 
-def refuse_wrong(found: Mapping[str, str], table: Table) -> None:
+def refuse_wrong(dtypes: Mapping[str, str], table: Table) -> None:
     """Refuse columns that are missing or have types that cannot mean the contract's.
 
     Args:
-        found: the table's types in Spark's words, by column.
+        dtypes: the table's types in Spark's words, by column.
         table: what it is in the contract.
 
     Raises:
         MissingColumnsError: there are such columns.
     """
-    if wrong := wrong_columns(found, table):
+    if wrong := wrong_columns(dtypes, table):
         types = {x.name: x.type for x in table.columns if x.name in wrong}
-        raise MissingColumnsError(table.name, types, found)
+        raise MissingColumnsError(table.name, types, dtypes)
 
 
-def wrong_columns(found: Mapping[str, str], table: Table) -> list[str]:
+def wrong_columns(dtypes: Mapping[str, str], table: Table) -> list[str]:
     """The columns that a table lacks, or has in a type that cannot mean the contract's.
 
     Args:
-        found: the table's types in Spark's words, by column.
+        dtypes: the table's types in Spark's words, by column.
         table: what it is in the contract.
     """
-    there = {x.lower() for x in found}  # BIND is not taken for a `bind` that is left out
+    present = {x.lower() for x in dtypes}  # BIND is not taken for a `bind` that is left out
     return [
         x.name
         for x in table.columns
-        if not (x.optional and x.name not in there)
-        and not _means(found.get(x.name), x.type, by_anyone=table.by_anyone)
+        if not (x.optional and x.name not in present)
+        and not _is_readable_as(dtypes.get(x.name), x.type, by_anyone=table.by_anyone)
     ]
 
 
@@ -104,25 +104,25 @@ def unread(frame: DataFrame, column: str) -> Column:
     return F.col(name) if name in frame.columns else F.lit(False)
 
 
-def _typed(column: TableColumn, found: str | None, table: Table) -> Column:
-    """A column of type `found` in the contract's type; null where it, or a cell, means nothing."""
+def _typed(column: TableColumn, dtype: str | None, table: Table) -> Column:
+    """A column of type `dtype` in the contract's type; null where it, or a cell, means nothing."""
     cells = F.col(column.name)
-    if found == column.type:
+    if dtype == column.type:
         return cells
-    if found is None:
+    if dtype is None:
         return F.lit(None).cast(column.type)
     if column.type == "timestamp":
-        return _moments(cells, found)
+        return _moments(cells, dtype)
     if not table.by_anyone:
         return cells.cast(column.type)
     return cells != 0 if column.type == "boolean" else cells.try_cast(column.type)
 
 
-def _moments(cells: Column, found: str) -> Column:
-    """Cells of type `found` as moments; without a zone they are in UTC, whatever the session's."""
-    if found == "string":
+def _moments(cells: Column, dtype: str) -> Column:
+    """Cells of type `dtype` as moments; without a zone they are in UTC, whatever the session's."""
+    if dtype == "string":
         return _spelled(cells)
-    midnight = "T00:00:00" if found == "date" else ""
+    midnight = "T00:00:00" if dtype == "date" else ""
     return F.concat(cells.cast("string"), F.lit(f"{midnight}Z")).try_cast("timestamp")
 
 
@@ -134,17 +134,17 @@ def _spelled(texts: Column) -> Column:
     return F.when(parts["date"] != "", spelled.try_cast("timestamp"))
 
 
-def _may_fail(column: TableColumn, found: str | None) -> bool:
-    """Whether a column of type `found` may have cells that are none of the contract's type."""
-    if found in (None, column.type):
+def _may_fail(column: TableColumn, dtype: str | None) -> bool:
+    """Whether a column of type `dtype` may have cells that are none of the contract's type."""
+    if dtype in (None, column.type):
         return False
-    return column.type == "timestamp" or str(found).startswith("decimal")
+    return column.type == "timestamp" or str(dtype).startswith("decimal")
 
 
-def _means(found: str | None, wanted: str, *, by_anyone: bool) -> bool:
-    """Whether a column of type `found` can be read as `wanted`."""
-    if found is None:
+def _is_readable_as(dtype: str | None, wanted: str, *, by_anyone: bool) -> bool:
+    """Whether a column of type `dtype` can be read as `wanted`."""
+    if dtype is None:
         return False
     if by_anyone:
-        return re.fullmatch(_BY_ANYONE[wanted], found) is not None
-    return found == wanted or any(found in kin and wanted in kin for kin in _KINDRED)
+        return re.fullmatch(_BY_ANYONE[wanted], dtype) is not None
+    return dtype == wanted or any(dtype in kin and wanted in kin for kin in _KINDRED)

@@ -83,7 +83,7 @@ class Progress(StrEnum):
     DONE = "DONE"
 
 
-class Placed(StrEnum):
+class Placement(StrEnum):
     """How a message came to the queue that it is on when a switch has ended."""
 
     SWITCHED = "SWITCHED"
@@ -207,7 +207,7 @@ SWITCHED_MESSAGES: Final = Table(
         Column(c.MESSAGE_ID, "binary", "Of the message"),
         Column(ARRIVED_AT, "timestamp", "When it was put on a transmission queue"),
         Column(PLACED_AT, "timestamp", "When it came to the queue that it is on"),
-        word(HOW, Placed, "How it came there"),
+        word(HOW, Placement, "How it came there"),
         text(c.XMITQ, "Transmission queue that it is on; null = it went to a local queue"),
     ),
 )

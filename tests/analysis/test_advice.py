@@ -12,11 +12,11 @@ from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.shares.advice import NotAdvisableError, advise, wanted_shares
-from clwl_spark.studies.shares.traffic import Puts
+from clwl_spark.studies.shares.traffic import PutVolume
 from clwl_spark.studies.what_if.words import understood
 
 MESSAGES = 3_000
-ORDERS = Puts("ME", "ORDERS")
+ORDERS = PutVolume("ME", "ORDERS")
 
 
 def world(weights=None):
@@ -58,7 +58,7 @@ def test_others_that_move_are_told_and_those_that_stay_are_not(spark):
 
 def test_what_is_as_wanted_stays(spark):
     found = advise(
-        Puts("ME", "BILLS"), {"A": 1, "B": 1}, "S1", topology_of(spark, world()), Ladder()
+        PutVolume("ME", "BILLS"), {"A": 1, "B": 1}, "S1", topology_of(spark, world()), Ladder()
     )
     assert (found.commands, found.error, found.others) == ([], 0, [])
 
@@ -84,7 +84,7 @@ def test_weights_of_now_that_come_as_near_stay(spark, weights, more, wanted, is_
     tables["cluster_channels"] += [
         {**row, "qmgr": x, "channel": f"MORE.{x}", "clwlwght": weight} for x, weight in more.items()
     ]
-    found = advise(Puts("ME", "BILLS"), wanted, "S1", topology_of(spark, tables), Ladder())
+    found = advise(PutVolume("ME", "BILLS"), wanted, "S1", topology_of(spark, tables), Ladder())
     assert (found.commands, found.others, found.error == 0) == ([], [], is_met)
     for x in found.shares:
         assert x["after"] == x["before"] == pytest.approx(x["wanted"], rel=float(found.error))
@@ -101,7 +101,7 @@ def test_weights_of_now_that_come_as_near_stay(spark, weights, more, wanted, is_
 )
 def test_what_cannot_be_advised(spark, name, wanted, words):
     with pytest.raises(NotAdvisableError, match=words):
-        advise(Puts("ME", name), wanted, "S1", topology_of(spark, world()), Ladder())
+        advise(PutVolume("ME", name), wanted, "S1", topology_of(spark, world()), Ladder())
 
 
 @pytest.mark.parametrize("words", ["A", "A=0", "A=1,A=2", "=1", "A=1.5", "A=1,", ""])

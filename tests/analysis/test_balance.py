@@ -9,7 +9,7 @@ from what_if.plain import topology_of
 
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.shares.balance import alike, balance
-from clwl_spark.studies.shares.traffic import Puts
+from clwl_spark.studies.shares.traffic import PutVolume
 
 PERIODS = 400
 
@@ -55,9 +55,9 @@ def world():
 
 @pytest.fixture(scope="module")
 def found(spark, world):
-    puts = [Puts("ME", x) for x in ("MINE", "HERE", "NOWHERE", "OUT")]
-    publication = Puts("ME", "/t", object_type="TOPIC", messages=2.0)
-    orders, bills = Puts("ME", "ORDERS", messages=3.0), Puts("ME", "BILLS", messages=1.0)
+    puts = [PutVolume("ME", x) for x in ("MINE", "HERE", "NOWHERE", "OUT")]
+    publication = PutVolume("ME", "/t", object_type="TOPIC", messages=2.0)
+    orders, bills = PutVolume("ME", "ORDERS", messages=3.0), PutVolume("ME", "BILLS", messages=1.0)
     return balanced(spark, world, orders, bills, *puts, publication)
 
 
@@ -103,7 +103,7 @@ def limited(*seen):
 
 
 def test_clwlmruc_of_the_sender_counts(spark):
-    found = shares(balanced(spark, limited(), Puts("ME", "ORDERS")))
+    found = shares(balanced(spark, limited(), PutVolume("ME", "ORDERS")))
     assert found == {("ORDERS", "A", "TO.A"): 1.0, ("ORDERS", "B", "TO.B"): 0.0}
 
 
@@ -111,7 +111,7 @@ def test_what_others_see_of_the_sender_does_not_hide_its_clwlmruc(spark):
     """DISPLAY CLUSQMGR on A gives a row about ME that has its QMID alone."""
     world = limited(*seen_by("A", qmgr("ME", qmid="ME_1")))
     assert counted(world, ["ORDERS"]) == {("ORDERS", "A", "TO.A"): 1.0}
-    found = shares(balanced(spark, world, Puts("ME", "ORDERS")))
+    found = shares(balanced(spark, world, PutVolume("ME", "ORDERS")))
     assert found == {("ORDERS", "A", "TO.A"): 1.0, ("ORDERS", "B", "TO.B"): 0.0}
 
 

@@ -15,7 +15,7 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.studies.insights import Insights, insights
 from clwl_spark.studies.own_views import own_views
-from clwl_spark.studies.shares.traffic import Puts, traffic_from, traffic_of_lake
+from clwl_spark.studies.shares.traffic import PutVolume, traffic_from, traffic_of_lake
 
 WORLD = (
     snapshot("S1"),
@@ -79,7 +79,7 @@ def insights_of(spark, root, world, counts):
     lake = lake_with(spark, root)
     for name, frame in frames(spark, *world, snapshot_id="S1").items():
         lake.append(name, frame)
-    puts = [Puts(qmgr, name, messages=count) for (qmgr, name), count in counts.items()]
+    puts = [PutVolume(qmgr, name, messages=count) for (qmgr, name), count in counts.items()]
     traffic = traffic_from(spark, "S1", puts)
     return insights(traffic, read_topology(lake, ["S1"]), Ladder(), own_views(lake, "S1"))
 

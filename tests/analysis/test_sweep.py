@@ -20,7 +20,13 @@ from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.shares.expected import route_shares
-from clwl_spark.studies.sweep.outages import Channels, NothingHitError, Outage, Part, down_qmgrs
+from clwl_spark.studies.sweep.outages import (
+    Channels,
+    Outage,
+    OutageKind,
+    UnknownOutageError,
+    down_qmgrs,
+)
 from clwl_spark.studies.sweep.survival import copies_of, survivals, waiting_already
 from clwl_spark.studies.sweep.sweep import base_of, case_ends
 
@@ -45,9 +51,9 @@ LADDERS = {
 def channels_hit(outage, tables):
     """(queue manager, channel) that the failure hits, and the status that they get."""
     there = {(x["qmgr"], x["channel"], x["cluster"]) for x in tables["cluster_channels"]}
-    if outage.part is Part.QMGR:
+    if outage.part is OutageKind.QMGR:
         return {(q, ch) for q, ch, _ in there if q == outage.name}, "RETRYING"
-    if outage.part is Part.CLUSTER:
+    if outage.part is OutageKind.CLUSTER:
         return {(q, ch) for q, ch, cluster in there if cluster == outage.name}, "STOPPED"
     ends = {(q, ch) for q, ch, _ in there if ch == outage.name and outage.to in ("", q)}
     return ends, "STOPPED"
@@ -123,7 +129,7 @@ def way_of(end):
 
 def cost_of(case, before, after, messages):
     """`Survival` of a case, less the case; requests are (qmgr, ...) without a snapshot."""
-    down = {x.name for x in case if x.part is Part.QMGR}
+    down = {x.name for x in case if x.part is OutageKind.QMGR}
     found = Counter()
     load_before, load_after = Counter(), Counter()
     for request, puts in messages.items():
@@ -184,9 +190,9 @@ def pairs(outages, rng, count):
         first, second = rng.sample(outages, 2)
         if first.name.split(".")[0] == second.name.split(".")[0]:
             found.append((first, second))
-    channels = [x for x in outages if x.part is Part.CHANNEL]
+    channels = [x for x in outages if x.part is OutageKind.CHANNEL]
     for one in rng.sample(channels, count):
-        other = next(x.name for x in outages if x.part is Part.QMGR and x.name != one.to)
+        other = next(x.name for x in outages if x.part is OutageKind.QMGR and x.name != one.to)
         if other.split(".")[0] == one.to.split(".")[0]:
             found.append((Outage(one.part, one.name, one.to, on=other),))
     return found
@@ -214,7 +220,7 @@ def test_failures_at_once_are_what_each_is_by_itself(spark, name, cases):
 
     assert len({number for number, _ in swept}) > 10
     for (number, request), ends in after.items():
-        if request[0] not in {x.name for x in tried[number] if x.part is Part.QMGR}:
+        if request[0] not in {x.name for x in tried[number] if x.part is OutageKind.QMGR}:
             found = swept.get((number, request), before[request])
             assert found == ends, (tried[number], request)
     if name != "exit":
@@ -251,7 +257,7 @@ def stopped(spark, definitions, outage, ladder=None):
 
 def test_the_others_take_what_a_stopped_channel_had(spark):
     hosts = [rcvr("A"), rcvr("B"), rcvr("C"), *(queue(x, "Q", "K") for x in "ABC")]
-    survival = stopped(spark, hosts, Outage(Part.CHANNEL, "TO.A", on="ME"))
+    survival = stopped(spark, hosts, Outage(OutageKind.CHANNEL, "TO.A", on="ME"))
     assert survival.to_json() == {
         "case": ["channel TO.A on ME stopped"], "messages_moved": 4.0, "messages_waiting": 0.0,
         "messages_not_put": 0.0, "requests_hit": 1, "requests_stranded": 0,
@@ -264,13 +270,13 @@ def test_what_stays_does_not_move_to_another_of_the_own_channels(spark):
     """ME has two CLUSRCVRs and the queue: a third of the messages leaves, and stays then."""
     own = [rcvr("ME", channel="TO.ME.2"), queue("ME", "Q", "K", clwluseq="ANY")]
     hosts = [*own, rcvr("A"), queue("A", "Q", "K", clwluseq="ANY")]
-    survival = stopped(spark, hosts, Outage(Part.CHANNEL, "TO.A"))
+    survival = stopped(spark, hosts, Outage(OutageKind.CHANNEL, "TO.A"))
     assert (survival.messages_moved, survival.messages_waiting) == (4.0, 0.0)
 
 
 def test_a_sender_that_is_down_leaves_no_busiest_channel(spark):
     hosts = [rcvr("A"), rcvr("B"), queue("A", "Q", "K"), queue("B", "Q", "K")]
-    survival = stopped(spark, hosts, Outage(Part.QMGR, "ME"))
+    survival = stopped(spark, hosts, Outage(OutageKind.QMGR, "ME"))
     assert (survival.messages_not_put, survival.busiest_channel) == (12.0, "")
     assert (survival.busiest_before, survival.busiest_after) == (0.0, 0.0)
 
@@ -280,7 +286,7 @@ def test_copies_of_publications_are_what_moves_and_waits(spark):
     subscribers = [proxy("ME", "a", x) for x in ("A", "B")]
     published = {("S1", "ME", "TOPIC", "a", "", "LOCAL"): 3.0}
     base = base_in(spark, tables_of(rcvr("ME"), *members, *subscribers), published, Ladder())
-    (found,) = survivals(base, [(Outage(Part.CLUSTER, "K"),)])
+    (found,) = survivals(base, [(Outage(OutageKind.CLUSTER, "K"),)])
     assert (copies_of(base), found.messages_waiting) == (6.0, 6.0)
 
 
@@ -291,7 +297,7 @@ def test_what_waits_already_is_stranded_as_it_is(spark):
     requests = {ORDERS: 12.0, ("S1", "ME", "QUEUE", "R", "", "LOCAL"): 5.0}
     base = base_in(spark, tables_of(rcvr("ME"), *hosts, *down), requests, Ladder())
     assert waiting_already(base) == (5.0, 1)
-    (survival,) = survivals(base, [(Outage(Part.CHANNEL, "TO.B"),)])
+    (survival,) = survivals(base, [(Outage(OutageKind.CHANNEL, "TO.B"),)])
     # What waited before is not lost by the failure; Q's messages are.
     assert (survival.messages_waiting, survival.requests_stranded) == (12.0, 1)
 
@@ -307,7 +313,7 @@ NETWORK_PRIORITY = [
 
 def test_a_channel_without_traffic_may_let_a_better_one_in_when_it_stops(spark):
     """NETPRTY prefers A.FAST on A, and B beats that: with A.FAST stopped, A.SLOW beats B."""
-    survival = stopped(spark, NETWORK_PRIORITY, Outage(Part.CHANNEL, "A.FAST"))
+    survival = stopped(spark, NETWORK_PRIORITY, Outage(OutageKind.CHANNEL, "A.FAST"))
     assert (survival.messages_moved, survival.busiest_channel) == (12.0, "A.SLOW")
 
 
@@ -323,7 +329,7 @@ def test_what_fails_before_and_after_does_not_move(spark):
     """The exit takes all destinations away: 2270, whatever happens to the channels."""
     nowhere = Ladder(exit_function=lambda rows: rows.where("1 = 0"))
     hosts = [rcvr("A"), queue("A", "Q", "K")]
-    survival = stopped(spark, hosts, Outage(Part.CHANNEL, "TO.A"), nowhere)
+    survival = stopped(spark, hosts, Outage(OutageKind.CHANNEL, "TO.A"), nowhere)
     assert survival.messages_moved == 0.0
 
 
@@ -343,23 +349,23 @@ def test_every_single_failure_is_listed_once_and_in_order():
         "channel TO.B to B stopped", "cluster K down", "cluster L down", "queue manager A down",
         "queue manager B down", "queue manager C down",
     ]  # fmt: skip
-    assert [x.name for x in CHANNELS.outages([Part.CLUSTER])] == ["K", "L"]
+    assert [x.name for x in CHANNELS.outages([OutageKind.CLUSTER])] == ["K", "L"]
 
 
 @pytest.mark.parametrize(
     ("case", "hits"),
     [
-        ([Outage(Part.CHANNEL, "ANY")], [("", "B", "ANY", 4), ("", "C", "ANY", 4)]),
-        ([Outage(Part.CHANNEL, "ANY", to="C")], [("", "C", "ANY", 4)]),
-        ([Outage(Part.CHANNEL, "ANY", on="B")], [("B", "C", "ANY", 4)]),
-        ([Outage(Part.QMGR, "B")], [("", "B", "ANY", 3), ("", "B", "TO.B", 3)]),
-        ([Outage(Part.CLUSTER, "K")], [("", "A", "TO.A", 4), ("", "B", "TO.B", 4)]),
+        ([Outage(OutageKind.CHANNEL, "ANY")], [("", "B", "ANY", 4), ("", "C", "ANY", 4)]),
+        ([Outage(OutageKind.CHANNEL, "ANY", to="C")], [("", "C", "ANY", 4)]),
+        ([Outage(OutageKind.CHANNEL, "ANY", on="B")], [("B", "C", "ANY", 4)]),
+        ([Outage(OutageKind.QMGR, "B")], [("", "B", "ANY", 3), ("", "B", "TO.B", 3)]),
+        ([Outage(OutageKind.CLUSTER, "K")], [("", "A", "TO.A", 4), ("", "B", "TO.B", 4)]),
         (
-            [Outage(Part.QMGR, "B"), Outage(Part.CLUSTER, "K")],
+            [Outage(OutageKind.QMGR, "B"), Outage(OutageKind.CLUSTER, "K")],
             [("", "A", "TO.A", 4), ("", "B", "ANY", 3), ("", "B", "TO.B", 4)],
         ),
         (
-            [Outage(Part.CLUSTER, "K"), Outage(Part.QMGR, "A")],
+            [Outage(OutageKind.CLUSTER, "K"), Outage(OutageKind.QMGR, "A")],
             [("", "A", "TO.A", 4), ("", "B", "TO.B", 4)],
         ),
     ],
@@ -372,26 +378,30 @@ def test_a_failure_hits_channels_and_the_worst_state_counts(case, hits):
 @pytest.mark.parametrize(
     ("outage", "said"),
     [
-        (Outage(Part.CHANNEL, "to.b"), "no such channel .case counts.; it has TO.B, ...$"),
-        (Outage(Part.CHANNEL, "TO.B", to="A"), "channel TO.B to A stopped"),
-        (Outage(Part.CHANNEL, "TO.B", on="B"), "channel TO.B on B stopped"),
-        (Outage(Part.QMGR, "Z"), "no such queue manager .case counts.; it has A, B, C$"),
-        (Outage(Part.CLUSTER, "M"), "no such cluster .case counts.; it has K, L$"),
+        (Outage(OutageKind.CHANNEL, "to.b"), "no such channel .case counts.; it has TO.B, ...$"),
+        (Outage(OutageKind.CHANNEL, "TO.B", to="A"), "channel TO.B to A stopped"),
+        (Outage(OutageKind.CHANNEL, "TO.B", on="B"), "channel TO.B on B stopped"),
+        (Outage(OutageKind.QMGR, "Z"), "no such queue manager .case counts.; it has A, B, C$"),
+        (Outage(OutageKind.CLUSTER, "M"), "no such cluster .case counts.; it has K, L$"),
     ],
 )
 def test_a_failure_of_what_is_not_there_is_bad_input(outage, said):
-    with pytest.raises(NothingHitError, match=said) as raised:
-        CHANNELS.hits([Outage(Part.QMGR, "A"), outage])
+    with pytest.raises(UnknownOutageError, match=said) as raised:
+        CHANNELS.hits([Outage(OutageKind.QMGR, "A"), outage])
     assert isinstance(raised.value, InputError)
 
 
 def test_a_queue_manager_without_a_cluster_channel_can_be_down_too():
     known = Channels(CHANNELS.rows, frozenset({"A", "ALONE"}))
-    assert known.hits([Outage(Part.QMGR, "ALONE")]) == []
-    with pytest.raises(NothingHitError):
-        known.hits([Outage(Part.CHANNEL, "ALONE")])
+    assert known.hits([Outage(OutageKind.QMGR, "ALONE")]) == []
+    with pytest.raises(UnknownOutageError):
+        known.hits([Outage(OutageKind.CHANNEL, "ALONE")])
 
 
 def test_the_queue_managers_that_are_down_put_nothing():
-    case = [Outage(Part.QMGR, "B"), Outage(Part.CLUSTER, "K"), Outage(Part.QMGR, "A")]
+    case = [
+        Outage(OutageKind.QMGR, "B"),
+        Outage(OutageKind.CLUSTER, "K"),
+        Outage(OutageKind.QMGR, "A"),
+    ]
     assert down_qmgrs(case) == {"A", "B"}

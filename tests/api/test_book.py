@@ -18,7 +18,7 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.studies.explain import plan_cache as book_module
 from clwl_spark.studies.explain.ends import Request
-from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by, found_on, opened
+from clwl_spark.studies.explain.plan_cache import PlanCache, answer_on, explain_by, opened
 from clwl_spark.studies.explain.planned import planned
 from clwl_spark.studies.explain.request import ExplainRequest, explain
 from clwl_spark.tables import ROUTE_CANDIDATES
@@ -92,7 +92,7 @@ def test_whatever_is_put_to_has_the_plan_that_it_would_have_by_itself(random_lak
     semantics = Semantics(edition=edition)
     expected = planned(asked, read_topology(lake, ["S1"]), Ladder(semantics))
     page = opened(lake, semantics, "S1")
-    wrong = [x for x in asked if found_on(page, x, expected[x].plan["plan_id"]) != expected[x]]
+    wrong = [x for x in asked if answer_on(page, x, expected[x].plan["plan_id"]) != expected[x]]
     assert wrong == []
     opened_first = {plan.plan["first_open"] for plan in expected.values()}
     assert opened_first == ({None} if edition is Edition.FIRST else {False, True})

@@ -4,15 +4,22 @@ APP1 puts to ORDERS, which QM1, QM2 and QM3 host, all in cluster K; GATE is in K
 where GUEST is too; AUDIT is on QM1 alone.
 """
 
-from clwl_spark.checks.assertions.answers import Answer, End, KnownChannel, Network, Route, Way
+from clwl_spark.checks.assertions.answers import (
+    Answer,
+    Destination,
+    Inventory,
+    KnownChannel,
+    RouteShare,
+    WholeWay,
+)
 from clwl_spark.checks.assertions.judge import judge
-from clwl_spark.checks.assertions.model import Assertion, ChannelStopped, ClusterDown, QmgrDown
+from clwl_spark.checks.assertions.model import Assertion, ChannelStopped, ClusterDown, DownClause
 from clwl_spark.checks.assertions.parse import parse
 
 MEMBERS = {"K": ("APP1", "QM1", "QM2", "QM3", "GATE"), "PUBLIC": ("GATE", "GUEST")}
 HOSTS = {"ORDERS": ("QM1", "QM2", "QM3"), "AUDIT": ("QM1",)}
 
-NETWORK = Network(
+NETWORK = Inventory(
     qmgrs=frozenset(x for members in MEMBERS.values() for x in members),
     objects=frozenset((*HOSTS, "AWAY")),
     channels=frozenset(
@@ -49,9 +56,11 @@ def answered(question):
     left = [x for x in hosts if not any(hits(x, hit) for hit in question.case)]
     if not left:
         return Answer(reason=2270 if hosts else 2085)
-    routes = [Route(dest_qmgr=x, channel=f"TO.{x}", cluster="K", share=1 / len(left)) for x in left]
-    way = Way(
-        ends=tuple(End(qmgr=x, share=1 / len(left)) for x in left),
+    routes = [
+        RouteShare(dest_qmgr=x, channel=f"TO.{x}", cluster="K", share=1 / len(left)) for x in left
+    ]
+    way = WholeWay(
+        ends=tuple(Destination(qmgr=x, share=1 / len(left)) for x in left),
         hops=1,
         clusters=frozenset({"K"}),
         qmgrs=frozenset(left),
@@ -62,7 +71,7 @@ def answered(question):
 def hits(qmgr, hit):
     """Whether nothing gets to a queue manager any more."""
     match hit:
-        case QmgrDown():
+        case DownClause():
             return hit.qmgr == qmgr
         case ChannelStopped():
             return hit.to == qmgr

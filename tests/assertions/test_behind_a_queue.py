@@ -7,7 +7,7 @@ from tracing.way_files import lake_of
 
 from clwl_spark.checks.assertions.answering import SnapshotAnswers
 from clwl_spark.checks.assertions.judge import judge
-from clwl_spark.checks.assertions.results import Verdict
+from clwl_spark.checks.assertions.results import AssertionVerdict
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.trace.trace import network_of
 
@@ -51,7 +51,9 @@ def results(spark, tmp_path_factory):
 
 @pytest.mark.parametrize("fact", FACTS)
 def test_a_fact_holds_or_not(results, fact):
-    assert results[fact].verdict == (Verdict.PASSED if FACTS[fact] else Verdict.FAILED)
+    assert results[fact].verdict == (
+        AssertionVerdict.PASSED if FACTS[fact] else AssertionVerdict.FAILED
+    )
 
 
 def test_it_is_told_where_messages_wait(results):

@@ -3,7 +3,7 @@
 import pytest
 from assertions.hand_made import NETWORK
 
-from clwl_spark.checks.assertions.answers import KnownChannel, Network
+from clwl_spark.checks.assertions.answers import Inventory, KnownChannel
 from clwl_spark.checks.assertions.cases import MOST_CASES, cases_of
 from clwl_spark.checks.assertions.parse import parse
 from clwl_spark.checks.assertions.wording import case_words
@@ -125,7 +125,9 @@ def test_a_channel_of_two_queue_managers_is_stopped_to_both():
 
 
 def test_a_sweep_over_nothing_is_no_pass():
-    alone = Network(qmgrs=frozenset({"APP1"}), objects=frozenset({"ORDERS"}), channels=frozenset())
+    alone = Inventory(
+        qmgrs=frozenset({"APP1"}), objects=frozenset({"ORDERS"}), channels=frozenset()
+    )
     for kind in ("channel", "queue manager", "cluster"):
         (said,) = told(f"reachable(ORDERS from APP1) when any {kind} down", alone)
         assert said == f"there is no {kind} that might be down: leave the condition out"

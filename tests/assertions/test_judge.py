@@ -8,13 +8,13 @@ from assertions.hand_made import HandMade, assertions, only
 from clwl_spark.checks.assertions.answers import Answer
 from clwl_spark.checks.assertions.judge import judge
 from clwl_spark.checks.assertions.measure import UnansweredError
-from clwl_spark.checks.assertions.model import QmgrDown
-from clwl_spark.checks.assertions.results import Verdict
+from clwl_spark.checks.assertions.model import DownClause
+from clwl_spark.checks.assertions.results import AssertionVerdict
 
 
 def test_a_sweep_names_the_cases_that_fail_the_worst_first():
     result = only("share(ORDERS from APP1 to QM1) <= 40% when any queue manager down")
-    assert result.verdict == Verdict.FAILED
+    assert result.verdict == AssertionVerdict.FAILED
     assert [x.case for x in result.failing] == ["queue manager QM2 down", "queue manager QM3 down"]
     assert result.failing[0].found == "the share is 50% (QM1 50%, QM3 50%)"
     assert result.cases == 5
@@ -35,7 +35,7 @@ def test_the_worst_case_is_the_furthest_on_the_wrong_side():
 
 def test_a_sweep_that_holds_tells_the_case_nearest_to_breaking_it():
     result = only("share(ORDERS from APP1 to QM1) <= 50% when any channel down")
-    assert result.verdict == Verdict.PASSED
+    assert result.verdict == AssertionVerdict.PASSED
     assert not result.failing
     assert result.said.endswith("stopped (all 6 cases hold; this is the worst)")
     assert result.worst.found.startswith("the share is 50%")
@@ -48,7 +48,7 @@ def test_a_condition_that_cannot_be_met_breaks_a_sweep():
 
 def test_a_condition_is_told_with_what_was_found():
     result = only("destinations(ORDERS from APP1) >= 2 when QM1 down and channel TO.QM3 stopped")
-    assert result.verdict == Verdict.FAILED
+    assert result.verdict == AssertionVerdict.FAILED
     assert result.said == (
         "1 destination: QM2 when channel TO.QM3 to QM3 stopped and queue manager QM1 down"
     )
@@ -72,7 +72,7 @@ def test_the_engine_is_asked_once_and_nothing_twice():
     assert len(engine.asked) == len({(x.case, x.request) for x in engine.asked}) == 7
     whole = {(x.request.object_name, x.case) for x in engine.asked if x.is_whole_way}
     assert whole == {("ORDERS", ())}
-    assert (QmgrDown(qmgr="QM1"),) in [x.case for x in engine.asked]
+    assert (DownClause(qmgr="QM1"),) in [x.case for x in engine.asked]
     verdicts = [x.verdict.value for x in report.results]
     assert verdicts == ["PASSED"] * 6 + ["ERROR"]
 
@@ -90,7 +90,7 @@ def test_what_the_engine_cannot_answer_is_an_error():
     result = only(
         "reachable(ORDERS from APP1) when QM1 down", HandMade(Answer(error="no valid snapshot"))
     )
-    assert result.verdict == Verdict.ERROR
+    assert result.verdict == AssertionVerdict.ERROR
     assert result.said == "no valid snapshot (when queue manager QM1 down)"
 
 

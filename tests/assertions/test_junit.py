@@ -12,7 +12,7 @@ from rich.console import Console
 from clwl_spark.checks.assertions.judge import judge
 from clwl_spark.checks.assertions.junit import junit_xml
 from clwl_spark.checks.assertions.rendering import explained, headline, report_table
-from clwl_spark.checks.assertions.results import CaseFound, Report
+from clwl_spark.checks.assertions.results import AssertionReport, CaseResult
 
 FACTS = (
     "reachable(ORDERS from APP1)",
@@ -83,7 +83,7 @@ def test_whatever_is_in_names_stays_text(report):
 
 
 def test_many_cases_are_cut_and_counted(report):
-    many = tuple(CaseFound(f"case {x}", "no") for x in range(30))
+    many = tuple(CaseResult(f"case {x}", "no") for x in range(30))
     swept = replace(report.results[2], failing=many, cases=40)
     several = replace(report, results=(swept,))
     text = read(junit_xml(several))[0][0][0].text
@@ -96,7 +96,7 @@ def test_many_cases_are_cut_and_counted(report):
 
 
 def test_no_assertions_are_a_document_too():
-    root = read(junit_xml(Report((), NOON)))
+    root = read(junit_xml(AssertionReport((), NOON)))
     assert (root.get("tests"), len(root)) == ("0", 0)
 
 

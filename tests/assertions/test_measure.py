@@ -3,17 +3,23 @@
 import pytest
 from assertions.hand_made import HandMade, only
 
-from clwl_spark.checks.assertions.answers import Answer, End, Line, Route, Way
-from clwl_spark.checks.assertions.results import Verdict
+from clwl_spark.checks.assertions.answers import (
+    Answer,
+    Destination,
+    RouteShare,
+    WholeWay,
+    XmitqLine,
+)
+from clwl_spark.checks.assertions.results import AssertionVerdict
 
 TWO_FIFTHS = Answer(
     routes=(
-        Route(dest_qmgr="QM1", channel="TO.QM1", cluster="K", share=0.3),
-        Route(dest_qmgr="QM1", channel="TO.QM1.B", cluster="K", share=0.1),
-        Route(dest_qmgr="QM2", channel="TO.QM2", cluster="K", share=0.6),
+        RouteShare(dest_qmgr="QM1", channel="TO.QM1", cluster="K", share=0.3),
+        RouteShare(dest_qmgr="QM1", channel="TO.QM1.B", cluster="K", share=0.1),
+        RouteShare(dest_qmgr="QM2", channel="TO.QM2", cluster="K", share=0.6),
     ),
-    way=Way(
-        ends=(End(qmgr="QM1", share=0.4), End(qmgr="QM2", share=0.6)),
+    way=WholeWay(
+        ends=(Destination(qmgr="QM1", share=0.4), Destination(qmgr="QM2", share=0.6)),
         hops=2,
         clusters=frozenset({"K", "PUBLIC"}),
         qmgrs=frozenset({"QM1", "QM2", "GATE"}),
@@ -21,16 +27,16 @@ TWO_FIFTHS = Answer(
 )
 HALF_LOST = TWO_FIFTHS.model_copy(
     update={
-        "way": Way(
+        "way": WholeWay(
             ends=(
-                End(qmgr="QM1", share=0.5),
-                End(qmgr="QM2", share=0.3, missed="2085 MQRC_UNKNOWN_OBJECT_NAME"),
+                Destination(qmgr="QM1", share=0.5),
+                Destination(qmgr="QM2", share=0.3, missed="2085 MQRC_UNKNOWN_OBJECT_NAME"),
             ),
             loop=("GATE", "GUEST"),
         )
     }
 )
-MANY = Answer(routes=tuple(Route(dest_qmgr=f"Q{x}", share=0.1) for x in range(10)))
+MANY = Answer(routes=tuple(RouteShare(dest_qmgr=f"Q{x}", share=0.1) for x in range(10)))
 FAILED_PUT = Answer(reason=2270)
 OF_TWO_FIFTHS = {
     "share(ORDERS from APP1 to QM1) <= 0.4": True,
@@ -107,7 +113,7 @@ FIXED = [
 @pytest.mark.parametrize(("fact", "answer", "holds"), FIXED)
 def test_a_fact_holds_or_not(fact, answer, holds):
     result = only(fact, HandMade(answer))
-    assert result.verdict == (Verdict.PASSED if holds else Verdict.FAILED)
+    assert result.verdict == (AssertionVerdict.PASSED if holds else AssertionVerdict.FAILED)
     assert bool(result.failing) != holds
 
 
@@ -131,12 +137,12 @@ def test_a_fact_holds_or_not(fact, answer, holds):
         ),
         (
             "not reachable(ORDERS from APP1)",
-            Answer(way=Way(ends=(End(qmgr="QM1", share=1),), loop=("GATE", "GUEST"))),
+            Answer(way=WholeWay(ends=(Destination(qmgr="QM1", share=1),), loop=("GATE", "GUEST"))),
             "100% of the messages come to a queue",
         ),
         (
             "not reachable(topic 'news' from APP1)",
-            Answer(way=Way(ends=(End(qmgr="APP1", share=1),))),
+            Answer(way=WholeWay(ends=(Destination(qmgr="APP1", share=1),))),
             "100% of the messages come to the end of their way, whether anybody subscribes or not",
         ),
         (
@@ -178,7 +184,7 @@ def test_what_was_found_is_told(fact, answer, said):
 
 
 def over(qmgr, xmitq, channel, dest_qmgr, **more):
-    line = Line(qmgr=qmgr, xmitq=xmitq, channel=channel, dest_qmgr=dest_qmgr, **more)
+    line = XmitqLine(qmgr=qmgr, xmitq=xmitq, channel=channel, dest_qmgr=dest_qmgr, **more)
     return Answer(lines=frozenset({line}))
 
 
@@ -217,16 +223,16 @@ class Two(HandMade):
 @pytest.mark.parametrize("how", APART)
 def test_puts_that_share_nothing_are_separate(how):
     result = only("separate(ORDERS from APP1, AUDIT from APP1)", Two(APART[how]))
-    assert result.verdict == Verdict.PASSED
+    assert result.verdict == AssertionVerdict.PASSED
     assert result.said.startswith("they share no channel and no transmission queue (ORDERS on XMIT")
     denied = only("not separate(ORDERS from APP1, AUDIT from APP1)", Two(APART[how]))
-    assert denied.verdict == Verdict.FAILED
+    assert denied.verdict == AssertionVerdict.FAILED
 
 
 @pytest.mark.parametrize("said", SHARED)
 def test_what_puts_share_is_told_with_the_remedy(said):
     result = only("separate(ORDERS from APP1, AUDIT from APP1)", Two(SHARED[said]))
-    assert (result.verdict, result.said) == (Verdict.FAILED, said)
+    assert (result.verdict, result.said) == (AssertionVerdict.FAILED, said)
 
 
 def test_puts_of_definitions_that_name_one_transmission_queue_share_it():
@@ -239,5 +245,5 @@ def test_puts_of_definitions_that_name_one_transmission_queue_share_it():
 
 def test_a_put_that_fails_is_not_separate():
     result = only("separate(ORDERS from APP1, AUDIT from APP1)", Two(FAILED_PUT))
-    assert result.verdict == Verdict.FAILED
+    assert result.verdict == AssertionVerdict.FAILED
     assert result.said == ("the put to AUDIT ends with 2270 MQRC_NO_DESTINATIONS_AVAILABLE")

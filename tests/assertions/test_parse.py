@@ -9,37 +9,37 @@ from clwl_spark.checks.assertions.parse import FactError, parse
 from clwl_spark.checks.assertions.wording import KEYWORDS, statement_words
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
-ORDERS = m.Request(object_name="ORDERS", sender="APP1")
+ORDERS = m.PutClause(object_name="ORDERS", sender="APP1")
 READ = {
     "share(ORDERS from APP1 to QM1) <= 0.4 when QM2 down": m.Statement(
-        fact=m.Share(request=ORDERS, to="QM1", comparison=m.Comparison.AT_MOST, figure="0.4"),
-        conditions=(m.QmgrDown(qmgr="QM2"),),
+        fact=m.ShareFact(request=ORDERS, to="QM1", comparison=m.Comparison.AT_MOST, figure="0.4"),
+        conditions=(m.DownClause(qmgr="QM2"),),
     ),
     "share(ORDERS from APP1 over channel TO.QM1) > 40 %": m.Statement(
-        fact=m.Share(request=ORDERS, over="TO.QM1", comparison=m.Comparison.MORE, figure="40%")
+        fact=m.ShareFact(request=ORDERS, over="TO.QM1", comparison=m.Comparison.MORE, figure="40%")
     ),
     "share(ORDERS from APP1 to QM1 over TO.QM1) != 5/7": m.Statement(
-        fact=m.Share(
+        fact=m.ShareFact(
             request=ORDERS, to="QM1", over="TO.QM1", comparison=m.Comparison.UNEQUAL, figure="5/7"
         )
     ),
     "never crosses cluster PUBLIC (ORDERS from APP1)": m.Statement(
-        fact=m.Crosses(request=ORDERS, cluster="PUBLIC"), is_negated=True
+        fact=m.CrossesFact(request=ORDERS, cluster="PUBLIC"), is_negated=True
     ),
     "not crosses cluster PUBLIC (ORDERS from APP1)": m.Statement(
-        fact=m.Crosses(request=ORDERS, cluster="PUBLIC"), is_negated=True
+        fact=m.CrossesFact(request=ORDERS, cluster="PUBLIC"), is_negated=True
     ),
     "NOT NEVER GOES  TO Queue Manager QM7 (ORDERS FROM APP1)": m.Statement(
-        fact=m.GoesTo(request=ORDERS, qmgr="QM7")
+        fact=m.GoesToFact(request=ORDERS, qmgr="QM7")
     ),
     "reachable(ORDERS at QM9 from APP1) when any channel down": m.Statement(
-        fact=m.Reachable(request=ORDERS.model_copy(update={"object_qmgr": "QM9"})),
+        fact=m.ReachableFact(request=ORDERS.model_copy(update={"object_qmgr": "QM9"})),
         conditions=(m.AnyDown(kind="channel"),),
     ),
     "hops(topic 'a/b #''c' from APP1) < 2": m.Statement(
-        fact=m.Count(
+        fact=m.CountFact(
             kind="hops",
-            request=m.Request(object_name="a/b #'c", sender="APP1", is_topic=True),
+            request=m.PutClause(object_name="a/b #'c", sender="APP1", is_topic=True),
             comparison=m.Comparison.LESS,
             count=2,
         )
@@ -49,16 +49,16 @@ READ = {
     ),
     "not destinations(ORDERS from APP1) >= 2 when QM1 is down and channel TO.QM3 stopped": (
         m.Statement(
-            fact=m.Count(
+            fact=m.CountFact(
                 kind="destinations", request=ORDERS, comparison=m.Comparison.AT_LEAST, count=2
             ),
             is_negated=True,
-            conditions=(m.QmgrDown(qmgr="QM1"), m.ChannelStopped(channel="TO.QM3")),
+            conditions=(m.DownClause(qmgr="QM1"), m.ChannelStopped(channel="TO.QM3")),
         )
     ),
     "reachable(ORDERS from APP1) when cluster K down and channel C to QM1 on qmgr QM2 stopped "
     "and any qmgr down and any cluster is down": m.Statement(
-        fact=m.Reachable(request=ORDERS),
+        fact=m.ReachableFact(request=ORDERS),
         conditions=(
             m.ClusterDown(cluster="K"),
             m.ChannelStopped(channel="C", to="QM1", on="QM2"),
@@ -67,13 +67,13 @@ READ = {
         ),
     ),
     "Separate(ORDERS from APP1, topic 'a' from qmgr APP2)": m.Statement(
-        fact=m.Separate(
-            request=ORDERS, other=m.Request(object_name="a", sender="APP2", is_topic=True)
+        fact=m.SeparateFact(
+            request=ORDERS, other=m.PutClause(object_name="a", sender="APP2", is_topic=True)
         )
     ),
     "reachable('TOPIC' from 'ANY') when 'channel' down": m.Statement(
-        fact=m.Reachable(request=m.Request(object_name="TOPIC", sender="ANY")),
-        conditions=(m.QmgrDown(qmgr="channel"),),
+        fact=m.ReachableFact(request=m.PutClause(object_name="TOPIC", sender="ANY")),
+        conditions=(m.DownClause(qmgr="channel"),),
     ),
 }
 WRONG = {
@@ -143,14 +143,16 @@ def test_a_text_that_is_no_fact_is_refused_with_its_place(text):
 
 def test_keywords_are_in_any_case_and_names_in_their_own():
     assert parse("REACHABLE(orders FROM App1) WHEN qm1 DOWN") == m.Statement(
-        fact=m.Reachable(request=m.Request(object_name="orders", sender="App1")),
-        conditions=(m.QmgrDown(qmgr="qm1"),),
+        fact=m.ReachableFact(request=m.PutClause(object_name="orders", sender="App1")),
+        conditions=(m.DownClause(qmgr="qm1"),),
     )
 
 
 def test_a_name_may_begin_like_a_keyword():
     fact = parse("reachable(TOPIC.A at AT1 from FROM.B) when channel TO.ANY to TO1 on ON1 stopped")
-    assert fact.fact.request == m.Request(object_name="TOPIC.A", object_qmgr="AT1", sender="FROM.B")
+    assert fact.fact.request == m.PutClause(
+        object_name="TOPIC.A", object_qmgr="AT1", sender="FROM.B"
+    )
     assert fact.conditions == (m.ChannelStopped(channel="TO.ANY", to="TO1", on="ON1"),)
 
 
@@ -175,12 +177,12 @@ FIGURES = (
 )
 SIGNS = st.sampled_from(m.Comparison)
 REQUESTS = st.builds(
-    m.Request, object_name=NAMES, sender=NAMES, object_qmgr=NAMES | st.just("")
-) | st.builds(m.Request, object_name=TOPICS, sender=NAMES, is_topic=st.just(True))
+    m.PutClause, object_name=NAMES, sender=NAMES, object_qmgr=NAMES | st.just("")
+) | st.builds(m.PutClause, object_name=TOPICS, sender=NAMES, is_topic=st.just(True))
 TARGETS = st.tuples(NAMES, CHANNELS) | st.tuples(NAMES, st.none()) | st.tuples(st.none(), CHANNELS)
 FACTS = (
     st.builds(
-        lambda request, ends, sign, figure: m.Share(
+        lambda request, ends, sign, figure: m.ShareFact(
             request=request, to=ends[0], over=ends[1], comparison=sign, figure=figure
         ),
         REQUESTS,
@@ -189,7 +191,7 @@ FACTS = (
         FIGURES,
     )
     | st.builds(
-        m.Count,
+        m.CountFact,
         kind=st.sampled_from(("destinations", "hops")),
         request=REQUESTS,
         comparison=SIGNS,
@@ -201,13 +203,13 @@ FACTS = (
         comparison=st.sampled_from((m.Comparison.EQUAL, m.Comparison.UNEQUAL)),
         reason=st.sampled_from(sorted(REASON_TEXTS)),
     )
-    | st.builds(m.Reachable, request=REQUESTS)
-    | st.builds(m.Crosses, request=REQUESTS, cluster=NAMES)
-    | st.builds(m.GoesTo, request=REQUESTS, qmgr=NAMES)
-    | st.builds(m.Separate, request=REQUESTS, other=REQUESTS)
+    | st.builds(m.ReachableFact, request=REQUESTS)
+    | st.builds(m.CrossesFact, request=REQUESTS, cluster=NAMES)
+    | st.builds(m.GoesToFact, request=REQUESTS, qmgr=NAMES)
+    | st.builds(m.SeparateFact, request=REQUESTS, other=REQUESTS)
 )
 CONDITIONS = (
-    st.builds(m.QmgrDown, qmgr=NAMES)
+    st.builds(m.DownClause, qmgr=NAMES)
     | st.builds(m.ChannelStopped, channel=CHANNELS, to=NAMES | st.none(), on=NAMES | st.none())
     | st.builds(m.ClusterDown, cluster=NAMES)
     | st.builds(m.AnyDown, kind=st.sampled_from(("channel", "queue manager", "cluster")))

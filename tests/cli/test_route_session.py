@@ -26,4 +26,4 @@ def test_java_s_second_compiler_is_left_out_only_where_arrow_does_all(
     words, engine, tables, suits = case
     lake_with(spark, tmp_path, [x.name for x in tables])
     monkeypatch.setattr(route, "is_on_this_machine", bool)
-    assert route._suiting(Common(lake=str(tmp_path), engine=engine), words) == suits
+    assert route._session_settings(Common(lake=str(tmp_path), engine=engine), words) == suits

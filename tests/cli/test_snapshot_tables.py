@@ -7,7 +7,7 @@ from rich.console import Console
 from clwl_spark.cli.diff import changes_table, counts_table
 from clwl_spark.cli.snapshots import snapshots_table
 from clwl_spark.snapshots.catalog import SnapshotEntry
-from clwl_spark.snapshots.diff import Difference
+from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.snapshots.inspection import WRITABLE
 
 
@@ -23,7 +23,7 @@ def change(queue, kind, attribute, old, new):
     return {"table": "queues", "key": key, "change": kind, **values}
 
 
-FOUND = Difference(
+FOUND = SnapshotDiff(
     "monday",
     "tuesday",
     (

@@ -5,7 +5,7 @@ import pytest
 from deltalake import DeltaTable, TableFeatures, write_deltalake
 
 from clwl_spark.cli import main, work
-from clwl_spark.cli.work import Footprint, _suited
+from clwl_spark.cli.work import Footprint, _session_settings
 from clwl_spark.delta import sessions
 from clwl_spark.delta.sessions import Engine, EngineChoice
 from clwl_spark.errors import UsageError
@@ -27,7 +27,9 @@ CASES = {
 
 @pytest.mark.parametrize(("rows", "needs", "reads", "wanted"), CASES.values(), ids=CASES)
 def test_java_keeps_its_second_compiler_where_many_rows_may_come(rows, needs, reads, wanted):
-    assert _suited(EngineChoice(Engine.SPARK, rows=rows), needs, Footprint(reads)) == wanted
+    assert (
+        _session_settings(EngineChoice(Engine.SPARK, rows=rows), needs, Footprint(reads)) == wanted
+    )
 
 
 @pytest.fixture
@@ -99,7 +101,7 @@ def test_messages_that_only_spark_reads_lead_to_spark(tmp_path, capsys, command)
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sessions, "is_given", lambda: False)
-        patch.setattr(work, "_tell", chosen.append)
+        patch.setattr(work, "_log_engine_choice", chosen.append)
         main(words)
         table = DeltaTable(tmp_path / "messages")
         table.alter.add_feature(
@@ -145,6 +147,6 @@ def test_many_messages_that_would_be_held_in_memory_lead_to_spark(tmp_path, by, 
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sessions, "is_given", lambda: False)
-        patch.setattr(work, "_tell", chosen.append)
+        patch.setattr(work, "_log_engine_choice", chosen.append)
         main(["lint", "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"])
     assert [x.engine for x in chosen] == [engine]

@@ -10,8 +10,8 @@ import pyarrow as pa
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.planning.facts import PLAN_COLUMNS
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
-from clwl_spark.studies.conform.held import Sender
-from clwl_spark.studies.conform.suppose import Cause, Supposed
+from clwl_spark.studies.conform.held import ObservedSender
+from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 
 SECOND = 1_000_000
@@ -74,8 +74,8 @@ def evidence(candidates, puts, plans=(), strays=(), **more):
 
 def sender(candidates, puts, variants=(), **more):
     """All candidates are routes."""
-    asis = Supposed(Cause.UNKNOWN, "", None, routes(candidates))
-    return Sender(evidence(candidates, puts, **more), [asis, *variants], 101)
+    asis = Supposition(MismatchCause.UNKNOWN, "", None, routes(candidates))
+    return ObservedSender(evidence(candidates, puts, **more), [asis, *variants], 101)
 
 
 def chosen(count, weights, numbers=None, factors=None):

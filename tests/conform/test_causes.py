@@ -5,11 +5,13 @@ from conform.senders import chosen, hosts, routes, sender
 
 from clwl_spark.routing.state.history import Memory
 from clwl_spark.studies.conform.causes import Trials
-from clwl_spark.studies.conform.suppose import Cause, Supposed
+from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
 
 EVEN = dict.fromkeys("ABC", 50)
 TO_B = ("B", "TO.B")
-B_DOWN = Supposed(Cause.STATUS_KNOWN_LATE, "B was down", TO_B, routes(hosts("AC")), also=["or so"])
+B_DOWN = Supposition(
+    MismatchCause.STATUS_KNOWN_LATE, "B was down", TO_B, routes(hosts("AC")), also=["or so"]
+)
 
 
 def ranked(went, candidates=None, variants=(B_DOWN,), **more):
@@ -25,7 +27,7 @@ def altered(before, after, *, resets):
 
 def test_where_all_agree_nothing_is_supposed():
     best = ranked("ABC" * 10)[0]
-    assert (best.cause, best.fits, best.seen, best.changes) == (Cause.UNKNOWN, 30, 30, 0)
+    assert (best.cause, best.fits, best.seen, best.changes) == (MismatchCause.UNKNOWN, 30, 30, 0)
 
 
 def test_a_channel_that_is_never_taken_was_down_all_of_the_time():
@@ -34,7 +36,7 @@ def test_a_channel_that_is_never_taken_was_down_all_of_the_time():
     assert (best.told, best.of, best.also, best.span) == ("B was down", TO_B, ["or so"], None)
     assert (best.fits, best.seen) == (30, 30)
     assert [x.bits for x in found] == sorted(x.bits for x in found)
-    assert [x.cause for x in found].count(Cause.UNKNOWN) == 1
+    assert [x.cause for x in found].count(MismatchCause.UNKNOWN) == 1
 
 
 @pytest.mark.parametrize(
@@ -55,27 +57,29 @@ def test_a_status_for_some_time_is_told_by_the_put_seq_of_its_messages(went, fir
 
 
 def test_only_a_status_is_supposed_for_a_part_of_the_time():
-    rank = Supposed(Cause.WEIGHT, "B ranks lower", TO_B, routes(hosts("AC")))
+    rank = Supposition(MismatchCause.WEIGHT, "B ranks lower", TO_B, routes(hosts("AC")))
     found = ranked("ABC" * 10 + "AC" * 15, variants=[rank])
     assert [x.span for x in found if x.told == "B ranks lower"] == [None]
 
 
 def test_of_two_that_fit_alike_the_one_that_changes_less_comes_first():
-    many, one = (Supposed(Cause.PARTIAL_VIEW, f"{x}", TO_B, B_DOWN.routes, x) for x in (3, 1))
+    many, one = (
+        Supposition(MismatchCause.PARTIAL_VIEW, f"{x}", TO_B, B_DOWN.routes, x) for x in (3, 1)
+    )
     assert [x.told for x in ranked("AC" * 30, variants=[many, one])[:2]] == ["1", "3"]
 
 
 def test_a_rotation_that_begins_elsewhere_is_a_history_from_before():
     best = ranked("CBA" * 10)[0]
-    assert (best.cause, best.fits, best.changes) == (Cause.HISTORY_BEFORE_TRACE, 30, 2)
+    assert (best.cause, best.fits, best.changes) == (MismatchCause.HISTORY_BEFORE_TRACE, 30, 2)
 
 
 @pytest.mark.parametrize(
     ("name", "cause"),
     [
-        ("SYSTEM.CLUSTER.COMMAND.QUEUE", Cause.ADMINISTRATION),
-        ("SYSTEMS", Cause.OTHER_PUTTERS),
-        (None, Cause.OTHER_PUTTERS),
+        ("SYSTEM.CLUSTER.COMMAND.QUEUE", MismatchCause.ADMINISTRATION),
+        ("SYSTEMS", MismatchCause.OTHER_PUTTERS),
+        (None, MismatchCause.OTHER_PUTTERS),
     ],
 )
 def test_recorded_puts_that_fill_the_gaps_are_told_by_what_they_were_put_to(name, cause):
@@ -88,19 +92,19 @@ def test_recorded_puts_that_fill_the_gaps_are_told_by_what_they_were_put_to(name
 def test_gaps_that_no_record_fills_are_counted_as_puts_that_nobody_recorded():
     turns = "ABC" * 30
     best = ranked("".join(x for at, x in enumerate(turns) if at not in {10, 32, 54, 55, 70}))[0]
-    assert (best.cause, best.fits, best.changes) == (Cause.OTHER_PUTTERS, 85, 5)
+    assert (best.cause, best.fits, best.changes) == (MismatchCause.OTHER_PUTTERS, 85, 5)
 
 
 def test_a_destination_that_no_hypothesis_has_stays_unexplained():
     best = ranked("ABC" * 5 + "Z" + "ABC" * 5)[0]
-    assert (best.cause, best.fits, best.seen) == (Cause.UNKNOWN, 30, 31)
+    assert (best.cause, best.fits, best.seen) == (MismatchCause.UNKNOWN, 30, 31)
 
 
 @pytest.mark.parametrize(("known", "real"), [(50, 25), (50, 10), (20, 50)])
 def test_another_weight_is_named_beside_the_one_that_is_known(known, real):
     best = ranked(chosen(120, EVEN | {"B": real}), hosts("ABC", B=known))[0]
     assert best.told == f"CLWLWGHT of TO.B to B is {real}, not {known}"
-    assert (best.cause, best.of, best.span, best.fits) == (Cause.WEIGHT, TO_B, None, 120)
+    assert (best.cause, best.of, best.span, best.fits) == (MismatchCause.WEIGHT, TO_B, None, 120)
 
 
 def test_of_weights_with_one_step_the_one_nearest_to_the_default_is_named():
@@ -131,5 +135,5 @@ def test_an_alteration_is_found_whether_or_not_it_reset_the_factors(resets):
 
 def test_a_memory_that_was_imported_may_be_one_that_the_queue_manager_never_had():
     best = ranked("ABC" * 10, memory=Memory(1, balance={("A", "TO.A"): (1, 20)}))[0]
-    assert (best.cause, best.fits) == (Cause.HISTORY_BEFORE_TRACE, 30)
+    assert (best.cause, best.fits) == (MismatchCause.HISTORY_BEFORE_TRACE, 30)
     assert best.told.endswith("was not the one that was imported")

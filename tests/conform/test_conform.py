@@ -34,7 +34,7 @@ from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.routing.state.memory_file import export_memory, import_memory
 from clwl_spark.studies.conform import find, match
 from clwl_spark.studies.conform.find import conform
-from clwl_spark.studies.conform.match import NotCompared, Wanted
+from clwl_spark.studies.conform.match import RecordFilter, SkipReason
 from clwl_spark.studies.conform.wording import summary
 from clwl_spark.tables.moments import micros
 
@@ -70,14 +70,14 @@ def test_records_are_matched_by_put_seq_or_message_id_and_told_apart_where_not(l
     put_rows(lake, "messages", [unrouted])
     by_id = {**records[2], "message_id": unrouted["message_id"]}
     put_rows(lake, "observed_routes", [{**records[0], "put_seq": 99}, by_id])
-    found = conform(lake, Wanted())
+    found = conform(lake, RecordFilter())
     assert (found.seen, found.compared, found.agree) == (13, 6, 6)
     assert {x["reason"]: x["n"] for x in found.not_compared} == {
-        NotCompared.AMBIGUOUS.value: 2,
-        NotCompared.NAMELESS.value: 1,
-        NotCompared.UNTOLD.value: 1,
-        NotCompared.NO_MESSAGE.value: 1,
-        NotCompared.NO_OUTCOME.value: 2,
+        SkipReason.AMBIGUOUS.value: 2,
+        SkipReason.NAMELESS.value: 1,
+        SkipReason.UNTOLD.value: 1,
+        SkipReason.NO_MESSAGE.value: 1,
+        SkipReason.NO_OUTCOME.value: 2,
     }
 
 
@@ -103,7 +103,7 @@ def test_a_record_of_a_message_that_was_routed_twice_is_compared_once(lake_of):
     puts.append(puts[-1])
     records = ways(world(), puts)
     assert records[2]["channel"] != records[3]["channel"]
-    found = conform(lake_of(world(), puts, records), Wanted())
+    found = conform(lake_of(world(), puts, records), RecordFilter())
     assert (found.seen, found.compared, found.agree) == (4, 4, 4)
 
 
@@ -115,7 +115,7 @@ def test_only_what_a_record_tells_is_compared(lake_of):
     records[2] |= {"dest_qmgr": None, "channel": None, "xmitq": "SYSTEM.CLUSTER.TRANSMIT.QUEUE"}
     records[3] |= {"dest_qmgr": None, "channel": None, "xmitq": "ANOTHER"}
     records[4] |= {"reason": 2053}
-    found = conform(lake_of(world(), puts, records), Wanted())
+    found = conform(lake_of(world(), puts, records), RecordFilter())
     assert (found.compared, found.agree) == (6, 4)
     assert only(found).put_seq == 4
     assert only(found).seen["xmitq"] == "ANOTHER"
@@ -137,7 +137,7 @@ def test_a_message_waits_on_the_transmission_queue_of_its_own_snapshot(lake_of):
     ]
     assert len({x["xmitq"] for x in records}) == 1 + len(HOSTS)
     records[-1] |= {"channel": "ANOTHER"}
-    found = conform(lake_of(model, puts, records), Wanted())
+    found = conform(lake_of(model, puts, records), RecordFilter())
     assert (found.compared, found.agree) == (40, 39)
     (unknown,) = (x for x in only(found).hypotheses if x["cause"] == "UNKNOWN")
     assert (unknown["fits"], unknown["of"]) == (39, 40)
@@ -151,7 +151,7 @@ def test_of_several_records_of_a_put_the_order_does_not_matter(spark, tmp_path):
     for name, rows in (("as-is", records), ("turned", records[::-1])):
         lake = routed_lake(spark, tmp_path / name, world(), puts, SECOND)
         put_rows(lake, "observed_routes", rows)
-        told.append(conform(lake, Wanted()).first_disagreements)
+        told.append(conform(lake, RecordFilter()).first_disagreements)
     assert told[0] == told[1]
 
 
@@ -167,7 +167,7 @@ def test_copies_of_a_publication_agree_with_any_of_theirs(lake_of):
     copies = ways(model, [put])
     assert {x["dest_qmgr"] for x in copies} == {"SRV1", "SRV2"}
     wrong = {**copies[0], "dest_qmgr": "SRV3", "channel": "TO.SRV3"}
-    found = conform(lake_of(model, [put], [*copies, wrong]), Wanted())
+    found = conform(lake_of(model, [put], [*copies, wrong]), RecordFilter())
     assert (found.compared, found.agree) == (3, 2)
 
 
@@ -183,7 +183,7 @@ def test_a_copy_that_went_another_way_is_held_against_the_one_to_its_queue_manag
     put = message("APP1", "prices", 1, object_type="TOPIC")
     other = [{**x, "channel": f"OTHER.{x['dest_qmgr']}"} for x in ways(model, [put])]
     monkeypatch.setattr(find, "tallied", lambda x: match.tallied(x).orderBy(F.desc("dest_qmgr")))
-    found = conform(lake_of(model, [put], other), Wanted())
+    found = conform(lake_of(model, [put], other), RecordFilter())
     assert only(found).seen["channel"] == "OTHER.SRV1"
     assert (found.compared, found.agree) == (2, 0)
     channels = {x["channel"]: (x["predicted"], x["seen"]) for x in found.by_channel}
@@ -201,7 +201,9 @@ def test_another_rank_of_a_queue_moves_no_publication_to_topic_hosts(lake_of):
         put |= {"object_type": "TOPIC", "object_name": "prices"}
     known = {**model, "queues": [{**x, "clwlrank": 1} for x in model["queues"]]}
     ranks = [{**x, "clwlrank": 0 if x["qmgr"] == HOSTS[-1] else 1} for x in model["queues"]]
-    one = only(conform(lake_of(known, puts, ways({**model, "queues": ranks}, puts)), Wanted()))
+    one = only(
+        conform(lake_of(known, puts, ways({**model, "queues": ranks}, puts)), RecordFilter())
+    )
     assert (one.cause, one.fits, one.of) == ("WEIGHT", 60, 60)
     assert f"CLWLRANK of the queue on {HOSTS[-1]} is less than known" in one.why
 
@@ -228,7 +230,7 @@ def test_what_an_exit_takes_away_is_looked_into(
         put_rows(lake, name, rows)
     put_rows(lake, "observed_routes", ways(world(hosts, weight), puts))
     assert main(["route", "--lake", lake.root, "--exit", without_srv3]) == 0
-    one = only(conform(lake, Wanted()))
+    one = only(conform(lake, RecordFilter()))
     assert (one.cause, one.fits, one.of) == (cause, 60, 60)
 
 
@@ -236,17 +238,17 @@ def test_object_queue_manager_and_time_narrow_it(lake_of):
     puts = messages(9, "APP1", "ORDERS")
     lake = lake_of(world(), puts, ways(world(), puts))
     since, until = (micros(NOON + timedelta(seconds=x)) for x in (3, 5))
-    assert conform(lake, Wanted(since=since, until=until)).seen == 3
-    assert conform(lake, Wanted(object_name="ORDERS", qmgr="APP1")).agree == 9
-    assert conform(lake, Wanted(object_name="OTHER")).seen == 0
-    assert conform(lake, Wanted(qmgr="APP2")).seen == 0
+    assert conform(lake, RecordFilter(since=since, until=until)).seen == 3
+    assert conform(lake, RecordFilter(object_name="ORDERS", qmgr="APP1")).agree == 9
+    assert conform(lake, RecordFilter(object_name="OTHER")).seen == 0
+    assert conform(lake, RecordFilter(qmgr="APP2")).seen == 0
 
 
 def test_a_history_before_the_trace_is_estimated_and_told(lake_of):
     puts = messages(60, "APP1", "ORDERS")
     weight = {"SRV2": 20}
     records = ways(world(weight=weight), puts)[7:]
-    found = conform(lake_of(world(weight=weight), puts[7:], records), Wanted())
+    found = conform(lake_of(world(weight=weight), puts[7:], records), RecordFilter())
     one = only(found)
     assert (one.cause, one.fits, one.of) == ("HISTORY_BEFORE_TRACE", 53, 53)
     assert found.start == [
@@ -266,7 +268,7 @@ def test_hypotheses_begin_with_a_memory_that_was_imported(spark, tmp_path):
     for name, rows in {**world(weight={"SRV2": 20}), **later}.items():
         put_rows(lake, name, rows)
     route(lake, RouteOptions(state_partitions=1))
-    one = only(conform(lake, Wanted()))
+    one = only(conform(lake, RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("STATUS_KNOWN_LATE", 60, 60)
 
 
@@ -278,7 +280,7 @@ def test_a_status_for_some_time_is_told_with_the_event_near_it(lake_of):
         "qmgr": "APP1", "at": puts[29]["put_time"], "channel": "TO.SRV1", "status": "STOPPED",
     }  # fmt: skip
     events = [{**event, "channel": "TO.SRV2", "status": "RUNNING"}, event]
-    one = only(conform(lake_of(world(), puts, records, status_events=events), Wanted()))
+    one = only(conform(lake_of(world(), puts, records, status_events=events), RecordFilter()))
     assert one.cause == "STATUS_KNOWN_LATE"
     assert "TO.SRV1 to SRV1 was not up" in one.why
     assert one.hypotheses[0]["from_put_seq"] in (29, 30, 31)
@@ -297,7 +299,7 @@ def test_a_queue_manager_is_suspended_and_resumed_with_all_of_its_channels(lake_
         return {**model, "cluster_channels": others + tables(*both)["cluster_channels"]}
 
     records = ways(two_ways(suspended=not known), puts)
-    one = only(conform(lake_of(two_ways(suspended=known), puts, records), Wanted()))
+    one = only(conform(lake_of(two_ways(suspended=known), puts, records), RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("STATUS_KNOWN_LATE", 60, 60)
     assert one.why.startswith(f"SRV1 was {'not ' if known else ''}suspended: 60 of 60")
     assert one.settle.startswith("on APP1: DISPLAY CLUSQMGR(SRV1) SUSPEND of that time")
@@ -310,7 +312,7 @@ def test_of_two_causes_what_each_alone_leaves_unexplained_is_told(lake_of):
     weight = {"SRV2": 20}
     both = ways(world(weight=weight, status={"SRV1": "STOPPED"}), puts)
     records = [*ways(world(weight=weight), puts)[:200], *both[200:]]
-    one = only(conform(lake_of(world(), puts, records), Wanted()))
+    one = only(conform(lake_of(world(), puts, records), RecordFilter()))
     weights = [x for x in one.hypotheses if x["cause"] == "WEIGHT"]
     assert "CLWLWGHT of TO.SRV2 to SRV2 is 20, not 50: 200 of 240 messages" in str(weights[0])
     assert one.cause in {"WEIGHT", "OTHER_PUTTERS"}
@@ -328,7 +330,7 @@ def test_a_weight_that_is_altered_on_the_way_is_told_with_where(lake_of, weights
     records = ways(one_after_the_other(before, after, puts[120]["put_time"]), puts)
     model = before if known == "before" else after
     own, other = weights if known == "before" else reversed(weights)
-    one = only(conform(lake_of(model, puts, records), Wanted()))
+    one = only(conform(lake_of(model, puts, records), RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("WEIGHT", 240, 240)
     told = f"CLWLWGHT of TO.SRV2 to SRV2 was altered: it is {other}, not {own}, from put_seq"
     assert told in one.why
@@ -349,7 +351,7 @@ def one_after_the_other(before, after, at):
 
 def test_a_destination_that_is_no_candidate_is_a_view_that_is_partial(lake_of):
     puts = messages(60, "APP1", "ORDERS")
-    one = only(conform(lake_of(world(HOSTS[:2]), puts, ways(world(), puts)), Wanted()))
+    one = only(conform(lake_of(world(HOSTS[:2]), puts, ways(world(), puts)), RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("PARTIAL_VIEW", 60, 60)
     assert "SRV3 by TO.SRV3" in one.why
 
@@ -365,7 +367,7 @@ def test_records_of_puts_that_messages_lack_explain_gaps(lake_of, object_name, c
     for record in records:
         if record["put_seq"] % 7 in {2, 3}:
             record |= {"object_name": object_name, "put_seq": None, "message_id": b"x"}
-    one = only(conform(lake_of(world(), own, records), Wanted()))
+    one = only(conform(lake_of(world(), own, records), RecordFilter()))
     assert (one.cause, one.fits) == (cause, one.of)
 
 
@@ -379,7 +381,7 @@ def test_the_other_order_of_the_rules_is_the_version(lake_of):
     puts = messages(60, "APP1", "ORDERS")
     outcomes = Reference(model, algorithm="v7", edition=2).route([dict(x) for x in puts])
     records = [{x: row[x] for x in TOLD} for row in outcomes]
-    one = only(conform(lake_of(model, puts, records), Wanted()))
+    one = only(conform(lake_of(model, puts, records), RecordFilter()))
     assert one.cause in {"VERSION", "WEIGHT"}
     assert "VERSION" in {x["cause"] for x in one.hypotheses}
     assert one.fits == one.of
@@ -388,7 +390,7 @@ def test_the_other_order_of_the_rules_is_the_version(lake_of):
 def test_what_explains_no_message_more_is_not_named(lake_of):
     puts = messages(60, "APP1", "ORDERS")
     full = [{**x, "reason": 2053} for x in ways(world(), puts)]
-    one = only(conform(lake_of(world(), puts, full), Wanted()))
+    one = only(conform(lake_of(world(), puts, full), RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("UNKNOWN", 0, 60)
 
 
@@ -396,7 +398,7 @@ def test_what_explains_no_message_more_is_not_named(lake_of):
 def test_put_that_is_disabled_explains_its_own_reasons_alone(lake_of, reason, cause):
     puts, model = messages(6, "APP1", "ORDERS"), world(HOSTS[:1])
     failed = [{**x, "reason": reason} for x in ways(model, puts)]
-    assert only(conform(lake_of(model, puts, failed), Wanted())).cause == cause
+    assert only(conform(lake_of(model, puts, failed), RecordFilter())).cause == cause
 
 
 def test_counts_of_channels_stand_beside_outcomes(lake_of):
@@ -410,7 +412,7 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
         {**count, "object_name": "TO.SRV9", "messages": 0},
         count,  # written twice, it is one count
     ]
-    found = conform(lake_of(world(), puts, [], observed_counts=[count, *others]), Wanted())
+    found = conform(lake_of(world(), puts, [], observed_counts=[count, *others]), RecordFilter())
     row, *rest = found.counts
     assert [(x["channel"], x["predicted"]) for x in rest] == [("TO.SRV1", 4), ("TO.SRV9", 0)]
     assert (row["channel"], row["counted"], row["predicted"]) == ("TO.SRV1", 7, 5)
@@ -419,11 +421,11 @@ def test_counts_of_channels_stand_beside_outcomes(lake_of):
 
 def test_nothing_seen_is_said(spark, tmp_path):
     lake = routed_lake(spark, tmp_path, world(), messages(1, "APP1", "ORDERS"), SECOND)
-    assert conform(lake, Wanted()).seen == 0
+    assert conform(lake, RecordFilter()).seen == 0
     for name in ("observed_routes", "observed_counts"):
         lake.remove_folder(lake.path(name))
     with pytest.raises(InputError, match="clwl load"):
-        conform(lake, Wanted())
+        conform(lake, RecordFilter())
 
 
 def test_the_command_tells_and_writes_a_page(lake_of, tmp_path, capsys):
@@ -463,7 +465,7 @@ def test_a_put_that_was_foretold_to_fail_is_told_what_the_snapshot_lacks(lake_of
     puts = messages(4, "STRANGER", "ORDERS")
     end = {"reason": 0, "dest_qmgr": "SRV1", "channel": None}
     lake = lake_of(world(), puts, [{**x, **end} for x in ways(world(), puts)])
-    one = only(conform(lake, Wanted()))
+    one = only(conform(lake, RecordFilter()))
     assert (one.cause, one.predicted["reason"]) == ("UNKNOWN", 2085)
     assert one.settle.startswith(
         "ingest the definitions of STRANGER, and what DISPLAY QCLUSTER(ORD"
@@ -475,7 +477,7 @@ def test_a_put_that_was_foretold_to_fail_is_told_what_the_snapshot_lacks(lake_of
 
 def test_nearly_all_is_not_all(lake_of):
     puts = messages(3, "APP1", "ORDERS")
-    found = conform(lake_of(world(), puts, ways(world(), puts)), Wanted())
+    found = conform(lake_of(world(), puts, ways(world(), puts)), RecordFilter())
     for agree, told in ((0, "0.00%"), (1, "<0.01%"), (99_999, ">99.99%"), (100_000, "100.00%")):
         assert f"({told})" in summary(replace(found, compared=100_000, agree=agree))
 
@@ -493,14 +495,14 @@ def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of,
     truth["snapshots"][1]["valid_from"] = puts[400]["put_time"]
     model = world(weight=weight)
     lake = lake_of(model, puts, ways(truth, puts))
-    one = only(conform(lake, Wanted()))
+    one = only(conform(lake, RecordFilter()))
     assert 400 < one.put_seq < 410
     assert (one.cause, one.fits, one.of) == ("STATUS_KNOWN_LATE", one.of, one.of)
     assert one.of < 200
     first = one.hypotheses[0]
     assert first["from_put_seq"] is None or 380 < first["from_put_seq"] <= one.put_seq
     monkeypatch.setattr("clwl_spark.studies.conform.evidence.MOST", 300)
-    beyond = only(conform(lake, Wanted()))
+    beyond = only(conform(lake, RecordFilter()))
     assert (beyond.put_seq, beyond.cause) == (one.put_seq, "")
 
 
@@ -513,7 +515,7 @@ def test_puts_that_share_one_open_are_held_as_the_lake_has_bound_them(spark, tmp
     shared = replace(SECOND, null_open_id=NullOpenId.SHARED)
     lake = routed_lake(spark, tmp_path, world(), puts, shared)
     put_rows(lake, "observed_routes", records)
-    one = only(conform(lake, Wanted()))
+    one = only(conform(lake, RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("WEIGHT", 180, 180)
 
 

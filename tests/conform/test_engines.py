@@ -7,7 +7,7 @@ from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
 from clwl_spark.studies.conform.find import conform
-from clwl_spark.studies.conform.match import Wanted
+from clwl_spark.studies.conform.match import RecordFilter
 
 
 @pytest.fixture
@@ -19,7 +19,7 @@ def document(spark, tmp_path):
         record["put_seq"] = None
     lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
     put_rows(lake, "observed_routes", records)
-    return conform(lake, Wanted()).to_json()
+    return conform(lake, RecordFilter()).to_json()
 
 
 def check(document):

@@ -6,7 +6,7 @@ from conform.senders import SECOND, candidate, hosts, plan, put, routes, sender
 
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.studies.conform.suppose import Cause, Supposed
+from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
 from clwl_spark.studies.conform.trial import Start, Trial
 
 SHARED = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
@@ -100,7 +100,7 @@ def test_the_bind_option_or_else_defbind_says_what_binds(defbind, told, is_bound
 
 
 def test_other_routes_hold_for_the_messages_of_a_span_and_no_others():
-    without_b = Supposed(Cause.STATUS_KNOWN_LATE, "", None, routes(hosts("A")))
+    without_b = Supposition(MismatchCause.STATUS_KNOWN_LATE, "", None, routes(hosts("A")))
     found = sender(hosts("AB"), "ABAAAB", [without_b])
     assert verdicts(found) == "+++--+"
     assert verdicts(found, variant=1) == "+-+++-"

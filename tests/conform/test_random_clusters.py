@@ -9,7 +9,7 @@ from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
 from clwl_spark.studies.conform.find import conform
-from clwl_spark.studies.conform.match import Wanted
+from clwl_spark.studies.conform.match import RecordFilter
 
 NOTHING = ""
 CAUSES = ("STATUS_KNOWN_LATE", "OTHER_PUTTERS", "WEIGHT", NOTHING, ALTERED)
@@ -32,7 +32,7 @@ def found(spark, tmp_path_factory, clusters):
     messages = [x for one in clusters for x in one.messages]
     lake = routed_lake(spark, tmp_path_factory.mktemp("hidden"), tables, messages, SECOND)
     put_rows(lake, "observed_routes", [x for one in clusters for x in one.seen])
-    return conform(lake, Wanted(), most=len(clusters))
+    return conform(lake, RecordFilter(), most=len(clusters))
 
 
 def test_what_is_not_hidden_is_foretold_to_the_last_message(found, clusters):

@@ -4,7 +4,7 @@ import pytest
 from conform.senders import candidate, evidence, hosts, plan, put
 
 from clwl_spark.rules import eliminate
-from clwl_spark.studies.conform.suppose import Cause, supposed
+from clwl_spark.studies.conform.suppose import MismatchCause, supposed
 
 WORLDS = {
     "even": evidence(hosts("ABC"), "A"),
@@ -53,13 +53,15 @@ def leaves(each):
 
 
 def test_the_first_is_what_the_plans_are_and_names_no_cause(found):
-    assert {(x[0].cause, x[0].told, *x[0].also) for x in found.values()} == {(Cause.UNKNOWN, "")}
+    assert {(x[0].cause, x[0].told, *x[0].also) for x in found.values()} == {
+        (MismatchCause.UNKNOWN, "")
+    }
     assert [left(found[x][0]) for x in ("even", "lost", "local")] == ["A B C", "A", "APP1"]
 
 
 def test_of_those_that_leave_the_same_routes_a_status_stands_for_all(found):
     (one,) = (x for x in found["even"] if left(x) == "A C")
-    assert (one.cause, one.of) == (Cause.STATUS_KNOWN_LATE, ("B", "TO.B"))
+    assert (one.cause, one.of) == (MismatchCause.STATUS_KNOWN_LATE, ("B", "TO.B"))
     assert [one.told, *one.also] == [
         "TO.B to B was not up",
         "B was suspended",
@@ -72,12 +74,12 @@ def test_of_those_that_leave_the_same_routes_a_status_stands_for_all(found):
 
 
 def test_one_change_among_equals_takes_one_away_or_leaves_one(found):
-    others = [left(x) for x in found["even"][1:] if x.cause != Cause.VERSION]
+    others = [left(x) for x in found["even"][1:] if x.cause != MismatchCause.VERSION]
     assert sorted(others) == ["A", "A B", "A C", "B", "B C", "C"]
 
 
 def test_the_other_version_is_told_apart_by_its_balancing_where_it_leaves_the_same(found):
-    (one,) = (x for x in found["even"] if x.cause == Cause.VERSION)
+    (one,) = (x for x in found["even"] if x.cause == MismatchCause.VERSION)
     assert (one.told[-2:], left(one), one.by_factor) == ("v7", "A B C", True)
 
 
@@ -100,7 +102,7 @@ def test_a_route_comes_back_when_what_took_it_away_is_otherwise(found, told, rou
 
 
 def test_what_the_exit_took_away_comes_back_by_nothing_else(found):
-    assert [x.cause for x in found["lost"] if "E" in left(x).split()] == [Cause.EXIT]
+    assert [x.cause for x in found["lost"] if "E" in left(x).split()] == [MismatchCause.EXIT]
 
 
 def test_what_changes_no_route_is_not_supposed(found):
@@ -132,7 +134,7 @@ def test_a_local_instance_may_have_to_share_with_remote_ones(found):
 
 
 def test_ways_that_were_seen_and_are_no_candidates_are_one_partial_view(found):
-    (one,) = (x for x in found["strangers"] if x.cause == Cause.PARTIAL_VIEW)
+    (one,) = (x for x in found["strangers"] if x.cause == MismatchCause.PARTIAL_VIEW)
     assert one.told == "B by NEW, Y by (to Y) can be chosen, which the lake does not know"
     assert (left(one), one.changes) == ("(to Y) A B NEW", 2)
 

@@ -9,7 +9,7 @@ from worlds import put_rows
 from clwl_spark.cli.conform import _disagreement
 from clwl_spark.present.conformity import page
 from clwl_spark.studies.conform import find, suspects
-from clwl_spark.studies.conform.match import Wanted
+from clwl_spark.studies.conform.match import RecordFilter
 
 APPS = ("APP1", "APP2")
 HOSTS = [f"SRV{x}" for x in range(9)]
@@ -46,7 +46,7 @@ def test_the_cause_is_found_among_them(spark, tmp_path, monkeypatch, truth, why)
 
     monkeypatch.setattr(find, "supposed", telling)
     monkeypatch.setattr(suspects, "_MOST_PAIRS", 40)
-    found = find.conform(lake, Wanted()).first_disagreements
+    found = find.conform(lake, RecordFilter()).first_disagreements
     assert [(x.qmgr, x.fits, why in x.why) for x in found] == [(x, 180, True) for x in APPS]
     assert parts == [[{"SRV6", "SRV7", "SRV8"}]] * 2
 
@@ -61,7 +61,7 @@ def test_the_answer_says_what_was_left_out(spark, tmp_path, monkeypatch, pairs, 
     put_rows(lake, "observed_routes", ways(world("STOPPED"), puts))
     monkeypatch.setattr(suspects, "_MOST_PAIRS", pairs)
     monkeypatch.setattr(suspects, "_FEWEST", 1)
-    found = find.conform(lake, Wanted())
+    found = find.conform(lake, RecordFilter())
     (one,) = found.first_disagreements
     named = one.to_json()["suspects"]
     assert (named and len(named)) == tried

@@ -31,7 +31,7 @@ from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, inline
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.outages import Part
+from clwl_spark.studies.sweep.outages import OutageKind
 from clwl_spark.studies.sweep.sweep import base_of, case_ends
 from clwl_spark.tables import TOPOLOGY
 
@@ -158,7 +158,7 @@ def _swept(spark: SparkSession, _: Path, folder: Path) -> Answers:
     asked = frame_from_rows(spark, rows, f"{REQUEST_TYPES}, {MESSAGES_OF} bigint")
     topology = read_topology(lake, [snapshot_id], checkpoint)
     base = base_of(asked.withColumn("plan_id", plan_id()), topology, Ladder())
-    outages = base.channels.outages([Part.CHANNEL, Part.QMGR])
+    outages = base.channels.outages([OutageKind.CHANNEL, OutageKind.QMGR])
     return {"ends": _rows(case_ends(base, [(x,) for x in outages]))}
 
 

@@ -6,7 +6,12 @@ import pytest
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import NothingRoutedError
-from clwl_spark.studies.incident.model import Bound, Put, Waiting, Way
+from clwl_spark.studies.incident.model import (
+    BoundMessages,
+    IncidentPut,
+    IncidentWay,
+    WaitingMessages,
+)
 from clwl_spark.studies.incident.wording import advice, not_a_candidate, remedy
 
 WAY = ("QM2", "TO.QM2")
@@ -24,11 +29,13 @@ def plan(kind="QUEUE", **more):
 
 def put(*ways):
     """Each way is (verdict before, verdict after, remedy)."""
-    return Put("QM1", "QUEUE", "ORDERS", "", 0, 0, [Way(*WAY, 0.5, 0, 9, 0, *x) for x in ways])
+    return IncidentPut(
+        "QM1", "QUEUE", "ORDERS", "", 0, 0, [IncidentWay(*WAY, 0.5, 0, 9, 0, *x) for x in ways]
+    )
 
 
 def waiting(channel="TO.QM2", status="RETRYING"):
-    return Waiting("QM1", channel, "XQ", status, messages=1_200, of_object=7)
+    return WaitingMessages("QM1", channel, "XQ", status, messages=1_200, of_object=7)
 
 
 def test_a_queue_manager_is_resumed_on_itself_in_the_cluster_of_the_channel():
@@ -101,7 +108,7 @@ def test_commands_name_a_lake_in_a_catalog_by_that_option():
 
 def test_routes_come_first_each_once_then_what_waits_then_what_is_bound():
     puts = [put(("", "gone", ""), ("", "down", "start")), put(("", "down", "start"))] * 2
-    told = advice("lake", puts, [Bound("QM1", "ORDERS", *WAY, 3)], [waiting()], UNTIL)
+    told = advice("lake", puts, [BoundMessages("QM1", "ORDERS", *WAY, 3)], [waiting()], UNTIL)
     assert [" ".join(x.split()[:2]) for x in told] == [
         "start",
         "see what",
@@ -112,7 +119,7 @@ def test_routes_come_first_each_once_then_what_waits_then_what_is_bound():
 
 def test_five_channels_that_are_down_and_five_bindings_are_told_at_the_most():
     channels = [waiting("UP", "RUNNING"), *(waiting(f"DOWN{x}") for x in range(7))]
-    bound = [Bound("QM1", "ORDERS", "QM2", f"BOUND{x}", 3) for x in range(7)]
+    bound = [BoundMessages("QM1", "ORDERS", "QM2", f"BOUND{x}", 3) for x in range(7)]
     told = " ".join(advice("lake", [], bound, channels, UNTIL))
     for name in ("DOWN", "BOUND"):
         assert [x for x in range(7) if f"{name}{x}" in told] == [0, 1, 2, 3, 4]

@@ -28,8 +28,8 @@ from clwl_spark.cli import main
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import MissingSnapshotError
-from clwl_spark.studies.incident.find import Question, incident
-from clwl_spark.studies.incident.model import Put, Way
+from clwl_spark.studies.incident.find import IncidentQuestion, incident
+from clwl_spark.studies.incident.model import IncidentPut, IncidentWay
 from clwl_spark.studies.incident.seen import WhichPuts, down_channels
 from clwl_spark.studies.incident.wording import advice
 from clwl_spark.studies.reallocate.events import ChannelEvent
@@ -66,7 +66,7 @@ def lake(spark, tmp_path_factory):
 
 def study(lake, until=None, **puts):
     return incident(
-        lake, Question(WhichPuts("ORDERS", **puts), micros(SINCE), until), Ladder(SECOND)
+        lake, IncidentQuestion(WhichPuts("ORDERS", **puts), micros(SINCE), until), Ladder(SECOND)
     )
 
 
@@ -126,7 +126,7 @@ def test_who_waited_is_told_after_a_later_reallocation_as_before_it(spark, tmp_p
     rows += [snapshot("S2", 1), *at("S2", *there, sender("APP1", "SRV1", "RETRYING"))]
     put = message("APP1", "SOLE", put_time=SINCE + timedelta(minutes=1))
     lake = routed_lake(spark, tmp_path, tables(*rows), [put], SECOND)
-    question = Question(
+    question = IncidentQuestion(
         WhichPuts("SOLE"), micros(SINCE), until=micros(SINCE + timedelta(minutes=10))
     )
     before = incident(lake, question, Ladder(SECOND)).waiting
@@ -156,7 +156,7 @@ def changed_world(spark, tmp_path, before, after, name, **put):
         message("APP1", name, n, put_time=NOON + timedelta(minutes=at), **put) for n, at in minutes
     ]
     lake = routed_lake(spark, tmp_path, tables(*rows), puts, SECOND)
-    return incident(lake, Question(WhichPuts(name), micros(SINCE)), Ladder(SECOND))
+    return incident(lake, IncidentQuestion(WhichPuts(name), micros(SINCE)), Ladder(SECOND))
 
 
 def told(found):
@@ -299,7 +299,7 @@ def test_channels_of_one_name_have_their_backlogs_together(spark, tmp_path):
 
 def test_a_time_without_a_change_has_nothing_to_tell(lake):
     later = micros(SINCE + timedelta(minutes=10))
-    found = incident(lake, Question(WhichPuts("ORDERS"), later), Ladder(SECOND))
+    found = incident(lake, IncidentQuestion(WhichPuts("ORDERS"), later), Ladder(SECOND))
     assert (found.before, found.after, found.between, found.changes) == ("S2", "S2", [], [])
     assert not any(way.is_lost for put in found.puts for way in put.ways)
 
@@ -318,11 +318,11 @@ def test_the_command_tells_it(lake, capsys):
 
 def test_what_cannot_be_studied_is_refused(lake):
     with pytest.raises(InputError, match="no message to NOBODY was routed"):
-        incident(lake, Question(WhichPuts("NOBODY"), micros(SINCE)), Ladder(SECOND))
+        incident(lake, IncidentQuestion(WhichPuts("NOBODY"), micros(SINCE)), Ladder(SECOND))
     with pytest.raises(UsageError, match="--until is not after --since"):
         study(lake, until=micros(SINCE))
     with pytest.raises(MissingSnapshotError, match="nothing is known of the time before"):
-        incident(lake, Question(WhichPuts("ORDERS"), micros(NOON)), Ladder(SECOND))
+        incident(lake, IncidentQuestion(WhichPuts("ORDERS"), micros(NOON)), Ladder(SECOND))
 
 
 def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
@@ -337,9 +337,11 @@ def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
 
 
 def test_of_many_remedies_the_first_are_told_and_how_many_there_are():
-    way = Way("SRV1", "TO.SRV1", 1.0, 0.0, 1, 0, "", "rule 8", "")
+    way = IncidentWay("SRV1", "TO.SRV1", 1.0, 0.0, 1, 0, "", "rule 8", "")
     lost = [
-        Put(f"APP{n}", "QUEUE", "ORDERS", "", 0, 0, [replace(way, remedy=f"start on APP{n}")])
+        IncidentPut(
+            f"APP{n}", "QUEUE", "ORDERS", "", 0, 0, [replace(way, remedy=f"start on APP{n}")]
+        )
         for n in range(45)
     ]
     assert advice("lake", lost, [], [], 0)[19:] == [
@@ -362,13 +364,13 @@ def test_what_is_put_by_an_alias_is_counted_also_where_it_fails(spark, tmp_path)
 def test_what_came_by_a_cluster_channel_is_expected_to_stay(spark, tmp_path):
     hosts = [queue(x, "ORDERS", "K", clwluseq="ANY") for x in ("APP1", "SRV1")]
     (put,) = changed_world(spark, tmp_path, hosts, hosts, "ORDERS", via="CLUSTER").puts
-    assert (put.via, put.ways) == ("CLUSTER", [Way("APP1", "", 1.0, 1.0, 0, 2)])
+    assert (put.via, put.ways) == ("CLUSTER", [IncidentWay("APP1", "", 1.0, 1.0, 0, 2)])
 
 
 def test_puts_that_fail_are_told_first_and_with_their_reason(spark, tmp_path, capsys):
     shut = [queue("APP1", "ORDERS", put_enabled=False)]
     (put,) = changed_world(spark, tmp_path, shut, shut, "ORDERS").puts
-    assert put.ways == [Way("", "", 1.0, 1.0, 0, 2)]
+    assert put.ways == [IncidentWay("", "", 1.0, 1.0, 0, 2)]
     assert main(["incident", "--lake", str(tmp_path), "--object", "ORDERS", "--since", AT]) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert f"{AT}: puts fail with 2051" in said

@@ -4,28 +4,26 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.algorithm.resolve import Definition, Knowledge, resolve
+from clwl_spark.mq.algorithm.resolve import QmgrView, QueueDefinition, resolve
 
-LOCAL = Definition("QLOCAL")
-CLOSED = Definition("QLOCAL", put_enabled=False)
-SHARED = Definition("QLOCAL", shared=True)
-XMITQ = Definition("QLOCAL", usage="XMITQ")
+LOCAL = QueueDefinition("QLOCAL")
+CLOSED = QueueDefinition("QLOCAL", put_enabled=False)
+SHARED = QueueDefinition("QLOCAL", shared=True)
+XMITQ = QueueDefinition("QLOCAL", usage="XMITQ")
 
 
 def alias(target, **more):
-    return Definition("QALIAS", target=target, **more)
+    return QueueDefinition("QALIAS", target=target, **more)
 
 
 def remote(rname, rqmname, **more):
-    return Definition("QREMOTE", rname=rname, rqmname=rqmname, **more)
+    return QueueDefinition("QREMOTE", rname=rname, rqmname=rqmname, **more)
 
 
 def resolved(place, own, defxmitq=""):
     """At QM1, which sees the queue FAR (DEFBIND GROUP) and the queue manager QM2."""
     name, _, qmgr = place.partition("@")
-    return resolve(
-        Knowledge("QM1", own, {"FAR": "GROUP"}, frozenset({"QM2"}), defxmitq), name, qmgr
-    )
+    return resolve(QmgrView("QM1", own, {"FAR": "GROUP"}, frozenset({"QM2"}), defxmitq), name, qmgr)
 
 
 @pytest.mark.parametrize(
@@ -33,7 +31,7 @@ def resolved(place, own, defxmitq=""):
     [
         ("A", {"A": LOCAL}, ("LOCAL", "A", "")),
         ("A", {"A": SHARED}, ("QUEUE", "A", "")),
-        ("A", {"A": Definition("QLOCAL", shared=True, put_enabled=False)}, ("QUEUE", "A", "")),
+        ("A", {"A": QueueDefinition("QLOCAL", shared=True, put_enabled=False)}, ("QUEUE", "A", "")),
         ("FAR", {}, ("QUEUE", "FAR", "")),
         ("FAR", {"FAR": LOCAL}, ("LOCAL", "FAR", "")),
         ("A", {"A": alias("B"), "B": SHARED}, ("QUEUE", "B", "")),
@@ -89,7 +87,7 @@ def test_the_default_transmission_queue_is_only_for_queue_managers_that_are_not_
         ("A", {"A": alias("NONE", put_enabled=False)}, 2051),
         ("A", {"A": alias("B"), "B": CLOSED}, 2051),
         ("A", {"A": remote("B", "QM2", put_enabled=False, xmitq="X")}, 2051),
-        ("A@QM1", {"A": Definition("QLOCAL", shared=True, put_enabled=False)}, 2051),
+        ("A@QM1", {"A": QueueDefinition("QLOCAL", shared=True, put_enabled=False)}, 2051),
         ("A", {"A": alias("NONE")}, 2082),
         ("A", {"A": alias("")}, 2082),
         ("A", {"A": alias("A")}, 2001),
@@ -138,7 +136,7 @@ def test_a_replacement_that_ends_resolution_is_no_step():
         ("A", {"A": alias("B", defbind="NOTFIXED"), "B": SHARED}, "NOTFIXED"),
         ("A", {"A": alias("B", defbind="NOTFIXED", put_enabled=False)}, "NOTFIXED"),
         ("A", {"A": remote("B", "QM2", defbind="NOTFIXED")}, "NOTFIXED"),
-        ("A@QM1", {"A": Definition("QLOCAL", defbind="GROUP")}, "GROUP"),
+        ("A@QM1", {"A": QueueDefinition("QLOCAL", defbind="GROUP")}, "GROUP"),
     ],
 )
 def test_the_first_queue_definition_gives_defbind_or_else_the_queue_that_is_seen(place, own, bind):

@@ -5,16 +5,16 @@ from zoneinfo import ZoneInfo
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.known import Known
-from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.load_file import FileOptions
 from clwl_spark.studies.load.one_file import file_with
 from clwl_spark.studies.load.traced_files import read_records
 from clwl_spark.studies.load.traces import traced
 from clwl_spark.tables import TABLES
 
-OPTIONS = LoadOptions(reading=Reading("QM9", ZoneInfo("UTC")))
+OPTIONS = FileOptions(reading=Reading("QM9", ZoneInfo("UTC")))
 FILE = Path("folder/file")
-NOTHING = Known()
+NOTHING = LoadedContents()
 
 
 def read(data, known=NOTHING):
@@ -47,7 +47,7 @@ def check_loading(data):
 
 
 def _known(found):
-    return Known({found.size: frozenset([found.part.content])})
+    return LoadedContents({found.size: frozenset([found.part.content])})
 
 
 def _check(data, known=NOTHING):

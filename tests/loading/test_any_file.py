@@ -37,7 +37,7 @@ from clwl_spark.mq.read import decode
 from clwl_spark.mq.traffic import is_recorded, records_of
 from clwl_spark.studies.load import cells, delta_tables, files, series, span_tables
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.known import Known
+from clwl_spark.studies.load.known import LoadedContents
 from clwl_spark.studies.load.recorded import recorded
 
 PARTLY = {"activity trace, amqsact"}
@@ -193,7 +193,7 @@ def test_every_reader_is_met(tmp_path):
             check_loading(data + b'{"qmgr": "QM1"}\n}{?\n')
             check_loading(data.replace(b"1.0", b"one"))
         delta_tables.apart([folder / "part.parquet"])
-        delta_tables.table_of(folder, Known({1: frozenset([whole.part.content])}), OPTIONS)
+        delta_tables.table_of(folder, LoadedContents({1: frozenset([whole.part.content])}), OPTIONS)
     finally:
         sys.setprofile(None)
     missing = {
@@ -218,7 +218,7 @@ def test_a_text_may_be_in_any_unicode(name, encoding):
 def test_a_file_with_a_byte_order_mark_is_read_like_any_other_also_as_it_grows(text, encoding):
     def grown(codec, mark):
         first, tables = read(f"{mark}{text}cut".encode(codec))
-        known = Known({first.size: frozenset([first.part.content])})
+        known = LoadedContents({first.size: frozenset([first.part.content])})
         more = text.splitlines(keepends=True)[1]
         return tables, read(f"{mark}{text}{more}".encode(codec), known)[1]
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 
 MOMENT = pa.timestamp("us", "UTC")
 TICK = timedelta(microseconds=1)
@@ -40,7 +40,7 @@ def numbers(rows):
 )
 def test_the_first_moment_is_in_and_the_last_is_out_to_the_microsecond(table, column):
     rows = numbered(**{column: [at(9) - TICK, at(9), at(10) - TICK, at(10)]})
-    bounds = Bounds(at(9), at(10))
+    bounds = TimeBounds(at(9), at(10))
     assert numbers(bounds.within(table, rows)) == [1, 2]
     assert numbers(bounds.without(table, rows)) == [0, 3]
 
@@ -50,21 +50,21 @@ def test_a_count_may_end_at_the_last_moment_and_is_out_if_any_of_it_is():
         from_time=[at(9), at(9) - TICK, at(9), at(8), at(10)],
         to_time=[at(10), at(10), at(10) + TICK, at(11), at(11)],
     )
-    assert numbers(Bounds(at(9), at(10)).within("observed_counts", rows)) == [0]
-    assert numbers(Bounds(since=at(9)).within("observed_counts", rows)) == [0, 2, 4]
-    assert numbers(Bounds(until=at(10)).within("observed_counts", rows)) == [0, 1]
+    assert numbers(TimeBounds(at(9), at(10)).within("observed_counts", rows)) == [0]
+    assert numbers(TimeBounds(since=at(9)).within("observed_counts", rows)) == [0, 2, 4]
+    assert numbers(TimeBounds(until=at(10)).within("observed_counts", rows)) == [0, 1]
 
 
 def test_a_row_without_a_moment_is_loaded_only_where_there_are_no_bounds():
     rows = numbered(put_time=[None, at(9)])
-    assert numbers(Bounds().within("observed_routes", rows)) == [0, 1]
-    for bounds in (Bounds(since=at(0)), Bounds(until=at(23))):
+    assert numbers(TimeBounds().within("observed_routes", rows)) == [0, 1]
+    for bounds in (TimeBounds(since=at(0)), TimeBounds(until=at(23))):
         assert numbers(bounds.within("observed_routes", rows)) == [1]
         assert numbers(bounds.without("observed_routes", rows)) == [0]
 
 
 def test_a_table_that_has_no_moments_is_taken_whole():
-    rows, bounds = numbered(at=[at(1), at(2)]), Bounds(at(9), at(10))
+    rows, bounds = numbered(at=[at(1), at(2)]), TimeBounds(at(9), at(10))
     assert bounds.within("load_rejects", rows) == rows
     assert bounds.without("load_rejects", rows) == rows.schema.empty_table()
 
@@ -72,18 +72,23 @@ def test_a_table_that_has_no_moments_is_taken_whole():
 def test_a_bound_in_another_zone_is_the_same_moment():
     eleven_in_paris = datetime(2026, 9, 14, 11, tzinfo=timezone(timedelta(hours=2)))
     rows = numbered(put_time=[at(8), at(9), at(11)])
-    assert numbers(Bounds(since=eleven_in_paris).within("messages", rows)) == [1, 2]
+    assert numbers(TimeBounds(since=eleven_in_paris).within("messages", rows)) == [1, 2]
 
 
 def test_bounds_that_load_other_rows_have_other_names():
-    each = [Bounds(at(9)), Bounds(None, at(9)), Bounds(at(9), at(10)), Bounds(at(9) + TICK)]
+    each = [
+        TimeBounds(at(9)),
+        TimeBounds(None, at(9)),
+        TimeBounds(at(9), at(10)),
+        TimeBounds(at(9) + TICK),
+    ]
     assert len({x.name for x in each} - {""}) == len(each)
-    assert Bounds().name == ""
+    assert TimeBounds().name == ""
 
 
 @settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.lists(HOURS, max_size=8), HOURS, HOURS)
 def test_every_row_is_either_within_or_without(hours, since, until):
-    rows, bounds = numbered(put_time=[at(x) for x in hours]), Bounds(at(since), at(until))
+    rows, bounds = numbered(put_time=[at(x) for x in hours]), TimeBounds(at(since), at(until))
     parts = numbers(bounds.within("messages", rows)) + numbers(bounds.without("messages", rows))
     assert sorted(parts) == numbers(rows)

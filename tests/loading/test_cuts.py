@@ -7,11 +7,11 @@ import pytest
 from loading.loading_laws import read
 from loading.tool_texts import AMQSMON, SMF_WQ, chstatus
 
-from clwl_spark.mq.read.records import Broken
+from clwl_spark.mq.read.records import BrokenPiece
 from clwl_spark.mq.traffic import records_of, text_of
 from clwl_spark.mq.traffic.cuts import beginnings, whole_size
 from clwl_spark.mq.traffic.documents import documents_of, is_cut
-from clwl_spark.studies.load.known import Known
+from clwl_spark.studies.load.known import LoadedContents
 
 SAMPLE = 'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"}'
 TYPE = "# TYPE ibmmq_queue_mqput_mqput1_count counter\n"
@@ -127,7 +127,8 @@ def test_brackets_within_texts_do_not_count(text, expected):
 
 def items(text):
     return [
-        (x.offset, "broken" if isinstance(x.item, Broken) else x.item) for x in documents_of(text)
+        (x.offset, "broken" if isinstance(x.item, BrokenPiece) else x.item)
+        for x in documents_of(text)
     ]
 
 
@@ -190,7 +191,7 @@ def test_a_reject_in_a_file_that_grew_has_its_line_in_the_file(load, tmp_path, t
 )
 def test_a_file_may_grow_by_a_run_of_its_tool_that_found_nothing(text, more):
     before, _ = read(text.encode())
-    found, rows = read((text + more).encode(), Known({len(text): {before.part.content}}))
+    found, rows = read((text + more).encode(), LoadedContents({len(text): {before.part.content}}))
     assert (found.part.start, found.rejects, rows, found.is_of_use) == (len(text), [], [], True)
 
 

@@ -8,7 +8,7 @@ import pytest
 from clwl_spark.mq.traffic import records_of
 from clwl_spark.mq.traffic.events import event_records
 from clwl_spark.mq.traffic.monitoring import monitoring_items
-from clwl_spark.mq.traffic.records import Needless, RecordRefusedError, Unusable
+from clwl_spark.mq.traffic.records import NeedlessRecord, RecordRefusedError, UnusablePiece
 
 TIMES = {
     "startDate": "2026-09-14",
@@ -163,9 +163,9 @@ def test_a_report_of_amqsmon_that_gives_no_row_says_why_and_the_next_is_read():
     text += report("ChannelStatistics", *channel, "RemoteQmgr: 'QM2'", "MsgCount: 3")
     *others, (line, last) = monitoring_items(text)
     assert others == [
-        (1, Unusable("MonitoringType: Weather", "it is no MonitoringType that is known")),
-        (7, Needless("MQIAccounting")),
-        (14, Unusable("ChannelStatistics", "C: 'many' is no count")),
+        (1, UnusablePiece("MonitoringType: Weather", "it is no MonitoringType that is known")),
+        (7, NeedlessRecord("MQIAccounting")),
+        (14, UnusablePiece("ChannelStatistics", "C: 'many' is no count")),
     ]
     assert (line, last.values["remote_qmgr"], last.values["messages"]) == (24, "QM2", 3)
 
@@ -174,5 +174,5 @@ def test_a_bad_group_of_amqsmon_costs_itself_alone():
     first = ["QueueStatistics: 0", "QueueName: 'A'", "PutCount: many"]
     second = ["QueueStatistics: 1", "QueueName: 'B'", "PutCount: 5"]
     (_, bad), (_, good) = monitoring_items(report("QueueStatistics", *first, *second))
-    assert bad == Unusable("QueueStatistics", "A: 'many' is no count")
+    assert bad == UnusablePiece("QueueStatistics", "A: 'many' is no count")
     assert (good.values["object_name"], good.values["messages"]) == ("B", 5)

@@ -4,14 +4,17 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from clwl_spark.mq.traffic.activity import Kind
+from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.studies.load import spool
 from clwl_spark.studies.load.connections import Connections
 from clwl_spark.studies.load.handles import handles_of, lone_ids, taken_of
 from clwl_spark.studies.load.operations import SCHEMA
 from clwl_spark.studies.load.repeats import looked_through, several
 
-OPEN, CLOSE, PUT, PUT1 = ({"kind": x} for x in (Kind.OPEN, Kind.CLOSE, Kind.PUT, Kind.PUT1))
+OPEN, CLOSE, PUT, PUT1 = (
+    {"kind": x}
+    for x in (OperationKind.OPEN, OperationKind.CLOSE, OperationKind.PUT, OperationKind.PUT1)
+)
 EXACT = PUT | {"is_exact": True, "time": 5, "msgid": b"A"}
 INPUT, OUTPUT = 0x1, 0x10
 
@@ -39,7 +42,7 @@ def again(*operations):
 def opens(*operations):
     """The row of the MQOPEN of each put, in the order of the puts' rows."""
     found = handles_of(trace(*operations)).opened.tolist()
-    return [x for x, y in zip(found, operations, strict=True) if y["kind"] >= Kind.PUT]
+    return [x for x, y in zip(found, operations, strict=True) if y["kind"] >= OperationKind.PUT]
 
 
 def test_connections_keep_their_numbers_however_a_slice_numbers_its_words():

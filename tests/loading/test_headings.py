@@ -9,9 +9,9 @@ from clwl_spark.mq.traffic import is_recorded
 from clwl_spark.mq.traffic.headings import Headings
 from clwl_spark.mq.traffic.records import (
     LocalMoment,
-    Needless,
+    NeedlessRecord,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
     local_moment,
 )
 from clwl_spark.mq.traffic.statuses import status_items
@@ -122,8 +122,8 @@ def test_a_display_that_gives_no_reading_costs_no_other():
         x for _, x in status_items(session("Q", "08", *(display("A", x) for x in shown)))
     )
     assert others == [
-        Needless("CHSTATUS without MSGS"),
-        Unusable("CHSTATUS(A)", "today 08.00.00 is no moment"),
-        Unusable("CHSTATUS(A)", "-1 is no count"),
+        NeedlessRecord("CHSTATUS without MSGS"),
+        UnusablePiece("CHSTATUS(A)", "today 08.00.00 is no moment"),
+        UnusablePiece("CHSTATUS(A)", "-1 is no count"),
     ]
     assert last.values["value"] == 2

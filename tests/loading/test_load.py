@@ -15,8 +15,8 @@ from loading.loading_laws import read
 from clwl_spark.cli.samples import sample_messages, samples_folder
 from clwl_spark.logs import tell_nobody
 from clwl_spark.studies.load.cells import Reading, messages_of
-from clwl_spark.studies.load.known import Known
-from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.load_file import FileOptions
 from clwl_spark.studies.load.run import load as load_files
 from clwl_spark.tables import LOADS, MESSAGES
 
@@ -218,7 +218,7 @@ def test_lines_are_counted_as_editors_do_and_a_cut_one_is_not_lost(head, put, be
     assert [x.line for x in found.rejects if "soon" in x.reason] == [late]
     found, _ = read((whole + put[:12]).encode())
     assert found.size == len(whole)
-    known = Known({found.size: frozenset([found.part.content])})
+    known = LoadedContents({found.size: frozenset([found.part.content])})
     found, ((_, rows),) = read((whole + put).encode(), known)
     assert (rows.num_rows, found.rejects) == (1, [])
 
@@ -367,7 +367,7 @@ def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
     monkeypatch.setattr("clwl_spark.studies.load.known.is_appended", is_appended, raising=False)
     file = tmp_path / "puts.csv"
     file.write_text(PUTS)
-    given = ([file], LoadOptions(), tell_nobody)
+    given = ([file], FileOptions(), tell_nobody)
     with pytest.raises(SystemExit):
         load_files(_Far(lake, appends), *given)
     assert [load_files(_Far(lake), *given).known for _ in range(2)] == [appends, 1]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from clwl_spark.mq.read.records import Broken
-from clwl_spark.mq.traffic.activity import FIELDS, Kind, Operations, plain, take_operations
+from clwl_spark.mq.read.records import BrokenPiece
+from clwl_spark.mq.traffic.activity import FIELDS, OperationKind, Operations, plain, take_operations
 from clwl_spark.mq.traffic.amqsact import records_of_amqsact
 from clwl_spark.mq.traffic.records import RecordRefusedError
 
@@ -38,12 +38,12 @@ def test_a_field_is_the_same_in_the_spellings_of_all_tools(field, spellings):
 @pytest.mark.parametrize(
     ("name", "kind"),
     [
-        ("Open", Kind.OPEN),
-        ("MQXF_CLOSE", Kind.CLOSE),
-        (8, Kind.PUT1),
-        ("9", Kind.PUT),
-        ("MQPUT1", Kind.PUT1),
-        ({"name": "Put", "value": 9}, Kind.PUT),
+        ("Open", OperationKind.OPEN),
+        ("MQXF_CLOSE", OperationKind.CLOSE),
+        (8, OperationKind.PUT1),
+        ("9", OperationKind.PUT),
+        ("MQPUT1", OperationKind.PUT1),
+        ({"name": "Put", "value": 9}, OperationKind.PUT),
     ],
 )
 def test_an_operation_is_known_by_its_name_or_by_its_number(name, kind):
@@ -53,7 +53,7 @@ def test_an_operation_is_known_by_its_name_or_by_its_number(name, kind):
 def test_operations_keep_their_places_among_those_that_put_nothing():
     names = ["Connx", "Open", "Get", "MQXF_GET", "Put", "MQCMIT"]
     found = taken(*({"operationId": x} for x in names))
-    assert [x[:3] for x in found.rows] == [(Kind.OPEN, 0, 1), (Kind.PUT, 0, 4)]
+    assert [x[:3] for x in found.rows] == [(OperationKind.OPEN, 0, 1), (OperationKind.PUT, 0, 4)]
     assert (found.others, found.refused) == ({"MQCONNX": 1, "MQGET": 2, "MQCMIT": 1}, [])
 
 
@@ -157,4 +157,4 @@ def test_a_line_of_terse_text_is_an_operation_and_a_dash_is_no_handle():
 def test_what_stands_before_a_record_does_not_cost_it(before, why):
     *others, last = records_of_amqsact(f"{before}{START}{RULE}\n\n")
     assert [x.item.reason for x in others] == why
-    assert (last.offset, isinstance(last.item, Broken)) == (len(before), False)
+    assert (last.offset, isinstance(last.item, BrokenPiece)) == (len(before), False)

@@ -6,7 +6,7 @@ import pytest
 
 from clwl_spark.mq.traffic import probes
 from clwl_spark.mq.traffic.probes import probe_items, probe_records
-from clwl_spark.mq.traffic.records import Needless, RecordRefusedError, Unusable
+from clwl_spark.mq.traffic.records import NeedlessRecord, RecordRefusedError, UnusablePiece
 
 
 def operation(kind, qmgr, **fields):
@@ -104,12 +104,12 @@ def test_a_moment_or_an_identifier_that_cannot_be_read_is_null_and_the_put_count
 def test_a_put_of_no_queue_manager_is_told_with_its_line():
     (line, refused), (last, _) = probe_items("Activity:\n" + put("", "") + put("QM1", ""))
     assert (line, last) == (2, 6)
-    assert refused == Unusable("OperationType: Put", "it has no QMgrName")
+    assert refused == UnusablePiece("OperationType: Put", "it has no QMgrName")
 
 
 def test_output_without_a_put_is_said_to_be_so():
     found = list(probe_items(send("QM1", "C") + operation("Discard", "")))
-    assert found == [(1, Needless("output of dspmqrte without a put"))]
+    assert found == [(1, NeedlessRecord("output of dspmqrte without a put"))]
 
 
 def of_json(*operations, **summary):

@@ -5,7 +5,7 @@ import io
 
 import pytest
 
-from clwl_spark.mq.traffic.records import Needless, Record, RecordRefusedError, Unusable
+from clwl_spark.mq.traffic.records import NeedlessRecord, Record, RecordRefusedError, UnusablePiece
 from clwl_spark.mq.traffic.smf import smf_items, smf_records
 
 SESSION = {
@@ -75,7 +75,12 @@ def test_a_queue_has_no_other_end_and_may_be_open_for_no_time():
 
 @pytest.mark.parametrize(
     ("kind", "expected"),
-    [("Cluster Sender", Record), ("CLUSSDRB", Record), ("ClusRcvr", Needless), ("", Needless)],
+    [
+        ("Cluster Sender", Record),
+        ("CLUSSDRB", Record),
+        ("ClusRcvr", NeedlessRecord),
+        ("", NeedlessRecord),
+    ],
 )
 def test_a_cluster_sender_is_counted_even_where_it_sent_nothing(kind, expected):
     assert type(item({**SESSION, "Type": kind, "Msg_All_Count": "0"})) is expected
@@ -83,7 +88,7 @@ def test_a_cluster_sender_is_counted_even_where_it_sent_nothing(kind, expected):
 
 def test_a_task_without_a_put_needs_no_end():
     idle = {**TASK, "Put1_Count": "0", "Close (DATE)": ""}
-    assert item(idle) == Needless("SMF 116 WQ without a put")
+    assert item(idle) == NeedlessRecord("SMF 116 WQ without a put")
     assert list(smf_records({"structure": "WQ", **idle})) == []
 
 
@@ -109,7 +114,7 @@ def test_rows_have_the_line_that_they_begin_in_behind_whatever_stands_before():
     head, row = text(SESSION).splitlines(keepends=True)
     lines = [head, row.replace("QML1", '"QML1\n"'), "a,b\n", "x" * 200_000 + "\n", row]
     found = [(line, type(x)) for line, x in smf_items("".join(lines))]
-    assert found == [(2, Record), (4, Unusable), (5, Unusable), (6, Record)]
+    assert found == [(2, Record), (4, UnusablePiece), (5, UnusablePiece), (6, Record)]
 
 
 def test_names_of_fields_alone_give_nothing():

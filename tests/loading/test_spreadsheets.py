@@ -10,7 +10,7 @@ from loading.reader_samples import TEXTS
 
 from clwl_spark.studies.load.cells import Reading, messages_of
 from clwl_spark.studies.load.header import header_of
-from clwl_spark.studies.load.known import Known
+from clwl_spark.studies.load.known import LoadedContents
 
 NAMES = "qmgr;put_time;object_name;put_seq\n"
 ABOVE = ["\n", "sep=;\n", ";;;\r\n", "Puts, of Monday;;;\n;;;\n", "Made by;ops\nOn;Monday\n\n"]
@@ -76,7 +76,7 @@ def test_lines_above_the_names_are_passed_over_and_counted(above):
 def test_such_a_file_may_grow(above):
     text = above + NAMES + put()
     before, _ = read(text.encode())
-    known = Known({before.size: frozenset([before.part.content])})
+    known = LoadedContents({before.size: frozenset([before.part.content])})
     numbers, rejects = loaded(text + put(put_seq=2) + put("soon"), "put_seq", known)
     assert numbers == [2]
     assert [*rejects] == [above.count("\n") + 4]

@@ -7,10 +7,10 @@ import pyarrow as pa
 import pytest
 from worlds import put_rows
 
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.studies.load.derived import made_of_counts
-from clwl_spark.studies.load.known import Known
-from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.load_file import FileOptions
 from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
 
@@ -101,9 +101,9 @@ def test_of_the_lakes_counts_those_are_made_that_are_in_the_bounds_and_were_not_
     lake.create([OBSERVED_COUNTS])
     put_rows(lake, "observed_counts", [made, late, count(3, "OLD"), count(4, "AGAIN")])
     new = pa.Table.from_pylist([count(6, "AGAIN")], OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
-    known = Known({0: frozenset({identity(made)})})
-    options = LoadOptions(bounds=Bounds(until=at(9)), seed=0)
+    known = LoadedContents({0: frozenset({identity(made)})})
+    options = FileOptions(bounds=TimeBounds(until=at(9)), seed=0)
     found = made_of_counts(lake, {"observed_counts": new}, known, options)
     assert Counter(found.puts["object_name"].to_pylist()) == {"OLD": 3, "AGAIN": 6}
     assert found.counts == {identity(count(name="OLD")): 3, identity(count(name="AGAIN")): 6}
-    assert made_of_counts(lake, {"observed_counts": new}, known, LoadOptions()).counts == {}
+    assert made_of_counts(lake, {"observed_counts": new}, known, FileOptions()).counts == {}

@@ -39,7 +39,7 @@ def quiet(_stage, _done, _total):
 
 
 def kept_up(lake, keep=WEEK, *, dry_run=False):
-    found = maintain(lake, keep, dry_run=dry_run, tell=quiet)
+    found = maintain(lake, keep, dry_run=dry_run, on_progress=quiet)
     return {x.table: x for x in found.tables}, found
 
 

@@ -24,7 +24,7 @@ WEEK = timedelta(days=7)
 
 
 def kept_up(lake, *, dry_run=False):
-    found = maintain(lake, WEEK, dry_run=dry_run, tell=lambda *_: None)
+    found = maintain(lake, WEEK, dry_run=dry_run, on_progress=lambda *_: None)
     return {x.table: x for x in found.tables}
 
 

@@ -7,12 +7,12 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from clwl_spark.present.metrics.exposing import otlp, prometheus_text, registry_of
-from clwl_spark.present.metrics.reading import Figure, Figures, Sample
+from clwl_spark.present.metrics.reading import Figures, LakeMetric, Sample
 
 AT = datetime(2026, 1, 1, 0, 0, 0, 999_999, tzinfo=UTC)
 SINCE = datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
-COUNTER = Figure("clwl_puts", "Puts.", "", grows=True, samples=(Sample(3, {}),))
-GAUGE = Figure("clwl_age_seconds", "Age.", "seconds", grows=False, samples=(Sample(0.5, {}),))
+COUNTER = LakeMetric("clwl_puts", "Puts.", "", grows=True, samples=(Sample(3, {}),))
+GAUGE = LakeMetric("clwl_age_seconds", "Age.", "seconds", grows=False, samples=(Sample(0.5, {}),))
 BOTH = Figures(AT, SINCE, (COUNTER, GAUGE))
 
 

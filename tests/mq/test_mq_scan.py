@@ -3,15 +3,15 @@
 import pytest
 
 from clwl_spark.mq.read.records import (
-    Broken,
-    Ending,
-    Failure,
+    BrokenPiece,
+    CommandFailure,
+    DisplayObject,
     Hint,
-    Opening,
-    Other,
-    Passed,
+    OtherLine,
     Script,
-    Shown,
+    SessionEnd,
+    SessionStart,
+    SkippedPiece,
 )
 from clwl_spark.mq.read.scan import scan
 
@@ -36,12 +36,12 @@ def test_a_session_is_its_opening_commands_answers_and_end():
         "   QUEUE(A)                                TYPE(QLOCAL)",
         "2 MQSC commands read.",
     ) == [
-        Opening(1, "QM.1", "session"),
+        SessionStart(1, "QM.1", "session"),
         Script(3, "define qlocal(A) cluster(K)", "DEFINE", 1),
-        Failure(5),
+        CommandFailure(5),
         Script(6, "DIS QL(A)", "DIS", 2),
-        Shown(8, "queue", {"QUEUE": "A", "TYPE": "QLOCAL"}),
-        Ending(9),
+        DisplayObject(8, "queue", {"QUEUE": "A", "TYPE": "QLOCAL"}),
+        SessionEnd(9),
     ]
 
 
@@ -56,14 +56,14 @@ def test_a_session_is_its_opening_commands_answers_and_end():
     ],
 )
 def test_a_line_may_say_whose_text_follows(line, opening):
-    assert events(line) == [Opening(1, *opening)]
+    assert events(line) == [SessionStart(1, *opening)]
 
 
 def test_a_session_in_another_language_is_known_by_the_copyright_above_it():
     line = "MQSC wird gestartet, Warteschlangenmanager QM1."
     banner = "5724-H72 (C) Copyright IBM Corp. 1994, 2024."
-    assert events(banner, line)[-1] == Opening(2, "QM1", "session")
-    assert events(line) == [Other(1, line)]
+    assert events(banner, line)[-1] == SessionStart(2, "QM1", "session")
+    assert events(line) == [OtherLine(1, line)]
 
 
 @pytest.mark.parametrize(
@@ -93,14 +93,14 @@ def test_a_shell_or_a_prompt_only_hints_at_a_queue_manager(line):
     ],
 )
 def test_an_answer_is_a_failure_by_its_severity_or_without_one_by_its_words(line, has_failed):
-    assert events(line) == [Failure(1)] * has_failed
+    assert events(line) == [CommandFailure(1)] * has_failed
 
 
 @pytest.mark.parametrize(
     "line", ["Start: 12:00", "set -e", "define = 1", "End of the list", "Display", "- name: x"]
 )
 def test_a_line_that_only_begins_like_a_command_is_none(line):
-    assert events(line) == [Other(1, line)]
+    assert events(line) == [OtherLine(1, line)]
 
 
 def test_comments_and_commands_of_authorities_in_a_shell_are_nothing():
@@ -110,7 +110,7 @@ def test_comments_and_commands_of_authorities_in_a_shell_are_nothing():
 def test_a_semicolon_ends_a_command_only_outside_of_quotes():
     command, rest = events("DEF QL(A) DESCR('a;''b;'); DEF QL(B)")
     assert command.text == "DEF QL(A) DESCR('a;''b;')"
-    assert (type(rest), rest.text) == (Broken, "DEF QL(B)")
+    assert (type(rest), rest.text) == (BrokenPiece, "DEF QL(B)")
     assert events("DEF QL(A);  ") == [Script(1, "DEF QL(A)", "DEF")]
 
 
@@ -140,18 +140,21 @@ def test_a_message_of_an_error_log_takes_its_explanation_with_it():
         "Start the channel again.",
         "----- amqrccca.c : 1090 ------",
         "DEF QL(A)",
-    ) == [(Passed, 1), (Script, 5)]
+    ) == [(SkippedPiece, 1), (Script, 5)]
 
 
 def test_a_display_that_gives_no_row_is_passed_over_by_its_name():
     found = events("AMQ8630I: Display listener information details.", "   LISTENER(L)  PORT(1)")
-    assert found == [Passed(1, "'Display listener information details'")]
+    assert found == [SkippedPiece(1, "'Display listener information details'")]
 
 
 def test_output_within_an_answer_has_the_line_of_its_item():
     item = '{"completionCode": 0, "text": ["AMQ8409I: Display Queue details.", "  QUEUE(%s)"]}'
     found = events('{"commandResponse": [', item % "A" + ",", "", item % "B", "]}")
-    assert found == [Shown(2, "queue", {"QUEUE": "A"}), Shown(4, "queue", {"QUEUE": "B"})]
+    assert found == [
+        DisplayObject(2, "queue", {"QUEUE": "A"}),
+        DisplayObject(4, "queue", {"QUEUE": "B"}),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -181,14 +184,14 @@ def test_answers_in_a_list_are_opened_and_an_item_that_failed_shows_nothing():
         ' {"completionCode": 2, "parameters": {"queue": "A"}},',
         ' {"completionCode": 0, "parameters": {"queue": "B"}}]},',
         ' {"commandResponse": [{"parameters": {"descr": "of nothing"}}]}]',
-    ) == [(Shown, 3), (Broken, 4)]
+    ) == [(DisplayObject, 3), (BrokenPiece, 4)]
 
 
 def test_documents_behind_a_list_that_breaks_off_are_read():
     found = kinds('[{"queue": "A"},', ' {"queue": "B"},', ' {"que', '{"queue": "C"}')
-    assert found == [(Shown, 1), (Shown, 2), (Broken, 2), (Shown, 4)]
+    assert found == [(DisplayObject, 1), (DisplayObject, 2), (BrokenPiece, 2), (DisplayObject, 4)]
 
 
 @pytest.mark.parametrize("first", ["[mqm@host ~]$ ls", "{{ header }}", '{"name": "x"}', "[1]"])
 def test_a_script_that_only_begins_like_json_is_a_script(first):
-    assert kinds(first, "DEF QL(A)") == [(Other, 1), (Script, 2)]
+    assert kinds(first, "DEF QL(A)") == [(OtherLine, 1), (Script, 2)]

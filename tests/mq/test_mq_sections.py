@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.needless import action_of, needless
-from clwl_spark.mq.read.records import Script, Shown
+from clwl_spark.mq.read.records import DisplayObject, Script
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.sections import read_sections
 from clwl_spark.mq.read.unknown import unknown_lines
@@ -25,7 +25,9 @@ def events(*parts):
 def owners(*parts, observer=None):
     """Line of each command and shown object that counts -> its queue manager."""
     sections, _ = read_sections(events(*parts), "text", observer)
-    return {x.line: y.qmgr for y in sections for x in y.events if isinstance(x, Script | Shown)}
+    return {
+        x.line: y.qmgr for y in sections for x in y.events if isinstance(x, Script | DisplayObject)
+    }
 
 
 def test_what_stands_before_the_first_name_is_of_that_queue_manager():

@@ -62,7 +62,7 @@ def test_a_blank_number_or_word_is_null_and_a_blank_name_is_blank():
 
 
 def test_a_blank_attribute_is_told_and_one_that_is_left_out_is_not():
-    assert values.told(values.QUEUE, {"PUT": "", "RNAME": "A", "DESCR": "x"}) == {
+    assert values.stated_columns(values.QUEUE, {"PUT": "", "RNAME": "A", "DESCR": "x"}) == {
         "put_enabled",
         "rname",
     }

@@ -6,7 +6,7 @@ import pytest
 from mq.mqsc_texts import clusqmgr, queue, session
 from readings import read_text
 
-from clwl_spark.mq.read.asking import asked, asked_on
+from clwl_spark.mq.read.asking import requested_kind, requested_kind_on
 
 OTHER = clusqmgr(
     "CLUSQMGR(QM2)", "CHANNEL(TO.QM2)", "CLUSTER(K)", "DEFTYPE(CLUSSDRA)", "QMID(QM2_1)"
@@ -33,7 +33,7 @@ def views(text, observer="QM1"):
     ],
 )
 def test_a_command_for_all_cluster_queue_managers(command):
-    assert asked(command) == "clusqmgr"
+    assert requested_kind(command) == "clusqmgr"
     assert views(session("QM1", f"     1 : {command}", OTHER)) == [("QM1", "cluster_channels")]
 
 
@@ -49,7 +49,7 @@ def test_a_command_for_all_cluster_queue_managers(command):
     ],
 )
 def test_a_command_for_all_cluster_queues(command):
-    assert asked(command) == "queue"
+    assert requested_kind(command) == "queue"
     assert views(session("QM1", f"     1 : {command}", CLUSTER_QUEUE)) == [("QM1", "queues")]
 
 
@@ -73,7 +73,7 @@ def test_a_command_for_all_cluster_queues(command):
     ],
 )
 def test_a_command_that_leaves_something_out_makes_no_whole_view(command):
-    assert asked(command) == ""
+    assert requested_kind(command) == ""
     assert views(session("QM1", f"     1 : {command}", OTHER, CLUSTER_QUEUE)) == []
 
 
@@ -202,8 +202,8 @@ def test_a_plain_request_is_a_command():
 
 
 def test_prose_that_names_a_command_is_not_one():
-    assert asked_on("DISPLAY QCLUSTER(*) shows all of them") == ""
-    assert asked_on("The cluster has no filters") is None
+    assert requested_kind_on("DISPLAY QCLUSTER(*) shows all of them") == ""
+    assert requested_kind_on("The cluster has no filters") is None
 
 
 @pytest.mark.parametrize(

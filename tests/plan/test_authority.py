@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.mq.algorithm.authority import deciding, fits
 from clwl_spark.mq.vocabulary import SCTQ
-from clwl_spark.planning.put_authority import Put, put_authority
+from clwl_spark.planning.put_authority import PutPermission, put_authority
 
 
 @pytest.mark.parametrize(
@@ -65,6 +65,6 @@ def test_a_more_specific_record_that_gives_nothing_decides_all_the_same():
         {**about, "entity": "adm", "profile": "**", "authorities": "PUT", "objtype": "TOPIC"},
     ]
     assert put_authority(rows, SCTQ) == [
-        Put("QM1", "GROUP", "app", "SYSTEM.CLUSTER.**", False),
-        Put("QM1", "GROUP", "ops", "**", True),
+        PutPermission("QM1", "GROUP", "app", "SYSTEM.CLUSTER.**", False),
+        PutPermission("QM1", "GROUP", "ops", "**", True),
     ]

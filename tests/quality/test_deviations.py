@@ -5,11 +5,16 @@ import math
 import pandas as pd
 import pytest
 
-from clwl_spark.checks.quality.count_attribution import Routed, Window, attributed_counts, of_plans
+from clwl_spark.checks.quality.count_attribution import (
+    RoutedCounts,
+    TimeWindow,
+    attributed_counts,
+    of_plans,
+)
 from clwl_spark.checks.quality.deviations import compare, room
 
 SECOND = 1_000_000
-HOUR = Window(0, 3600 * SECOND)
+HOUR = TimeWindow(0, 3600 * SECOND)
 MIDDLE = 1800 * SECOND
 WAY = ["qmgr", "plan_id", "dest_qmgr", "dest_object", "channel"]
 OBJECT = ["qmgr", "object_type", "object_name", "remote_qmgr"]
@@ -26,7 +31,7 @@ def routed(*taken, unused=(), opens=(), resets=()):
     ways = pd.DataFrame([x[1:6] for x in (*taken, *unused)], columns=WAY).drop_duplicates()
     of_opens = pd.DataFrame(opens, columns=["plan_id", "first_at", "last_at", "squares", "largest"])
     of_resets = pd.DataFrame(resets, columns=["qmgr", "at"]).astype({"at": "int64"})
-    return Routed(rows, ways, of_opens.astype("int64"), of_resets)
+    return RoutedCounts(rows, ways, of_opens.astype("int64"), of_resets)
 
 
 def on_channel(found, dest, plan=1):
@@ -36,12 +41,12 @@ def on_channel(found, dest, plan=1):
 
 def test_a_window_has_its_start_and_not_its_end():
     at = pd.Series([9, 10, 19, 20])
-    assert at[Window(10, 20).has(at)].tolist() == [10, 19]
+    assert at[TimeWindow(10, 20).has(at)].tolist() == [10, 19]
 
 
 def test_near_a_window_is_as_much_before_each_end_as_behind_it():
     at = pd.Series(range(30))
-    assert at[Window(10, 20).near(at, 2)].tolist() == [8, 9, 10, 11, 18, 19, 20, 21]
+    assert at[TimeWindow(10, 20).near(at, 2)].tolist() == [8, 9, 10, 11, 18, 19, 20, 21]
 
 
 def test_a_message_counts_on_its_channel_its_transmission_queue_and_where_it_arrives():

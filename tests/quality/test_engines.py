@@ -10,7 +10,7 @@ import pytest
 from quality.gate_worlds import changed, complaints, frames_of, rows_of
 from quality.mutants import LINT, REFERENCES
 
-from clwl_spark.checks.quality.engines import SparkEngine, SqliteEngine, View
+from clwl_spark.checks.quality.engines import SparkSqlEngine, SqliteEngine, SqlView
 from clwl_spark.checks.quality.expectations import TableRows, run_expectations
 from clwl_spark.checks.quality.judge import run_rules, snapshot_judged
 from clwl_spark.checks.quality.outcomes import OUTCOME_INDEXES
@@ -100,8 +100,8 @@ def test_the_candidates_of_a_plan_are_found_without_reading_all():
 
 
 def test_an_error_in_sql_is_no_verdict(spark):
-    small = SqliteEngine({}, [View("one", "SELECT 1 AS x")], {})
-    large = SparkEngine(spark, {"one": spark.range(1)}, [])
+    small = SqliteEngine({}, [SqlView("one", "SELECT 1 AS x")], {})
+    large = SparkSqlEngine(spark, {"one": spark.range(1)}, [])
     for engine in (small, large):
         found = engine.failing("SELECT nothing FROM one")
         assert "nothing" in found.error
@@ -184,7 +184,9 @@ def test_of_many_failing_rows_the_first_are_kept_with_their_keys(spark, tmp_path
 
 def test_views_mean_ours_whatever_the_session_has(spark):
     spark.range(5).createOrReplaceTempView("queues")
-    engine = SparkEngine(spark, {"queues": spark.range(2)}, [View("few", "SELECT * FROM queues")])
+    engine = SparkSqlEngine(
+        spark, {"queues": spark.range(2)}, [SqlView("few", "SELECT * FROM queues")]
+    )
     assert engine.failing("WITH x AS (SELECT * FROM few) SELECT * FROM x").failing == 2
     engine.close()
     assert spark.table("queues").count() == 5

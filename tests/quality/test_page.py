@@ -12,7 +12,7 @@ from rich.console import Console
 from clwl_spark.checks.quality.hook import run_hook
 from clwl_spark.checks.quality.page import page, sentence
 from clwl_spark.checks.quality.rendering import explained, report_table
-from clwl_spark.checks.quality.results import Found, Report, Scope
+from clwl_spark.checks.quality.results import GateFinding, Scope, ValidationReport
 from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.errors import UsageError
 
@@ -21,7 +21,7 @@ from clwl_spark.errors import UsageError
 def report():
     changes = [*MUTANTS["queues.clwlrank"][0], *MUTANTS["bind-on-open"][0]]
     results = judged(changed(*changes), load_gates(Scope.TOPOLOGY))
-    return Report(
+    return ValidationReport(
         "v1", Scope.TOPOLOGY, "<monday>", datetime(2026, 1, 2, tzinfo=UTC), tuple(results),
         status="QUARANTINED", used="sunday",
     )  # fmt: skip
@@ -48,7 +48,7 @@ def test_the_sentence_says_what_routing_does(report):
 def test_many_rows_are_cut_and_counted(report):
     failing = next(x for x in report.results if x.found.failing)
     rows = tuple({"queue": f"Q{n}", "detail": "bad"} for n in range(1000))
-    many = replace(failing, found=Found(4000, rows))
+    many = replace(failing, found=GateFinding(4000, rows))
     html = page(replace(report, results=(many,)))
     assert "4,000 failing" in html
     assert "and 3,900 more" in html
@@ -59,7 +59,7 @@ def test_many_rows_are_cut_and_counted(report):
 def test_names_in_data_are_text_and_rows_are_told_on_narrow_screens(report):
     failing = next(x for x in report.results if x.found.failing)
     row = {"queue": "<script>alert(1)</script>", "cluster": None, "detail": '"><b>bold</b>'}
-    html = page(replace(report, results=(replace(failing, found=Found(1, (row,))),)))
+    html = page(replace(report, results=(replace(failing, found=GateFinding(1, (row,))),)))
     assert "<script" not in html
     assert "<b>bold" not in html
     assert '<td data-name="queue">&lt;script&gt;alert(1)&lt;/script&gt;</td>' in html

@@ -13,10 +13,10 @@ from clwl_spark.cli.entry import main
 from clwl_spark.cli.exit_codes import WRONG_USAGE
 from clwl_spark.cli.screen import Screen, note
 from clwl_spark.cli.tables import listing
-from clwl_spark.present.printable import Printable
+from clwl_spark.present.printable import SafeRenderable
 from clwl_spark.present.questions.page import page
 from clwl_spark.present.questions.rendering import answer_document, cell
-from clwl_spark.present.questions.running import Answer
+from clwl_spark.present.questions.running import QueryResult
 from clwl_spark.present.questions.texts import Question, all_views
 
 AT = datetime(2026, 9, 14, 6, tzinfo=UTC)
@@ -25,7 +25,7 @@ ASKED = Question("why", f"Why {EVIL}?", "Read it.", "SELECT 1 WHERE 'a' < '<b>'"
 
 
 def _answer(*rows, more=False):
-    return Answer(ASKED, ("queue", "messages"), frozenset({"messages"}), rows, more)
+    return QueryResult(ASKED, ("queue", "messages"), frozenset({"messages"}), rows, more)
 
 
 def _page(answer):
@@ -108,7 +108,7 @@ def test_a_name_is_shown_as_it_is_in_titles_cells_and_sentences(name):
 def test_styles_of_our_own_reach_a_terminal():
     console = Console(force_terminal=True, color_system="standard", width=40, file=StringIO())
     with console.capture() as shown:
-        console.print(Printable(Text("b", style="bold")))
+        console.print(SafeRenderable(Text("b", style="bold")))
     assert shown.get() == "\x1b[1mb\x1b[0m\n"
 
 
@@ -140,7 +140,9 @@ def test_cells_are_told_to_readers(column, value, told):
 
 
 def test_the_document_keeps_fractions_and_has_moments_in_utc():
-    answer = Answer(ASKED, ("share", "at"), frozenset({"share"}), ((0.25, AT), (None, None)), True)
+    answer = QueryResult(
+        ASKED, ("share", "at"), frozenset({"share"}), ((0.25, AT), (None, None)), True
+    )
     document = answer_document(answer)
     assert document["rows"] == [
         {"share": 0.25, "at": "2026-09-14T06:00:00Z"},

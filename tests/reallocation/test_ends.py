@@ -8,7 +8,7 @@ from clwl_spark.studies.reallocate.choosing import choose
 from clwl_spark.studies.reallocate.ends import (
     NOWHERE,
     SAID,
-    Names,
+    NameCodes,
     counts_of,
     gathered,
     left_alone,
@@ -32,7 +32,7 @@ def told(one):
 
 
 def ends_of(answers, results):
-    return gathered(np.array(answers, np.int64), results, Names([STOPPED]), Names([]))
+    return gathered(np.array(answers, np.int64), results, NameCodes([STOPPED]), NameCodes([]))
 
 
 def chosen(plans, history):
@@ -117,7 +117,7 @@ def test_an_event_that_nothing_waits_for_has_all_columns_and_counts_nothing():
 
 
 def test_names_keep_their_integers_over_columns_and_come_back_as_they_were():
-    names = Names(["B"])
+    names = NameCodes(["B"])
     column = pa.chunked_array([["A", None], [], ["B", "", "A"]], pa.string())
     codes = names.codes(column)
     assert codes.tolist() == [1, NOWHERE, 0, 2, 1]
@@ -126,7 +126,7 @@ def test_names_keep_their_integers_over_columns_and_come_back_as_they_were():
 
 
 def test_a_column_without_any_name_adds_none():
-    names = Names([])
+    names = NameCodes([])
     for cells in ([], [None, None]):
         codes = names.codes(pa.chunked_array([cells], pa.string()))
         assert names.column(codes).to_pylist() == cells

@@ -3,11 +3,11 @@
 import pytest
 
 from clwl_spark.studies.reallocate.memories import (
-    Past,
+    PriorHistory,
     _brings_reset,
     _brought_by,
+    _EventStep,
     _last_ones,
-    _Step,
 )
 
 ORDER = ["S1", "S2", "S3"]
@@ -18,7 +18,7 @@ def chosen(dest_qmgr, channel, last, factor):
 
 
 def test_an_earlier_events_sums_stand_for_its_choices():
-    past = Past(counter=10, balance={("A", "TO.A"): [10, 40]})
+    past = PriorHistory(counter=10, balance={("A", "TO.A"): [10, 40]})
     past.add_choices([chosen("A", "TO.A", 3, 20), chosen("B", "TO.B", 4, 100)], 4)
     assert past.counter == 14
     assert past.balance == {("A", "TO.A"): [13, 60], ("B", "TO.B"): [14, 100]}
@@ -57,9 +57,9 @@ def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, las
 
 
 def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():
-    past = Past(brought={"S1"})
+    past = PriorHistory(brought={"S1"})
     resetting = {("L", "S2")}
-    assert not _brings_reset(past, _Step("E1", "L", "S1"), ORDER, resetting)
-    assert _brings_reset(past, _Step("E2", "L", "S3"), ORDER, resetting)
-    assert not _brings_reset(past, _Step("E3", "L", "S3"), ORDER, resetting)
-    assert not _brings_reset(Past(), _Step("E4", "L", "GONE"), ORDER, resetting)
+    assert not _brings_reset(past, _EventStep("E1", "L", "S1"), ORDER, resetting)
+    assert _brings_reset(past, _EventStep("E2", "L", "S3"), ORDER, resetting)
+    assert not _brings_reset(past, _EventStep("E3", "L", "S3"), ORDER, resetting)
+    assert not _brings_reset(PriorHistory(), _EventStep("E4", "L", "GONE"), ORDER, resetting)

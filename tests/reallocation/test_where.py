@@ -17,15 +17,15 @@ from clwl_spark.cli import main
 from clwl_spark.cli.where import _message
 from clwl_spark.delta.writes import append_rows
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.algorithm.semantics import Wanted as WantedSemantics
+from clwl_spark.mq.algorithm.semantics import SemanticsOptions as WantedSemantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.studies.reallocate.explain import explain_message
 from clwl_spark.studies.where.find import UnknownMessageError, where_is
-from clwl_spark.studies.where.wanted import Wanted, wanted_message
-from clwl_spark.studies.where.wording import Place, State, summary
+from clwl_spark.studies.where.wanted import MessageQuery, wanted_message
+from clwl_spark.studies.where.wording import MessagePlace, MessageState, summary
 from clwl_spark.tables import REALLOCATIONS, TABLES
 from clwl_spark.tables.moments import micros
 
@@ -39,7 +39,7 @@ def lake(spark, tmp_path):
 
 
 def states(lake, when, numbers=PUTS, edition=Edition.SECOND, **told):
-    wanted = {x: Wanted(micros(half(when)), None, "GATE", x, **told) for x in numbers}
+    wanted = {x: MessageQuery(micros(half(when)), None, "GATE", x, **told) for x in numbers}
     return {x: where_is(lake, y, edition)[0]["state"] for x, y in wanted.items()}
 
 
@@ -67,7 +67,7 @@ def test_one_that_was_set_aside_is_told_beside_one_that_was_routed(spark, tmp_pa
         for n, x in ((8, 3), (7, -9))
     ]
     lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
-    aside, routed = where_is(lake, Wanted(micros(half(5)), b"same"), Edition.SECOND)
+    aside, routed = where_is(lake, MessageQuery(micros(half(5)), b"same"), Edition.SECOND)
     assert (aside["put_seq"], aside["state"], aside["hops"]) == (7, "REJECTED", [])
     assert (routed["put_seq"], len(routed["hops"])) == (8, 1)
 
@@ -80,7 +80,7 @@ def test_those_of_one_key_are_told_in_the_order_of_their_puts(spark, tmp_path):
         for x, name in enumerate(names)
     ]
     lake = routed_lake(spark, tmp_path, world(), puts[::-1], SECOND)
-    routed, *aside = where_is(lake, Wanted(micros(half(5)), b"same"), Edition.SECOND)
+    routed, *aside = where_is(lake, MessageQuery(micros(half(5)), b"same"), Edition.SECOND)
     stories = explain_message(lake, b"same", None, Ladder(SECOND))
     for told in (routed["hops"], aside, stories):
         assert [x["object_name"] for x in told] == names
@@ -106,7 +106,7 @@ def test_why_is_told(lake, capsys):
     assert main(words) == 0
     shown = " ".join(capsys.readouterr().out.split())
     assert "It waits on SYSTEM.CLUSTER.TRANSMIT.QUEUE of GATE for TO.QM1." in shown
-    (counted,) = where_is(lake, Wanted(micros(half(9.2)), None, "GATE", 6), Edition.SECOND)
+    (counted,) = where_is(lake, MessageQuery(micros(half(9.2)), None, "GATE", 6), Edition.SECOND)
     assert counted["hops"][0]["why"] == (
         "TO.QM1 had 2 messages left to send, and this one is number 1 from the end"
     )
@@ -122,12 +122,13 @@ def test_a_message_that_was_moved_waits_where_it_is_now(spark, tmp_path):
     heads = [snapshot("S1", 0), *at("S1", *there, *rows, *links)]
     lake = routed_lake(spark, tmp_path, tables(*heads), puts, SECOND)
     before = [
-        where_is(lake, Wanted(micros(half(1.5)), None, "GATE", x), Edition.SECOND) for x in (1, 2)
+        where_is(lake, MessageQuery(micros(half(1.5)), None, "GATE", x), Edition.SECOND)
+        for x in (1, 2)
     ]
     assert {x["hops"][0]["dest_qmgr"] for (x,) in before} == {"QM1", "QM2"}
     (of_one,) = (x["put_seq"] for (x,) in before if x["hops"][0]["dest_qmgr"] == "QM1")
     run(lake, event(2, channel="TO.QM1"))
-    (now,) = where_is(lake, Wanted(micros(half(3)), None, "GATE", of_one), Edition.SECOND)
+    (now,) = where_is(lake, MessageQuery(micros(half(3)), None, "GATE", of_one), Edition.SECOND)
     hop = now["hops"][0]
     assert (hop["channel"], hop["dest_qmgr"], hop["state"]) == ("TO.QM2", "QM2", "WAITS")
     told = f"re-allocated at {moment(2)}, to QM1 by TO.QM1 before; TO.QM2 is down since"
@@ -149,7 +150,9 @@ def two_ways(spark, tmp_path):
 
 
 def hop_of(lake, when, number=1):
-    (found,) = where_is(lake, Wanted(micros(half(when)), None, "GATE", number), Edition.SECOND)
+    (found,) = where_is(
+        lake, MessageQuery(micros(half(when)), None, "GATE", number), Edition.SECOND
+    )
     return found["hops"][0]
 
 
@@ -160,7 +163,7 @@ def new_way(hop):
 @pytest.mark.parametrize("told", [{}, {"backlog": 2}])
 def test_where_it_was_before_a_reallocation_stays_the_answer_after_it(spark, tmp_path, told):
     lake = two_ways(spark, tmp_path)
-    wanted = [Wanted(micros(half(1.5)), None, "GATE", x, **told) for x in (1, 2)]
+    wanted = [MessageQuery(micros(half(1.5)), None, "GATE", x, **told) for x in (1, 2)]
     before = [where_is(lake, x, Edition.SECOND) for x in wanted]
     (summary,) = run(lake, event(2.5))
     assert (summary.counts["moved"], summary.counts["still_favoured"]) == (1, 1)
@@ -215,13 +218,15 @@ def test_it_goes_on_hop_by_hop_until_it_waits(spark, tmp_path):
     assert found["summary"].startswith(
         f"It is on the queue {last['dest_object']} of {last['qmgr']}"
     )
-    (waits,) = where_is(lake, Wanted(micros(START), None, "QMA", 1, backlog=10), Edition.SECOND)
+    (waits,) = where_is(
+        lake, MessageQuery(micros(START), None, "QMA", 1, backlog=10), Edition.SECOND
+    )
     assert [x["state"] for x in waits["hops"]] == ["WAITS", *["NOT_YET"] * (len(found["hops"]) - 1)]
     assert waits["hops"][0]["why"] == (
         "the last 10 wait, and this one is number 6 from the end; only 6 are known here"
     )
     for at_gateway, told in ((START, "2 from the end; only 2 are"), (late, "5 from the end")):
-        wanted = Wanted(micros(at_gateway), None, "QMA", 1, backlog=5)
+        wanted = MessageQuery(micros(at_gateway), None, "QMA", 1, backlog=5)
         (waits,) = where_is(lake, wanted, Edition.SECOND)
         assert [x["state"] for x in waits["hops"][:2]] == ["SENT", "WAITS"]
         assert f"this one is number {told}" in waits["hops"][1]["why"]
@@ -233,7 +238,7 @@ def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_p
     puts = [message("GATE", "news", object_type="TOPIC", put_time=half(1))]
     rows = tables(snapshot("S1", 0), *at("S1", *there, news))
     lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
-    (found,) = where_is(lake, Wanted(micros(half(2)), None, "GATE", 1), Edition.SECOND)
+    (found,) = where_is(lake, MessageQuery(micros(half(2)), None, "GATE", 1), Edition.SECOND)
     chosen_from = [[x["channel"] for x in hop["chosen_from"]] for hop in found["hops"]]
     assert chosen_from == [["TO.QM1"], ["TO.QM2"]]
 
@@ -248,19 +253,19 @@ def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it()
 
 def test_every_copy_that_was_sent_is_told():
     row = {"object_type": "TOPIC", "object_name": "news", "qmgr": "PUB"}
-    copies = [Place(1, {**row, "dest_qmgr": x}, State.SENT) for x in ("QM1", "QM2")]
-    home = Place(1, {**row, "dest_qmgr": "PUB"}, State.ARRIVED)
+    copies = [MessagePlace(1, {**row, "dest_qmgr": x}, MessageState.SENT) for x in ("QM1", "QM2")]
+    home = MessagePlace(1, {**row, "dest_qmgr": "PUB"}, MessageState.ARRIVED)
     sent = "it was sent to QM1, for its subscribers to news; it was sent to QM2, for its"
     assert summary(copies) == f"Its 2 copies: {sent} subscribers to news."
     assert summary([*copies, home]).startswith(f"Its 3 copies: {sent}")
-    on = Place(2, {**row, "qmgr": "QM1"}, State.ARRIVED)
+    on = MessagePlace(2, {**row, "qmgr": "QM1"}, MessageState.ARRIVED)
     assert summary([copies[0], on]).startswith("It is with the subscribers to news of QM1")
 
 
 def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
     row = {"object_type": "QUEUE", "dest_object": "Q", "dest_qmgr": "GATE"}
-    outside = Place(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, State.ON_XMITQ)
-    inside = Place(2, {**row, "qmgr": "GATE"}, State.ARRIVED)
+    outside = MessagePlace(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, MessageState.ON_XMITQ)
+    inside = MessagePlace(2, {**row, "qmgr": "GATE"}, MessageState.ARRIVED)
     assert summary([outside, inside]) == (
         "It is on TO.GATE of OUT, or was sent by that queue's channel; if so, it is on the queue Q "
         "of GATE, unless something has taken it."
@@ -270,14 +275,14 @@ def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
 def test_what_has_no_outcome_is_told(lake):
     before = message("GATE", "SOLE", 20, put_time=half(-9))
     put_rows(lake, "messages", [before])
-    wanted = Wanted(micros(half(5)), None, "GATE", 20)
+    wanted = MessageQuery(micros(half(5)), None, "GATE", 20)
     (found,) = where_is(lake, wanted, Edition.SECOND)
     assert (found["state"], found["hops"]) == ("NOT_ROUTED", [])
     route(lake, RouteOptions(state_partitions=2))
     (found,) = where_is(lake, wanted, Edition.SECOND)
     assert (found["state"], found["summary"]) == ("REJECTED", "It was set aside: NO_SNAPSHOT.")
     with pytest.raises(UnknownMessageError, match="no message GATE:77"):
-        where_is(lake, Wanted(0, None, "GATE", 77), Edition.SECOND)
+        where_is(lake, MessageQuery(0, None, "GATE", 77), Edition.SECOND)
     for text in ("GATE:x", "GATE:²", f"GATE:{2**63}", ""):
         with pytest.raises(UsageError, match="names no message"):
             wanted_message(text, 0)

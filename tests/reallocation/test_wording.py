@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.studies.reallocate.wording import Happened, in_words
+from clwl_spark.studies.reallocate.wording import EventOutcome, in_words
 from clwl_spark.tables.waiting import IneligibleReason, Reallocation
 
 
@@ -12,7 +12,7 @@ def told(outcome, **more):
         "deciding_rule": None, "ineligible_reason": None, "reason": 0, "object_qmgr": "",
         "candidates": [],
     }  # fmt: skip
-    return " ".join(in_words(Happened(outcome=outcome, **{**known, **more})))
+    return " ".join(in_words(EventOutcome(outcome=outcome, **{**known, **more})))
 
 
 def other(tier, **more):

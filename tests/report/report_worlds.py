@@ -5,21 +5,21 @@ from datetime import UTC, datetime, timedelta
 from clwl_spark.present.report.data import (
     ClusterMap,
     Edge,
+    FlowSeries,
     Funnel,
     Head,
-    Node,
+    MapNode,
     ObjectShares,
     ReportData,
     Share,
     SnapshotUse,
-    Timeline,
 )
 from clwl_spark.present.report.findings import (
     ChannelStory,
     Deviation,
-    Failure,
+    FailedPuts,
     Failures,
-    Move,
+    TrafficShift,
 )
 from clwl_spark.studies.conform.model import Conformity, Disagreement
 
@@ -49,8 +49,8 @@ def parcels() -> ReportData:
         ),
         ClusterMap(
             (
-                Node("SHOP1", 2_500, 0), Node("DEPOT1", 0, 1_700, 60),
-                Node("DEPOT2", 100, 800), Node("HUB1", 700, 300, 40),
+                MapNode("SHOP1", 2_500, 0), MapNode("DEPOT1", 0, 1_700, 60),
+                MapNode("DEPOT2", 100, 800), MapNode("HUB1", 700, 300, 40),
             ),
             (
                 Edge("SHOP1", "DEPOT1", "FREIGHT.DEPOT1", "RUNNING", 1_200),
@@ -79,7 +79,8 @@ def parcels() -> ReportData:
                 "SHOP1", "PARCEL.IN", 1_400, 300, "DEPOT1", "FREIGHT.DEPOT1", 0.714, 0.5
             ),
         ),
-        (Move("noon", "SHOP1", "PARCEL.IN", 900, 450, "DEPOT2", "FREIGHT.DEPOT2", 0.25, 0.75),),
+        (TrafficShift("noon", "SHOP1", "PARCEL.IN", 900, 450, "DEPOT2", "FREIGHT.DEPOT2",
+                      0.25, 0.75),),
         (ChannelStory("SHOP1", "HUB2", "RETAIL.HUB2", "INACTIVE", "TARIFF", 220),),
         (
             ChannelStory(
@@ -87,12 +88,12 @@ def parcels() -> ReportData:
             ),
         ),
         Funnel(9_000, {1: 400, 2: 1_200, 8: 1_700, 12: 300, 0: 100}, 3_000),
-        Timeline(STEP, ("DEPOT1", "DEPOT2"), counts),
+        FlowSeries(STEP, ("DEPOT1", "DEPOT2"), counts),
         Failures(
             (
-                Failure("SHOP2", "PARCEL.BOOK", "", 2085, 25, 25),
-                Failure("SHOP1", "PARCEL.BOOK", "DEPOT9", 2087, 20, 400),
-                Failure("SHOP1", "fleet/van 7", "", 9999, 1, 1, "TOPIC"),
+                FailedPuts("SHOP2", "PARCEL.BOOK", "", 2085, 25, 25),
+                FailedPuts("SHOP1", "PARCEL.BOOK", "DEPOT9", 2087, 20, 400),
+                FailedPuts("SHOP1", "fleet/van 7", "", 9999, 1, 1, "TOPIC"),
             ),
             4, {"NO_SNAPSHOT": 5, "UNKNOWN_BIND": 2}, {"SHOP3": 12},
         ),
@@ -104,9 +105,9 @@ def one_outcome() -> ReportData:
     at = int(FIRST.timestamp()) * 1_000_000
     return ReportData(
         Head("lake", FIRST, FIRST, 1, 1, 0, 0, snapshots=(SnapshotUse("s", FIRST - HOUR, 1),)),
-        ClusterMap((Node("QM1", 0, 0, 1),), (), 1, 0),
+        ClusterMap((MapNode("QM1", 0, 0, 1),), (), 1, 0),
         (ObjectShares("QM1", "Q", 1, (Share("QM1", None, 1),), 0, 1),), 1, 1,
-        timeline=Timeline(1_000, ("QM1",), {(at, "QM1"): 1}),
+        timeline=FlowSeries(1_000, ("QM1",), {(at, "QM1"): 1}),
     )  # fmt: skip
 
 
@@ -118,28 +119,28 @@ def nasty(name: str) -> ReportData:
             SnapshotUse(name, FIRST, 9), SnapshotUse(f"{name}2", FIRST + HOUR / 2, 9),
         )),
         ClusterMap(
-            (Node(name, 5, 0), Node(f"{name}2", 0, 5)),
+            (MapNode(name, 5, 0), MapNode(f"{name}2", 0, 5)),
             (Edge(name, f"{name}2", name, name, 5),), 2, 1,
         ),
         (ObjectShares(name, name, 9, (
             Share(name, name, 5, 0.5), Share(f"{name}2", name, 4, 0.5)
         ), 0, 2),), 1, 9,
         (Deviation(name, name, 9, 9, name, name, 1.0, 0.5),),
-        (Move(name, name, name, 9, 9, name, name, 0.0, 1.0),),
+        (TrafficShift(name, name, name, 9, 9, name, name, 0.0, 1.0),),
         (ChannelStory(name, name, name, name, name, 9),),
         (ChannelStory(name, name, name, name, name, 9, 9),),
         Funnel(9, {1: 3}, 3),
-        Timeline(60_000_000, (name, f"{name}2"), {
+        FlowSeries(60_000_000, (name, f"{name}2"), {
             (at, name): 1, (at, f"{name}2"): 1, (at + 3_600_000_000, name): 1,
         }),
-        Failures((Failure(name, name, name, 2085, 1, 1),), 0, {name: 1}, {name: 1}),
+        Failures((FailedPuts(name, name, name, 2085, 1, 1),), 0, {name: 1}, {name: 1}),
         conformity=seen(name),
     )  # fmt: skip
 
 
 def crowd(size: int) -> ReportData:
     """A ring of queue managers with spokes; the busiest 40 of `size` are in the map."""
-    nodes = tuple(Node(f"QM{at:03d}", 4_000 - 7 * at, 10 * at) for at in range(min(size, 40)))
+    nodes = tuple(MapNode(f"QM{at:03d}", 4_000 - 7 * at, 10 * at) for at in range(min(size, 40)))
     edges = tuple(
         Edge(one.qmgr, nodes[(at * step + step) % len(nodes)].qmgr, f"TO.{at}.{step}",
              ("RUNNING", "INACTIVE", "RETRYING")[at % 3], 5_000 // (at + step))

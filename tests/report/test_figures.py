@@ -18,7 +18,7 @@ from clwl_spark.present.report.figures.placing import curve, places_of
 from clwl_spark.present.report.figures.publishing import publication_figures
 from clwl_spark.present.report.figures.rules import funnel_figure
 from clwl_spark.present.report.figures.shares import share_figures
-from clwl_spark.present.report.findings import Failure, Failures
+from clwl_spark.present.report.findings import FailedPuts, Failures
 from clwl_spark.present.report.publications import Copies, Publication
 from clwl_spark.studies.trace.subscriptions import Subscription
 
@@ -40,7 +40,7 @@ def test_bars_stand_in_the_order_given_and_are_as_long_as_their_sizes():
 
 @pytest.mark.parametrize("count", [1, 2, 12, 13])
 def test_queue_managers_stand_apart_within_the_picture_and_always_alike(count):
-    nodes = [d.Node(f"QM{n}", 1, 1) for n in range(count)]
+    nodes = [d.MapNode(f"QM{n}", 1, 1) for n in range(count)]
     edges = [d.Edge("QM0", x.qmgr, "C", None, n * 1000) for n, x in enumerate(nodes[1:-1])]
     places = places_of(nodes, edges, HEIGHT)
     assert set(places) == {x.qmgr for x in nodes}
@@ -50,7 +50,7 @@ def test_queue_managers_stand_apart_within_the_picture_and_always_alike(count):
 
 
 def test_a_ring_is_the_same_whoever_is_busiest():
-    nodes = [d.Node(f"QM{n}", 1, 1) for n in range(12)]
+    nodes = [d.MapNode(f"QM{n}", 1, 1) for n in range(12)]
     assert places_of(nodes, [], HEIGHT) == places_of(nodes[::-1], [], HEIGHT)
 
 
@@ -69,7 +69,9 @@ def test_the_map_tells_of_channels_that_are_not_fine_and_of_what_is_left_out():
         d.Edge("A", "B", "SECOND.B", "RETRYING", 0),
         d.Edge("B", "A", "TO.A", None, 0),
     )
-    figure = cluster_figure(d.ClusterMap((d.Node("A", 30, 10), d.Node("B", 10, 30)), edges, 5, 6))
+    figure = cluster_figure(
+        d.ClusterMap((d.MapNode("A", 30, 10), d.MapNode("B", 10, 30)), edges, 5, 6)
+    )
     assert [x[3] for x in figure.rows] == ["RUNNING", "no cluster channel", "RETRYING", "not seen"]
     assert "4 channels; 1 RETRYING. The busiest, TO.B from A to B" in figure.label
     assert "30 messages, 75.0% of all shown" in figure.label
@@ -90,7 +92,7 @@ def test_the_funnel_takes_away_in_the_algorithm_s_order_and_tiers_in_one_step(al
 
 
 def test_figures_without_messages_say_so_and_draw_nothing():
-    figures = [funnel_figure(d.Funnel(), Algorithm.V9), flows(head(), d.Timeline())]
+    figures = [funnel_figure(d.Funnel(), Algorithm.V9), flows(head(), d.FlowSeries())]
     assert [(x.svg, x.rows, x.label[:10]) for x in figures] == [("", (), "No message")] * 2
     assert failure_figures(head(), Failures()) == []
 
@@ -125,7 +127,7 @@ def test_flows_have_a_row_for_each_bucket_and_mark_snapshots_that_begin_within_t
     }
     begins = {"FIRST": 0, "WITHIN": 179, "BEHIND": 180}
     used = [d.SnapshotUse(x, EPOCH + timedelta(seconds=n), 1) for x, n in begins.items()]
-    timeline = d.Timeline(MINUTE, ("A", "B"), counts)
+    timeline = d.FlowSeries(MINUTE, ("A", "B"), counts)
     figure = flows(head(*used, d.SnapshotUse("UNDATED", None, 1)), timeline)
     assert [x.words for x in figure.headings[1:]] == ["A", "B", "others"]
     assert figure.rows == (
@@ -147,11 +149,11 @@ def test_flows_have_a_row_for_each_bucket_and_mark_snapshots_that_begin_within_t
     ],
 )
 def test_a_bucket_s_start_is_as_exact_as_its_width_needs(width, start):
-    assert flows(head(), d.Timeline(width, ("A",), {(width, "A"): 1})).rows == ((start, "1"),)
+    assert flows(head(), d.FlowSeries(width, ("A",), {(width, "A"): 1})).rows == ((start, "1"),)
 
 
 def test_failures_beyond_twelve_are_in_the_table_alone_each_with_its_part_of_the_puts():
-    rows = tuple(Failure("L", f"Q{n:02}", "", 2085, 20 - n, 80) for n in range(13))
+    rows = tuple(FailedPuts("L", f"Q{n:02}", "", 2085, 20 - n, 80) for n in range(13))
     (figure,) = failure_figures(head(failed=185), Failures(rows, others=3))
     assert [x[3:] for x in figure.rows[::12]] == [("20", "25.0%"), ("8", "10.0%")]
     assert ("Q11 from L" in figure.svg, "Q12 from L" in figure.svg) == (True, False)

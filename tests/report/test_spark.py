@@ -21,7 +21,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.present.report import reading
 from clwl_spark.present.report.reading import read_report
-from clwl_spark.present.report.surprises import Kind, surprises
+from clwl_spark.present.report.surprises import SurpriseKind, surprises
 from clwl_spark.spark.frames import frame_from_rows
 
 CLUSTER = [
@@ -137,20 +137,23 @@ def test_surprises_of_a_lake(routed, monkeypatch):
     told = frame_from_rows(routed[0].spark, halves, types)
     monkeypatch.setattr(reading, "expected_ways", lambda *_: told)
     found = {x.kind: x for x in surprises(read_report(routed[0]))}
-    assert found[Kind.AVOIDED].messages == 60
-    assert "SLOW.QM1 is RETRYING" in found[Kind.AVOIDED].sentence
+    assert found[SurpriseKind.AVOIDED].messages == 60
+    assert "SLOW.QM1 is RETRYING" in found[SurpriseKind.AVOIDED].sentence
     # Most of them were put under the earlier snapshot; the failures under the one that is asked.
-    assert "--object Q --snapshot S1 --lake" in found[Kind.AVOIDED].ask
-    assert "--object NOWHERE --lake" in found[Kind.FAILS].ask
-    assert Kind.HELD not in found
-    assert "All 7 messages put on GATE to NOWHERE ended with 2085" in found[Kind.FAILS].sentence
-    assert "TO.QM1 got 100.0%, before 50.0%" in found[Kind.MOVED].sentence
-    assert found[Kind.MOVED].messages == 10
-    assert found[Kind.DEVIATES].messages == 10
-    assert "QM1 over TO.QM1 got 66.7%" in found[Kind.DEVIATES].sentence
-    assert "no valid snapshot" in found[Kind.REJECTED].sentence
-    assert Kind.IDLE not in found
-    assert Kind.LATE not in found
+    assert "--object Q --snapshot S1 --lake" in found[SurpriseKind.AVOIDED].ask
+    assert "--object NOWHERE --lake" in found[SurpriseKind.FAILS].ask
+    assert SurpriseKind.HELD not in found
+    assert (
+        "All 7 messages put on GATE to NOWHERE ended with 2085"
+        in found[SurpriseKind.FAILS].sentence
+    )
+    assert "TO.QM1 got 100.0%, before 50.0%" in found[SurpriseKind.MOVED].sentence
+    assert found[SurpriseKind.MOVED].messages == 10
+    assert found[SurpriseKind.DEVIATES].messages == 10
+    assert "QM1 over TO.QM1 got 66.7%" in found[SurpriseKind.DEVIATES].sentence
+    assert "no valid snapshot" in found[SurpriseKind.REJECTED].sentence
+    assert SurpriseKind.IDLE not in found
+    assert SurpriseKind.LATE not in found
 
 
 def test_the_object_of_most_messages_is_that_of_all_snapshots(spark, tmp_path):
@@ -183,7 +186,7 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
     lake = Lake(routed[0].spark, str(tmp_path / "lake"))
     lake.delete("snapshots", "snapshot_id", "S1", "S2")
     found = {x.kind: x for x in surprises(read_report(lake))}
-    assert "--object NOWHERE --snapshot S2 --lake" in found[Kind.FAILS].ask
+    assert "--object NOWHERE --snapshot S2 --lake" in found[SurpriseKind.FAILS].ask
     shutil.rmtree(tmp_path / "lake" / "snapshots")
     assert read_report(lake).head.newest == ""
 
@@ -233,7 +236,7 @@ def test_what_waits_is_one_number(spark, tmp_path, capsys):
     assert expected >= 26
     data = read_report(lake)
     assert data.head.waiting == expected
-    assert sum(x.messages for x in surprises(data) if x.kind == Kind.HELD) == expected
+    assert sum(x.messages for x in surprises(data) if x.kind == SurpriseKind.HELD) == expected
     assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in surprises(data)[0].ask
     assert {x.qmgr for x in data.cluster.nodes} == {"GATE", "QM1", "QM2", "QM3"}
     words = ["--lake", lake.root, "--json"]

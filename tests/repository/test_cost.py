@@ -8,7 +8,7 @@ from repository.stories import event, story
 from clwl_spark.errors import UsageError
 from clwl_spark.studies.repository.cost import RefreshCase, cost_table, refresh_cost
 from clwl_spark.studies.repository.transitions import play
-from clwl_spark.studies.repository.words import Sent
+from clwl_spark.studies.repository.words import MessageKind
 
 
 def counted(events, then):
@@ -69,14 +69,14 @@ def test_the_formula_is_what_the_simulation_counts(sizes):
     )
     at_once = counted(events + [event("2d", "open", "X", queue=f"USED{n}") for n in range(opened)],
                       [event("3d", "refresh", "X")])  # fmt: skip
-    assert at_once[Sent.PUBLICATION] == cost.publications
-    assert at_once[Sent.BETWEEN_FULL] == cost.between_full
-    assert at_once[Sent.NOTICE] == cost.notices
-    assert at_once[Sent.WELCOME] == cost.welcome
+    assert at_once[MessageKind.PUBLICATION] == cost.publications
+    assert at_once[MessageKind.BETWEEN_FULL] == cost.between_full
+    assert at_once[MessageKind.NOTICE] == cost.notices
+    assert at_once[MessageKind.WELCOME] == cost.welcome
     assert sum(at_once.values()) == cost.at_once
     all_again = counted(events, [event("3d", "refresh", "X"), *opens])
-    assert all_again[Sent.SUBSCRIPTION] == cost.subscriptions
-    assert all_again[Sent.ANSWER] == cost.answers
+    assert all_again[MessageKind.SUBSCRIPTION] == cost.subscriptions
+    assert all_again[MessageKind.ANSWER] == cost.answers
     assert sum(all_again.values()) == cost.total
 
 

@@ -9,7 +9,7 @@ from clwl_spark.studies.repository.events import Event
 from clwl_spark.studies.repository.knowledge import knowledge_of
 from clwl_spark.studies.repository.state import Node, RepositoryError, targets
 from clwl_spark.studies.repository.transitions import happen, play
-from clwl_spark.studies.repository.words import Kind, Periods, Sent, Want
+from clwl_spark.studies.repository.words import Interest, MessageKind, Periods, RecordKind
 
 TWO = ("QM1", "QM2")
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -27,20 +27,20 @@ def sent_by(before, *then):
     return {kind: count for kind, count in counts.items() if count}
 
 
-def names(cluster, qmgr, kind=Kind.QUEUE):
+def names(cluster, qmgr, kind=RecordKind.QUEUE):
     return {key.name for key in cluster.node(qmgr).cache if key.kind is kind}
 
 
 def test_a_joining_queue_manager_is_published_passed_on_and_welcomed():
     told = sent_by(started(partial=()), event("1d", "join", "QM1"))
-    assert told == {Sent.PUBLICATION: 2, Sent.BETWEEN_FULL: 1, Sent.WELCOME: 4}
+    assert told == {MessageKind.PUBLICATION: 2, MessageKind.BETWEEN_FULL: 1, MessageKind.WELCOME: 4}
 
 
 def test_a_definition_goes_to_two_full_repositories_and_is_passed_on_to_the_others():
     fulls = ("FR1", "FR2", "FR3", "FR4")
     before = started(TWO, fulls)
     defined = event("2d", "define", "QM1", queue="Q")
-    assert sent_by(before, defined) == {Sent.PUBLICATION: 2, Sent.BETWEEN_FULL: 3}
+    assert sent_by(before, defined) == {MessageKind.PUBLICATION: 2, MessageKind.BETWEEN_FULL: 3}
     cluster = after(*before, defined)
     assert all(names(cluster, full) == {"Q"} for full in fulls)
     assert names(cluster, "QM2") == set()
@@ -49,21 +49,21 @@ def test_a_definition_goes_to_two_full_repositories_and_is_passed_on_to_the_othe
 def test_a_full_repositorys_own_definition_goes_to_the_other_ones():
     before = started(TWO, ("FR1", "FR2", "FR3"))
     defined = event("2d", "define", "FR2", queue="Q")
-    assert sent_by(before, defined) == {Sent.BETWEEN_FULL: 2}
+    assert sent_by(before, defined) == {MessageKind.BETWEEN_FULL: 2}
     assert names(after(*before, defined), "FR3") == {"Q"}
 
 
 def test_a_first_open_asks_two_for_the_queue_and_two_for_its_queue_manager():
     before = [*started(TWO), event("2d", "define", "QM1", queue="Q")]
     opened = event("3d", "open", "QM2", queue="Q")
-    assert sent_by(before, opened) == {Sent.SUBSCRIPTION: 4, Sent.ANSWER: 4}
+    assert sent_by(before, opened) == {MessageKind.SUBSCRIPTION: 4, MessageKind.ANSWER: 4}
     assert sent_by([*before, opened], event("4d", "open", "QM2", queue="Q")) == {}
 
 
 def test_an_open_of_a_queue_manager_asks_for_its_channel():
     opened = event("3d", "open", "QM2", of="QM1")
-    assert sent_by(started(TWO), opened) == {Sent.SUBSCRIPTION: 2, Sent.ANSWER: 2}
-    assert "QM1" in names(after(*started(TWO), opened), "QM2", Kind.QMGR)
+    assert sent_by(started(TWO), opened) == {MessageKind.SUBSCRIPTION: 2, MessageKind.ANSWER: 2}
+    assert "QM1" in names(after(*started(TWO), opened), "QM2", RecordKind.QMGR)
 
 
 def test_opens_of_own_queues_and_on_full_repositories_ask_nobody():
@@ -86,7 +86,7 @@ def test_a_queue_that_nobody_has_yet_is_told_of_when_it_is_defined():
     assert knowledge_of(after(*before), "QM2", "Q").known == []
     cluster = after(*before, event("3d", "define", "QM1", queue="Q"))
     assert names(cluster, "QM2") == {"Q"}
-    assert "QM1" in names(cluster, "QM2", Kind.QMGR)
+    assert "QM1" in names(cluster, "QM2", RecordKind.QMGR)
 
 
 def test_a_change_is_told_by_both_full_repositories_that_were_asked():
@@ -97,7 +97,7 @@ def test_a_change_is_told_by_both_full_repositories_that_were_asked():
     ]
     changed = event("4d", "alter", "QM1", queue="Q", attributes={"clwlprty": 4})
     assert sent_by(before, changed) == {
-        Sent.PUBLICATION: 2, Sent.BETWEEN_FULL: 1, Sent.NOTICE: 2,
+        MessageKind.PUBLICATION: 2, MessageKind.BETWEEN_FULL: 1, MessageKind.NOTICE: 2,
     }  # fmt: skip
     (row,) = knowledge_of(after(*before, changed), "QM2", "Q").known
     assert row["attributes"] == {"clwlprty": 4}
@@ -160,10 +160,12 @@ def test_nobody_tells_a_subscriber_that_has_not_renewed_for_ninety_days():
 
     def notices(day):
         changed = event(f"{day}d", "alter", "QM1", queue="Q")
-        return sent_by([*before, event(f"{day}d", "wait", "QM1")], changed).get(Sent.NOTICE, 0)
+        return sent_by([*before, event(f"{day}d", "wait", "QM1")], changed).get(
+            MessageKind.NOTICE, 0
+        )
 
     assert (notices(90), notices(91)) == (2, 0)
-    subscribed = after(*before, until=80).node("QM2").wants[Want(Kind.QUEUE, "Q")]
+    subscribed = after(*before, until=80).node("QM2").wants[Interest(RecordKind.QUEUE, "Q")]
     assert subscribed == START + timedelta(days=1)
 
 
@@ -191,11 +193,11 @@ def test_subscriptions_and_publications_are_renewed_in_their_periods():
     ]
     periods = Periods()
     cluster = after(*before, until=31)
-    assert cluster.node("QM2").wants[Want(Kind.QUEUE, "Q")] == START + timedelta(days=31)
+    assert cluster.node("QM2").wants[Interest(RecordKind.QUEUE, "Q")] == START + timedelta(days=31)
     (row,) = knowledge_of(after(*before, until=28), "QM2", "Q").known
     assert row["published"] == "2026-01-29T00:00:00Z"
     assert row["expires"] == "2026-04-29T00:00:00Z"
-    assert periods.of(Kind.TOPIC) == timedelta(days=30)
+    assert periods.of(RecordKind.TOPIC) == timedelta(days=30)
 
 
 def test_a_stopped_queue_manager_renews_when_it_starts():
@@ -226,12 +228,16 @@ def test_the_first_topic_introduces_everybody_to_everybody():
     before = started(("QM1", "QM2", "QM3"))
     defined = event("2d", "define", "QM1", topic="T")
     cluster = after(*before, defined)
-    assert names(cluster, "QM2", Kind.QMGR) == {"FR1", "FR2", "QM1", "QM3"}
-    assert names(cluster, "QM3", Kind.TOPIC) == {"T"}
+    assert names(cluster, "QM2", RecordKind.QMGR) == {"FR1", "FR2", "QM1", "QM3"}
+    assert names(cluster, "QM3", RecordKind.TOPIC) == {"T"}
     on_full = after(*before, event("2d", "define", "FR1", topic="T"))
-    assert names(on_full, "QM2", Kind.QMGR) == {"FR1", "FR2", "QM1", "QM3"}
+    assert names(on_full, "QM2", RecordKind.QMGR) == {"FR1", "FR2", "QM1", "QM3"}
     second = sent_by([*before, defined], event("3d", "define", "QM2", topic="U"))
-    assert second == {Sent.PUBLICATION: 2, Sent.BETWEEN_FULL: 1, Sent.NOTICE: 4}
+    assert second == {
+        MessageKind.PUBLICATION: 2,
+        MessageKind.BETWEEN_FULL: 1,
+        MessageKind.NOTICE: 4,
+    }
 
 
 def test_a_full_repository_that_refreshes_asks_another_one():
@@ -253,7 +259,7 @@ def test_a_promoted_queue_manager_knows_everything():
     cluster = after(*told, event("3d", "promote", "QM2"))
     assert names(cluster, "QM2") == {"Q"}
     assert knowledge_of(cluster, "QM2").full
-    assert "QM2" in names(cluster, "QM1", Kind.QMGR)
+    assert "QM2" in names(cluster, "QM1", RecordKind.QMGR)
 
 
 @pytest.mark.parametrize("day", [3, 60])
@@ -287,12 +293,12 @@ def test_who_was_told_by_reason_of_a_topic_is_told_when_it_is_gone_too(owner):
     ]
     view = knowledge_of(after(*told), "QM2")
     assert [x["attributes"]["suspended"] for x in view.known if x["qmgr"] == "QM1"] == [True]
-    assert "QM1" not in names(after(*told, event("5d", "leave", "QM1")), "QM2", Kind.QMGR)
+    assert "QM1" not in names(after(*told, event("5d", "leave", "QM1")), "QM2", RecordKind.QMGR)
 
 
 def test_the_owner_of_the_only_topic_leaves_in_good_order():
     told = [*started(TWO), event("2d", "define", "QM1", topic="T"), event("3d", "leave", "QM1")]
-    assert names(after(*told), "QM2", Kind.QMGR) == {"FR1", "FR2"}
+    assert names(after(*told), "QM2", RecordKind.QMGR) == {"FR1", "FR2"}
 
 
 def test_a_queue_stays_known_with_its_owner_that_is_no_full_repository_any_more():
@@ -304,7 +310,7 @@ def test_a_queue_stays_known_with_its_owner_that_is_no_full_repository_any_more(
     ]
     cluster = after(*told, until=200)
     assert names(cluster, "QM1") == {"Q"}
-    assert names(cluster, "QM1", Kind.QMGR) == {"FR1", "FR2", "FR3"}
+    assert names(cluster, "QM1", RecordKind.QMGR) == {"FR1", "FR2", "FR3"}
 
 
 @pytest.mark.parametrize(
@@ -328,7 +334,7 @@ def test_what_cannot_happen_is_refused(events, said):
 
 def test_a_reset_is_told_to_everybody_but_the_one_that_is_removed():
     joined = [*started(("QM2",)), event("1d", "join", "QM1", qmid="OLD")]
-    assert sent_by(joined, event("2d", "reset", "FR1", qmid="OLD")) == {Sent.REMOVAL: 2}
+    assert sent_by(joined, event("2d", "reset", "FR1", qmid="OLD")) == {MessageKind.REMOVAL: 2}
 
 
 def test_news_that_does_not_come_is_told_in_mqs_words_until_it_expires():

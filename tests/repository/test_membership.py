@@ -12,7 +12,7 @@ from clwl_spark.studies.repository.path import where_stopped
 from clwl_spark.studies.repository.renewal import let_pass
 from clwl_spark.studies.repository.state import RepositoryError
 from clwl_spark.studies.repository.transitions import happen, play
-from clwl_spark.studies.repository.words import Why
+from clwl_spark.studies.repository.words import UnknownReason
 
 USED = [
     *started(("QM2",)),
@@ -137,7 +137,9 @@ def test_a_backup_may_be_restored_twice():
 def test_what_has_expired_since_a_backup_is_forgotten_when_it_is_restored():
     cluster = after(("backup", "QM2"), ("lose", "QM1"), *[("wait", "QM2")] * 95, ("restore", "QM2"))
     forgotten = cluster.node("QM2").forgotten
-    assert [why for key, (why, _) in forgotten.items() if key.name == "Q"] == [Why.EXPIRED]
+    assert [why for key, (why, _) in forgotten.items() if key.name == "Q"] == [
+        UnknownReason.EXPIRED
+    ]
 
 
 def test_one_that_is_made_anew_twice_in_a_second_is_three_queue_managers_of_one_name():

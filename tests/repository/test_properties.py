@@ -8,7 +8,7 @@ from repository.stories import event, happenings, started, story
 
 from clwl_spark.studies.repository.knowledge import knowledge_of, story_json
 from clwl_spark.studies.repository.transitions import play
-from clwl_spark.studies.repository.words import Kind
+from clwl_spark.studies.repository.words import RecordKind
 
 
 def keys(rows):
@@ -111,7 +111,7 @@ def test_when_all_run_again_all_is_known_where_it_must_be(told):
         assert {row["why"] for row in found.missing} <= {"NEVER_OPENED", "REFRESHED"}
         topics = any(key[0] == "TOPIC" for key in defined(cluster))
         for kind, name, owner in defined(cluster):
-            wanted = (Kind(kind), name) in node.wants
+            wanted = (RecordKind(kind), name) in node.wants
             pushed = kind == "TOPIC" or (kind == "QMGR" and topics)
             if wanted or pushed or (cluster.nodes[owner].full and kind == "QMGR"):
                 assert (kind, name, owner) in keys(found.known)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
-from clwl_spark.routing.state.asking import AT_ONCE, Balancing, Standing, choose_asking
+from clwl_spark.routing.state.asking import AT_ONCE, Balancing, ChoiceRows, choose_asking
 from clwl_spark.routing.state.message_exit import MessageExit
 
 CHANNEL, WEIGHT = [0, 1, 2, 0, 0, 1, 2], [20, 50, 99, 20, 20, 50, 99]
@@ -21,7 +21,7 @@ RESETS = [False, True, False, True]
 COUNTER, BALANCE, TTL = 4, [[4, 100], [2, 60], [0, 0]], 2
 
 Row = tuple[int, int, int, int, int, bool]
-"""As `Standing` has it: message, copy, route, number, factor, is_default."""
+"""As `ChoiceRows` has it: message, copy, route, number, factor, is_default."""
 Wish = Callable[[list[Row]], Row]
 Put = tuple[int, int, int]
 """Plan, snapshot and binding key; its put_time is its place."""
@@ -62,7 +62,7 @@ def one_after_another(puts: list[Put], wish: Wish) -> tuple:
 def at_once(puts: list[Put], wish: Wish, asked: list[int]) -> tuple:
     """The same by `choose_asking`; `asked` gets the number of choices of each question."""
 
-    def asks(standing: Standing):
+    def asks(standing: ChoiceRows):
         choices: dict[tuple, list[Row]] = {}
         rows = [*zip(*(x.tolist() for x in standing), strict=True)]
         for row in rows:

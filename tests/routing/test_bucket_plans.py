@@ -13,8 +13,8 @@ from clwl_spark.routing.ledger.replayed import (
     ANSWER,
     NOT_KNOWN,
     ORDER,
-    Made,
-    Replayed,
+    AnswerChoices,
+    ReplayResult,
     Resets,
     outcomes_of,
     replayed,
@@ -231,14 +231,14 @@ def test_an_answer_is_the_same_whichever_were_asked_for_before_and_beside_it(buc
         assert [(x[0], x[2], x[-1]) for x in said(answers, *asked)] == [wanted[x] for x in asked]
 
 
-def replay_of(*batches: tuple[int, list[dict]]) -> Replayed:
+def replay_of(*batches: tuple[int, list[dict]]) -> ReplayResult:
     """Of L, whose plan has A at weight 20, B, and L itself; batches 0 and 1 know that S1 resets."""
     routes = [route(1, "A", clwlwght=20), route(1, "B"), route(1, "L", is_local=True)]
     plans = read_facts({"L": facts([plan(1)], routes)}, SNAPSHOTS)
     schema = OUTCOMES.arrow((*ANSWER, *ORDER))
     outcomes = outcomes_of([(at, pa.Table.from_pylist(rows, schema)) for at, rows in batches])
     known = dict.fromkeys((0, 1), Resets(tuple(SNAPSHOTS), {"L": ["S1"]}))
-    return replayed(outcomes, Made(outcomes.answers, plans, SNAPSHOTS), {}, known)
+    return replayed(outcomes, AnswerChoices(outcomes.answers, plans, SNAPSHOTS), {}, known)
 
 
 def went(put_seq: int, to: str, **cells) -> dict:

@@ -16,7 +16,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.semantics import NEWEST
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
-from clwl_spark.routing.intake.duplicates import ASKED, KEY, Duplicates, by_qmgr, set_aside_of
+from clwl_spark.routing.intake.duplicates import ASKED, KEY, DuplicateFilter, by_qmgr, set_aside_of
 from clwl_spark.routing.intake.routed_before import routed_before
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.output.routed import KIND_ASKED
@@ -42,7 +42,7 @@ def plain(key: Key) -> Key:
     return key[0], key[1], key[2] or b""
 
 
-def left_by(duplicates: Duplicates, keys: list[Key], *, documents: bool = True) -> list[int]:
+def left_by(duplicates: DuplicateFilter, keys: list[Key], *, documents: bool = True) -> list[int]:
     """The places of those that stay, of messages in order that lie in two blocks by turns."""
     places = np.arange(len(keys), dtype=np.int32)
     put_seq = np.array([x[1] for x in keys], np.int64)
@@ -56,7 +56,7 @@ def left_by(duplicates: Duplicates, keys: list[Key], *, documents: bool = True) 
         return duplicates.without(window, Payloads(spool, WITH_IDS)).plan.tolist()
 
 
-def questions(duplicates: Duplicates) -> pa.Table:
+def questions(duplicates: DuplicateFilter) -> pa.Table:
     said = duplicates.said()
     assert {x.kind for x in said} == {KIND_ASKED}
     return pa.concat_tables(from_ipc(x.data) for x in said)
@@ -67,12 +67,12 @@ def questions(duplicates: Duplicates) -> pa.Table:
 def test_after_one_question_the_first_of_each_new_key_stays_and_the_others_are_told(before, batch):
     batch.sort(key=plain)
     highest = [max((x[1] for x in before if x[0] == qmgr), default=0) for qmgr in QMGRS]
-    duplicates = Duplicates(QMGRS, highest, {})
+    duplicates = DuplicateFilter(QMGRS, highest, {})
     left = left_by(duplicates, batch)
     if duplicates.is_asking:
         asked = questions(duplicates)
         routed = before & {x[:3] for x in tuples(asked)}
-        duplicates = Duplicates(QMGRS, highest, by_qmgr(asked, asking(*sorted(routed)[::-1])))
+        duplicates = DuplicateFilter(QMGRS, highest, by_qmgr(asked, asking(*sorted(routed)[::-1])))
         left = left_by(duplicates, batch)
     known = [{*before, *map(plain, batch[:at])} for at in range(len(batch))]
     again = [at for at, x in enumerate(batch) if plain(x) in known[at]]
@@ -86,13 +86,13 @@ def test_after_one_question_the_first_of_each_new_key_stays_and_the_others_are_t
 
 
 def test_only_what_is_not_above_its_own_queue_managers_highest_is_asked_for():
-    duplicates = Duplicates(QMGRS, [5, 2], {})
+    duplicates = DuplicateFilter(QMGRS, [5, 2], {})
     left_by(duplicates, [("A", 5, None), ("A", 6, b"x"), ("B", 2, b"y"), ("B", 3, b"z")])
     assert tuples(questions(duplicates)) == [("A", 5, b"", False), ("B", 2, b"y", False)]
 
 
 def test_a_block_that_cannot_say_what_its_duplicate_is_asks_for_it():
-    duplicates = Duplicates(QMGRS, [0, 0], {})
+    duplicates = DuplicateFilter(QMGRS, [0, 0], {})
     left_by(duplicates, [("A", 1, b"w"), ("A", 1, b"x"), ("A", 1, b"x")], documents=False)
     assert tuples(questions(duplicates)) == [("A", 1, b"x", True)]
     assert duplicates.rows.total() == 0

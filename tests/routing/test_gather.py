@@ -32,7 +32,7 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.planning.facts_in_memory import facts_in_memory
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.plans.gather import InUse, gathered_by_spark, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gathered_by_spark, gathered_here
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark import materialize
@@ -93,7 +93,7 @@ def _spark_leaves_out_what_no_route_takes(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_facts_are_the_same_whoever_gathers_them(world: World, maker: PlanMaker) -> None:
-    in_use = InUse([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
+    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
     here = gathered_here(world.lake, in_use)
     by_spark = gathered_by_spark(world.lake, maker, in_use)
     assert here is not None
@@ -117,7 +117,7 @@ def test_facts_are_the_same_of_files_that_say_that_their_texts_are_views(
         other = rows[:1].set_column(0, rows.field(0), pa.array(["gone"]))
         write_deltalake(lake.path(table), pa.concat_tables([rows, other]), mode="overwrite")
         lake.delete(table, "snapshot_id", "gone")
-    in_use = InUse([pin.snapshot_id for pin in snapshot_catalog(lake).pins])
+    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(lake).pins])
     before, after = (gathered_here(x, in_use) for x in (world.lake, lake))
     assert before is not None
     assert after is not None
@@ -148,7 +148,7 @@ def test_an_association_is_left_out_only_where_definitions_can_give_no_other(
     World(lake).route()
     waits_on = {x["qmgr"]: x["xmitq"] for x in lake.rows("outcomes")}
     assert waits_on == {x: ASSOCIATED[x][0] for x in names}
-    maker, in_use = PlanMaker(lake, snapshot_catalog(lake).pins, Ladder()), InUse(["S1"])
+    maker, in_use = PlanMaker(lake, snapshot_catalog(lake).pins, Ladder()), PlanScope(["S1"])
     for found in (gathered_here(lake, in_use), gathered_by_spark(lake, maker, in_use)):
         about = {x["qmgr"]: read_document(x[FACTS])[SENDERS][0] for x in _documents(found.facts)}
         assert {x for x in names if not about[x].get(CURRENT)} == {"PLAIN"}
@@ -158,8 +158,8 @@ def test_plans_that_are_named_are_gathered_alone(world: World, maker: PlanMaker)
     rows = world.lake.rows("route_plans")
     named = frozenset(row["plan_id"] for row in rows[::3])
     snapshots = [pin.snapshot_id for pin in snapshot_catalog(world.lake).pins]
-    here = gathered_here(world.lake, InUse(snapshots, named))
-    by_spark = gathered_by_spark(world.lake, maker, InUse(snapshots, named))
+    here = gathered_here(world.lake, PlanScope(snapshots, named))
+    by_spark = gathered_by_spark(world.lake, maker, PlanScope(snapshots, named))
     assert here is not None
     assert here.plan_ids == by_spark.plan_ids == named
     assert _said(here.facts) == _said(by_spark.facts), SEED
@@ -167,7 +167,7 @@ def test_plans_that_are_named_are_gathered_alone(world: World, maker: PlanMaker)
 
 def test_many_plans_are_left_to_spark(world: World) -> None:
     plans = len(world.lake.rows("route_plans"))
-    in_use = InUse([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
+    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
     assert gathered_here(world.lake, in_use, most=plans - 1) is None
 
 

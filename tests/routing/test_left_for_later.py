@@ -17,7 +17,7 @@ from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.plans.facts_cache import FactsCache
-from clwl_spark.routing.plans.gather import Gathered
+from clwl_spark.routing.plans.gather import PlanFacts
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.tables import TABLES
@@ -75,7 +75,7 @@ def lake(spark, tmp_path) -> Lake:
 def kept(lake) -> FactsCache:
     """Holds the facts of plans 1 and 2."""
     cache = FactsCache()
-    cache.keep(lake, RUN, Gathered(FACTS, frozenset({1, 2})))
+    cache.keep(lake, RUN, PlanFacts(FACTS, frozenset({1, 2})))
     return cache
 
 
@@ -109,10 +109,10 @@ def test_nor_once_a_table_that_they_come_from_has_changed(lake, kept, name):
 
 
 def test_facts_that_cannot_be_kept_take_the_older_ones_away(lake, kept):
-    kept.keep(lake, RUN, Gathered(FACTS, None))
+    kept.keep(lake, RUN, PlanFacts(FACTS, None))
     assert kept.facts_for(lake, RUN, [], pa.Table) is None
     catalog = Lake(lake.spark, "main.mq", in_catalog=True)
-    kept.keep(catalog, RUN, Gathered(FACTS, frozenset({1})))
+    kept.keep(catalog, RUN, PlanFacts(FACTS, frozenset({1})))
     assert kept.facts_for(catalog, RUN, [1], pa.Table) is None
 
 

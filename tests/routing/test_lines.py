@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from lakes import lake_with
 
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.planning.plans import Unjudged
-from clwl_spark.routing.plans.lines import Line, Lines
+from clwl_spark.planning.plans import DraftPlans
+from clwl_spark.routing.plans.lines import Lines, PlanLine
 from clwl_spark.routing.plans.variants import varied
 from clwl_spark.routing.state.plan_steps import in_force, plan_steps
 from clwl_spark.snapshots.catalog import Pin
@@ -98,7 +98,7 @@ def test_each_line_begins_with_its_own_head_and_only_its_requests_have_steps(lin
 
 def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
     flapping = [*enumerate(["RUNNING", "STOPPED", "RUNNING", "STOPPED"])]
-    line = Line(LINE, {"L": {A: flapping, B: [(0, "RUNNING"), (4, "RETRYING")]}})
+    line = PlanLine(LINE, {"L": {A: flapping, B: [(0, "RUNNING"), (4, "RETRYING")]}})
 
     def steps(*ends: tuple) -> list[tuple]:
         return [(x.since, x.request.snapshot_id) for x in line.steps(1, REQUEST, ends)]
@@ -112,7 +112,7 @@ def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
 def test_only_a_channel_that_comes_into_the_first_tier_may_reset():
     a = [(0, "STOPPED"), (1, "RETRYING"), (3, "INACTIVE"), (4, "RUNNING")]
     b = [(0, "RUNNING"), (1, "BINDING"), (3, "RUNNING")]
-    line = Line(LINE, {"M": {B: [(0, "PAUSED"), (1, "RUNNING")]}, "L": {A: a, B: b}})
+    line = PlanLine(LINE, {"M": {B: [(0, "PAUSED"), (1, "RUNNING")]}, "L": {A: a, B: b}})
     assert [*line.may_reset()] == [("L", "H3", "H2", {A, B}), ("M", "H1", "H", {B})]
 
 
@@ -151,8 +151,8 @@ def test_a_variant_has_all_candidates_of_its_head_with_the_statuses_of_its_own_t
     ways = f"{head}, dest_qmgr string, channel string, status string, status_tier int"
     rows = [(x, "H", *end, "BINDING", 2) for x in (1, 2) for end in (A, B, ("B", "TO.A"))]
     plans = frame_from_rows(spark, [(1, "H"), (2, "H")], head)
-    found = Unjudged(plans, frame_from_rows(spark, rows, ways), plans, None)
-    line = Line(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
+    found = DraftPlans(plans, frame_from_rows(spark, rows, ways), plans, None)
+    line = PlanLine(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
     first, second = steps = [*line.steps(1, REQUEST, [A, B])]
     made = varied(found, steps, as_it_is)
     names = {x["snapshot_id"]: x["plan_id"] for x in made.plans.collect()}

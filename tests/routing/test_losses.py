@@ -119,7 +119,7 @@ def test_messages_of_an_older_copy_that_was_appended_to_are_told_by_key(
     append(lake, routed.world)
     append_again = [x | {"put_seq": (x["put_seq"] or 0) + 10**7} for x in routed.world.batch(0)]
     put_rows(lake, "messages", append_again)
-    kept = maintain(lake, read_keep("1h"), dry_run=True, tell=lambda *_: None)
+    kept = maintain(lake, read_keep("1h"), dry_run=True, on_progress=lambda *_: None)
     (note,) = (x.note for x in kept.tables if x.table == "messages")
     assert "its log has lost commits" in note
     summary = route(lake, RouteOptions())
@@ -165,7 +165,7 @@ def test_who_took_a_live_run_for_killed_changes_neither_its_end_nor_its_counts(l
 
 
 def test_maintenance_hides_no_batch(lake: Lake) -> None:
-    maintain(lake, read_keep("1h"), dry_run=False, tell=lambda *_: None)
+    maintain(lake, read_keep("1h"), dry_run=False, on_progress=lambda *_: None)
     assert losses(lake).batches == []
 
 

@@ -20,7 +20,7 @@ from clwl_spark.checks.quality.routed import routed_between
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.mq.algorithm.semantics import Semantics, Wanted
+from clwl_spark.mq.algorithm.semantics import Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.ledger.repair import repair
@@ -32,15 +32,15 @@ from clwl_spark.routing.state.memory_file import export_memory, import_memory
 from clwl_spark.routing.state.memory_table import current_rows
 from clwl_spark.tables import MESSAGES
 
-SHARED = Wanted(null_open_id=NullOpenId.SHARED)
-OWN = Wanted(null_open_id=NullOpenId.OWN)
+SHARED = SemanticsOptions(null_open_id=NullOpenId.SHARED)
+OWN = SemanticsOptions(null_open_id=NullOpenId.OWN)
 LEAST = -(2**63)
 CASES = 15
 BATCHES = 2
 Change = Callable[[Row], Row | None]
 
 
-def options(wanted: Wanted = SHARED) -> RouteOptions:
+def options(wanted: SemanticsOptions = SHARED) -> RouteOptions:
     return RouteOptions(wanted=wanted, state_partitions=2)
 
 
@@ -112,7 +112,9 @@ def small_lake(spark: SparkSession, folder: Path) -> Lake:
     return made
 
 
-def put(lake: Lake, first: int, count: int = 4, wanted: Wanted = SHARED, **more: Any) -> RunSummary:
+def put(
+    lake: Lake, first: int, count: int = 4, wanted: SemanticsOptions = SHARED, **more: Any
+) -> RunSummary:
     put_rows(lake, MESSAGES.name, [message("GATE", "Q", first + x, **more) for x in range(count)])
     return route(lake, options(wanted))
 
@@ -159,7 +161,7 @@ def test_runs_say_it_and_another_meaning_is_refused(
     assert "was first routed with algorithm v9, edition 2, null_open_id shared;" in said
     assert "null_open_id own would mix two histories: route into another lake" in said
     assert main(["route", "--lake", lake.root, "--set", "null_open_id=each"]) == 2
-    put(lake, 5, wanted=Wanted(), bind="ON_OPEN")
+    put(lake, 5, wanted=SemanticsOptions(), bind="ON_OPEN")
     assert destinations(lake, 5) == "aaaa"
 
 
@@ -174,7 +176,7 @@ def test_semantics_are_said_as_before_where_opens_are_not_shared() -> None:
     assert Semantics().to_json() == {"algorithm": "v9", "edition": 2}
     assert str(Semantics()) == "algorithm v9, edition 2"
     assert Semantics(null_open_id=NullOpenId.SHARED).to_json()["null_open_id"] == "shared"
-    assert str(Wanted()) == "any"
+    assert str(SemanticsOptions()) == "any"
 
 
 def test_accounts_know_what_binds(lake: Lake) -> None:
@@ -216,11 +218,11 @@ def test_what_was_lost_is_routed_again_and_what_was_changed_is_told(lake: Lake) 
 
 @pytest.mark.parametrize(("wanted", "expected"), [(SHARED, [6]), (OWN, [2, 2, 2])])
 def test_what_arrives_over_channels_is_of_one_open_too(
-    lake: Lake, wanted: Wanted, expected: list[int]
+    lake: Lake, wanted: SemanticsOptions, expected: list[int]
 ) -> None:
     put_rows(lake, MESSAGES.name, [message("QM1", "WAY", x) for x in range(6)])
     route(lake, options(wanted))
-    follow_messages(lake, options(Wanted()), 2)
+    follow_messages(lake, options(SemanticsOptions()), 2)
     ends = Counter(x.dest_qmgr for x in lake.read("hops").where("hop = 2").collect())
     assert sorted(ends.values()) == expected
 

@@ -21,7 +21,7 @@ from clwl_spark.routing.intake.message_files import unreadable_messages
 from clwl_spark.routing.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
 from clwl_spark.routing.intake.pending_messages import pending_messages
 from clwl_spark.routing.intake.splits import read_split
-from clwl_spark.routing.ledger.run_record import APPLY, UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.run_record import APPLY, UNKNOWN, IntakeMark, Run
 from clwl_spark.routing.ledger.source_offsets import newest
 from clwl_spark.tables import MESSAGES
 
@@ -116,7 +116,7 @@ def test_what_a_killed_batch_has_written_of_itself_is_taken_again(lake, run):
 
 def test_versions_of_another_table_say_nothing_of_this_one(lake, run):
     write(lake, "messages", ONE, THREE)
-    other = replace(run, taken=Taken("another table", 99))
+    other = replace(run, taken=IntakeMark("another table", 99))
     assert pending(lake, other) == [THREE]
     assert pending_messages(lake, other, Path(lake.root)).before.version == UNKNOWN
     assert needs_keys(lake, other)
@@ -151,7 +151,7 @@ def test_a_run_by_key_keeps_the_versions_before_it_and_needs_keys_no_second_time
     write(lake, "rejected_messages", FOUR)
     keyed = by_key(lake, run, APPLY)
     assert (keyed.keys_as_of, keyed.first_batch) == ((1, 2), 1)
-    assert keyed.taken == Taken(run.taken.table_id, UNKNOWN)
+    assert keyed.taken == IntakeMark(run.taken.table_id, UNKNOWN)
     assert not needs_keys(lake, keyed)
     assert not needs_keys(lake, FIRST_RUN)
 

@@ -13,9 +13,9 @@ from waiting_worlds import SECOND, routed_lake
 from clwl_spark.errors import LostMessagesError
 from clwl_spark.routing.engines import small_files
 from clwl_spark.routing.engines.workers import workers
-from clwl_spark.routing.intake.pending_messages import Pending
+from clwl_spark.routing.intake.pending_messages import PendingMessages
 from clwl_spark.routing.intake.splits import Split, read_judged
-from clwl_spark.routing.ledger.run_record import Taken
+from clwl_spark.routing.ledger.run_record import IntakeMark
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.tables import MESSAGES
 
@@ -31,15 +31,15 @@ KINDS = {
 }
 
 
-def pending_of(folder: Path, *files: dict) -> Pending:
+def pending_of(folder: Path, *files: dict) -> PendingMessages:
     splits = []
     for at, columns in enumerate(files):
         pq.write_table(pa.table(columns), folder / f"{at}", use_deprecated_int96_timestamps=True)
         splits.append(Split(str(folder / f"{at}"), 0, 2))
-    return Pending(tuple(splits), Taken(), Taken())
+    return PendingMessages(tuple(splits), IntakeMark(), IntakeMark())
 
 
-def judged(pending: Pending) -> list[tuple[dict, list[str]]]:
+def judged(pending: PendingMessages) -> list[tuple[dict, list[str]]]:
     """Each row as routing reads it, with the columns that cannot be read."""
     return [
         (row, [x for x, y in unread.items() if y[at]])

@@ -14,7 +14,7 @@ from worlds import World, put_rows
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
-from clwl_spark.mq.algorithm.semantics import Wanted
+from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.routing.ledger.losses import losses
 from clwl_spark.routing.ledger.runs import begin, claim
@@ -112,14 +112,14 @@ def test_another_algorithm_is_refused_before_and_after(
     moving: Moving, fresh: World, tmp_path: Path
 ) -> None:
     with pytest.raises(LakeStateError, match=r"of algorithm v7.*, the memory is of algorithm v9"):
-        import_memory(fresh.lake, moving.file, replace=False, wanted=Wanted(Algorithm.V7))
+        import_memory(fresh.lake, moving.file, replace=False, wanted=SemanticsOptions(Algorithm.V7))
     file = with_words(moving.file, tmp_path, algorithm="v7")
     import_memory(fresh.lake, file, replace=False)
     with pytest.raises(LakeStateError, match=r"of algorithm v7.*, the memory is of algorithm v9"):
         import_memory(fresh.lake, moving.file, replace=True)
     fresh.append("messages", moving.world.batch(1))
     with pytest.raises(LakeStateError, match="algorithm v7"):
-        route(fresh.lake, RouteOptions(wanted=Wanted(Algorithm.V9)))
+        route(fresh.lake, RouteOptions(wanted=SemanticsOptions(Algorithm.V9)))
     route(fresh.lake, RouteOptions())
     assert begin(fresh.lake).semantics.algorithm == Algorithm.V7
 

@@ -142,7 +142,7 @@ def test_outcomes_that_are_gone_are_told(lake: Lake, routed: Routed) -> None:
 def test_compaction_hides_batches_only_where_messages_came_late(lake: Lake) -> None:
     late = {x.qmgr for x in lake.read("outcomes").where("out_of_order").collect()}
     whole = verify(lake)
-    maintain(lake, read_keep("1h"), dry_run=False, tell=lambda *_: None)
+    maintain(lake, read_keep("1h"), dry_run=False, on_progress=lambda *_: None)
     found = verify(lake)
     assert found.differences == []
     assert found.untold.keys() == late

@@ -6,7 +6,7 @@ from separation.conftest import NEAR
 
 from clwl_spark.checks.assertions.answering import SnapshotAnswers
 from clwl_spark.checks.assertions.judge import judge
-from clwl_spark.checks.assertions.results import Verdict
+from clwl_spark.checks.assertions.results import AssertionVerdict
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.trace.trace import network_of
 
@@ -59,11 +59,13 @@ def judged(lake):
 @pytest.mark.parametrize("fact", FACTS)
 def test_what_is_shared_is_told(results, fact):
     said = FACTS[fact]
-    assert results[fact].verdict == (Verdict.FAILED if said else Verdict.PASSED), results[fact]
+    assert results[fact].verdict == (
+        AssertionVerdict.FAILED if said else AssertionVerdict.PASSED
+    ), results[fact]
     assert results[fact].said.startswith(said or "")
 
 
 @pytest.mark.spark
 def test_apache_spark_says_the_same(lake):
-    verdicts = {fact: x.verdict == Verdict.FAILED for fact, x in judged(lake).items()}
+    verdicts = {fact: x.verdict == AssertionVerdict.FAILED for fact, x in judged(lake).items()}
     assert verdicts == {fact: bool(said) for fact, said in FACTS.items()}

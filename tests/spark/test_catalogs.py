@@ -63,7 +63,7 @@ def test_the_checkpoint_of_another_lake_s_hops_is_refused_with_its_remedy(spark,
     monkeypatch.setattr(following, "run_batches", Mock(side_effect=PySparkException(said)))
     lake = Lake(spark, "main.mq", in_catalog=True, checkpoints="/shared")
     with pytest.raises(LakeStateError, match=r"/shared/hops-1 .* a folder of its own"):
-        following.Following(lake, lake, 1, is_last=True).follow_stream()
+        following.HopFollower(lake, lake, 1, is_last=True).follow_stream()
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():

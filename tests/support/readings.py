@@ -10,7 +10,7 @@ from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import TextState
 from clwl_spark.snapshots.owned import owner
 from clwl_spark.snapshots.reading import receivers
-from clwl_spark.snapshots.settling import Settled, settle
+from clwl_spark.snapshots.settling import SettledRows, settle
 
 Rows = dict[str, list[dict[str, Any]]]
 
@@ -90,7 +90,7 @@ def apply_changes(
 
 def _settled(
     files: list[FileReading], earlier: Mapping[str, Rows], *, merging: bool = True
-) -> tuple[dict[str, Settled], list[Reject]]:
+) -> tuple[dict[str, SettledRows], list[Reject]]:
     """The rows of each queue manager, and what is refused, in the order of the files."""
     states: dict[str, list[TextState]] = {}
     owners: dict[str, set[str]] = {}

@@ -22,8 +22,8 @@ from clwl_spark.studies.switch.associations import (
     Association,
     associations,
 )
-from clwl_spark.studies.switch.beside import beside_told
-from clwl_spark.studies.switch.causes import Cause, Present, cause_of, held_told
+from clwl_spark.studies.switch.beside import beside_sentences
+from clwl_spark.studies.switch.causes import CurrentXmitq, SwitchCause, backlog_text, cause_of
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 
@@ -78,7 +78,11 @@ def test_why_one_definition_wins(matches, why):
 
 def test_a_pending_switch_says_which_change_it_comes_from(lake):
     switching, stays, _ = associations(lake, "GATE", "S1")
-    assert (switching.cause, stays.cause, stays.text) == (Cause.ANOTHER_FITS_BETTER, None, None)
+    assert (switching.cause, stays.cause, stays.text) == (
+        SwitchCause.ANOTHER_FITS_BETTER,
+        None,
+        None,
+    )
     assert "XMITQ.CL1.QM1 was added, or its CLCHNAME altered, and fits better (kind 2" in (
         switching.text
     )
@@ -88,18 +92,19 @@ def test_a_pending_switch_says_which_change_it_comes_from(lake):
 @pytest.mark.parametrize(
     ("present", "following", "matches", "cause"),
     [
-        (Present("A", is_gone=True), "B", [("B", "T*")], Cause.PRESENT_IS_GONE),
-        (Present("A"), OLD, [], Cause.PRESENT_FITS_LESS),
-        (Present("A"), "B", [("B", "T*")], Cause.PRESENT_FITS_LESS),
-        (Present("A", clchname="T*"), "B", [("B", "TO"), ("A", "T*")], Cause.ANOTHER_FITS_BETTER),
-        (Present("A", False, "TO", "T*"), "B", [("B", "TO*"), ("A", "T*")],
-         Cause.PRESENT_FITS_LESS),
-        (Present("A", False, "*", "T*"), "B", [("B", "TO"), ("A", "T*")],
-         Cause.ANOTHER_FITS_BETTER),
-        (Present(OLD), "B", [("B", "T*")], Cause.ANOTHER_FITS_BETTER),
-        (Present(OLD), "SYSTEM.CLUSTER.TRANSMIT.TO", [], Cause.DEFCLXQ_CHANGED),
-        (Present("B"), "B", [("B", "T*")], None),
-        (Present(), "B", [("B", "T*")], None),
+        (CurrentXmitq("A", is_gone=True), "B", [("B", "T*")], SwitchCause.PRESENT_IS_GONE),
+        (CurrentXmitq("A"), OLD, [], SwitchCause.PRESENT_FITS_LESS),
+        (CurrentXmitq("A"), "B", [("B", "T*")], SwitchCause.PRESENT_FITS_LESS),
+        (CurrentXmitq("A", clchname="T*"), "B", [("B", "TO"), ("A", "T*")],
+         SwitchCause.ANOTHER_FITS_BETTER),
+        (CurrentXmitq("A", False, "TO", "T*"), "B", [("B", "TO*"), ("A", "T*")],
+         SwitchCause.PRESENT_FITS_LESS),
+        (CurrentXmitq("A", False, "*", "T*"), "B", [("B", "TO"), ("A", "T*")],
+         SwitchCause.ANOTHER_FITS_BETTER),
+        (CurrentXmitq(OLD), "B", [("B", "T*")], SwitchCause.ANOTHER_FITS_BETTER),
+        (CurrentXmitq(OLD), "SYSTEM.CLUSTER.TRANSMIT.TO", [], SwitchCause.DEFCLXQ_CHANGED),
+        (CurrentXmitq("B"), "B", [("B", "T*")], None),
+        (CurrentXmitq(), "B", [("B", "T*")], None),
     ],
 )  # fmt: skip
 def test_the_three_kinds_of_change(present, following, matches, cause):
@@ -107,10 +112,10 @@ def test_the_three_kinds_of_change(present, following, matches, cause):
 
 
 def test_what_the_old_queue_holds():
-    assert "not known: XQMSGSA tells" in held_told(Present("A"))
-    assert "holds no message" in held_told(Present("A", backlog=0))
-    assert "A still holds 1 message for the channel" in held_told(Present("A", backlog=1))
-    assert held_told(Present("A", is_gone=True, backlog=3)).startswith("A does not exist")
+    assert "not known: XQMSGSA tells" in backlog_text(CurrentXmitq("A"))
+    assert "holds no message" in backlog_text(CurrentXmitq("A", backlog=0))
+    assert "A still holds 1 message for the channel" in backlog_text(CurrentXmitq("A", backlog=1))
+    assert backlog_text(CurrentXmitq("A", is_gone=True, backlog=3)).startswith("A does not exist")
 
 
 def test_a_queue_that_is_gone_a_backlog_and_a_dynamic_queue(spark, tmp_path):
@@ -180,7 +185,7 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
         "channel": "B.NEXT", "chltype": "SDR", "xmitq": "NEW", "conname": "far(1414)",
         "text": text,
     }  # fmt: skip
-    first, second = beside_told((x.channel, x.beside) for x in found)
+    first, second = beside_sentences((x.channel, x.beside) for x in found)
     assert f"names {OLD}, the transmission queue of the cluster-sender TO.QM1 and 2 others" in first
     assert second == text
 

@@ -17,7 +17,7 @@ from clwl_spark.studies.switch.associations import associations
 from clwl_spark.studies.switch.playing import SwitchRequest
 from clwl_spark.studies.switch.simulate import simulate
 from clwl_spark.studies.switch.steps import Pace
-from clwl_spark.studies.switch.telling import steps_told
+from clwl_spark.studies.switch.telling import step_sentences
 from clwl_spark.tables.moments import micros
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
@@ -65,7 +65,7 @@ def check_that_messages_move(lake):
     assert {(row.how, row.xmitq) for row in rows} == {("SWITCHED", NEW), ("PUT_ON_NEW", NEW)}
     moved = [row.placed_at for row in rows if row.how == "SWITCHED"]
     assert moved == sorted(moved)
-    told = steps_told(summary)
+    told = step_sentences(summary)
     assert told[-1].endswith(f"AMQ7341: The transmission queue for channel CL1.QM1 is {NEW}.")
     assert not summary.outrun
     (kept,) = lake.read("switches").where(f"switch_id = '{summary.switch_id}'").collect()
@@ -82,7 +82,7 @@ def test_arrivals_that_outrun_the_move_are_told_of(lake):
         lake, request(lake, 20, moves=1, batch=1, interruptions=((at(21), at(40)),)), Ladder(FIRST)
     )
     assert early.outrun
-    assert any("Arrivals outrun the move" in words for words in steps_told(early))
+    assert any("Arrivals outrun the move" in words for words in step_sentences(early))
     check_all_there(lake, rows_of(lake, early))
 
 
@@ -94,9 +94,9 @@ def test_an_interruption_for_good_leaves_the_rest_where_it_is(lake, stop):
     check_all_there(lake, rows)
     assert summary.figures["step_2_at"] is None
     assert {row.xmitq for row in rows if row.how == "LEFT"} == {OLD}
-    assert "Step 2 is not reached" in steps_told(summary)[-1]
+    assert "Step 2 is not reached" in step_sentences(summary)[-1]
     assert summary.outrun == (stop == 25)
-    assert "it ends" not in " ".join(steps_told(summary))
+    assert "it ends" not in " ".join(step_sentences(summary))
 
 
 def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(lake, monkeypatch):
@@ -112,7 +112,7 @@ def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(la
     slow = request(lake, 59, stopped_at=at(31), rebalanced_per_second=100)
     summary = simulate(lake, slow, Ladder(FIRST))
     assert (summary.figures["rebalanced"], summary.figures["switched"]) == (10, 10)
-    assert "workload balancing" in steps_told(summary)[0]
+    assert "workload balancing" in step_sentences(summary)[0]
 
 
 def test_nothing_waiting_begins_with_step_2(lake):

@@ -20,9 +20,9 @@ from worlds import put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.mq.algorithm.semantics import Wanted
+from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
-from clwl_spark.routing.hops.following import Following
+from clwl_spark.routing.hops.following import HopFollower
 from clwl_spark.routing.hops.hop_batches import claim, last_batch, newest_claim, next_batch
 from clwl_spark.routing.hops.journeys import follow_messages, hop_figures
 from clwl_spark.routing.hops.lakes import lake_at
@@ -365,7 +365,7 @@ def test_outcomes_that_were_made_anew_are_refused(spark, tmp_path):
 def test_what_a_stream_followed_is_taken_from_its_checkpoint(spark, tmp_path, monkeypatch):
     def follow_stream(lake, options, _most_hops):
         with pytest.MonkeyPatch.context() as patched:
-            patched.setattr(Following, "run", Following.follow_stream)
+            patched.setattr(HopFollower, "run", HopFollower.follow_stream)
             follow_messages(lake, options, 1)
 
     lake = some_on_their_way(spark, tmp_path / "lake")
@@ -432,7 +432,7 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
         batch += own
         expected += reference.rows
     put_rows(lake, "messages", batch)
-    options = replace(OPTIONS, wanted=Wanted(edition=edition, null_open_id=null_open_id))
+    options = replace(OPTIONS, wanted=SemanticsOptions(edition=edition, null_open_id=null_open_id))
     rows = followed(lake, 3, options)
     assert told(rows) == told(expected)
     rejected = {(x.qmgr, x.put_seq) for x in lake.read("rejected_messages").collect()}

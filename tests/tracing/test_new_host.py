@@ -12,7 +12,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.studies.new_host.joining import membership
-from clwl_spark.studies.new_host.needs import Way, copies
+from clwl_spark.studies.new_host.needs import CurrentWay, copies
 from clwl_spark.studies.new_host.run import new_host
 from clwl_spark.studies.trace.places import Place
 
@@ -242,7 +242,7 @@ def test_a_queue_that_nobody_shares_has_to_be_shared_first(mixed):
 def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
     """Tables that another program writes may have CLWLUSEQ of an alias, which MQ does not take."""
     row = shared_queue("QM1", qtype=qtype, clwluseq="ANY")
-    way = Way(frozenset({"QM1"}), frozenset({"Q"}), frozenset())
+    way = CurrentWay(frozenset({"QM1"}), frozenset({"Q"}), frozenset())
     (need,) = copies(way, [row], "NEW")
     target = " TARGET(T)" if qtype == "QALIAS" else ""
     assert need.command == f"DEFINE {qtype}(Q){target} CLUSTER(K){words}"
@@ -250,7 +250,7 @@ def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
 
 def test_an_alias_that_leads_elsewhere_on_the_new_host_is_to_lead_where_the_others_do():
     rows = [shared_queue("QM1", qtype="QALIAS"), shared_queue("NEW", qtype="QALIAS", target="X")]
-    (need,) = copies(Way(frozenset({"QM1"}), frozenset({"Q"}), frozenset()), rows, "NEW")
+    (need,) = copies(CurrentWay(frozenset({"QM1"}), frozenset({"Q"}), frozenset()), rows, "NEW")
     assert need.command == "ALTER QALIAS(Q) TARGET(T)"
 
 
@@ -261,7 +261,7 @@ def test_a_new_queue_is_ranked_as_high_as_any():
         shared_queue(name, clwlrank=rank, clwlprty=rank)
         for name, rank in zip(hosts, (0, 3, 0), strict=True)
     ]
-    (need,) = copies(Way(frozenset(hosts), frozenset({"Q"}), frozenset()), rows, "NEW")
+    (need,) = copies(CurrentWay(frozenset(hosts), frozenset({"Q"}), frozenset()), rows, "NEW")
     assert need.command == "DEFINE QLOCAL(Q) CLUSTER(K) CLWLRANK(3) CLWLPRTY(3)"
     assert "CLWLRANK, CLWLPRTY differ there" in need.why
 

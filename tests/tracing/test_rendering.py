@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from clwl_spark.studies.trace.chances import chances
-from clwl_spark.studies.trace.places import Ending, Hop, Place
+from clwl_spark.studies.trace.places import Hop, Place, WayEnd
 from clwl_spark.studies.trace.rendering import headline, hops_table, render
 from clwl_spark.studies.trace.subscriptions import Subscription
 from clwl_spark.studies.trace.trace import Trace, TraceRequest
@@ -22,7 +22,7 @@ def route(to, channel, *, is_local=False, share=0.5):
 
 
 def queue(qmgr, name="Q"):
-    return Ending(End.QUEUE, qmgr, name)
+    return WayEnd(End.QUEUE, qmgr, name)
 
 
 def traced(*hops, subscriptions=()):
@@ -51,12 +51,12 @@ def lines(shown):
 
 
 def test_a_queue_counts_once_for_each_queue_manager_however_it_was_asked_for():
-    ends = [queue("B"), Ending(End.QUEUE, "B", "Q", "ALIAS"), queue("B", "R"), queue("C")]
+    ends = [queue("B"), WayEnd(End.QUEUE, "B", "Q", "ALIAS"), queue("B", "R"), queue("C")]
     assert headline(ending_in(*ends)) == "A puts to Q: 3 final queues in snapshot S1"
 
 
 def test_the_headline_adds_up_the_puts_that_fail():
-    failed = [Ending(End.DEAD_END, x, "Q", reason=2085) for x in "BCD"]
+    failed = [WayEnd(End.DEAD_END, x, "Q", reason=2085) for x in "BCD"]
     assert headline(ending_in(queue("E"), *failed, place=AT_C)) == (
         "C puts to Q on FAR: 1 final queue in snapshot S1; 75.0% never come to a queue"
     )
@@ -64,7 +64,7 @@ def test_the_headline_adds_up_the_puts_that_fail():
 
 
 def test_the_headline_counts_what_goes_round_for_ever_as_coming_to_no_queue():
-    failed = Ending(End.DEAD_END, "A", "Q", reason=2085)
+    failed = WayEnd(End.DEAD_END, "A", "Q", reason=2085)
     found = traced(
         Hop(START, CHOSEN, onward=[(AT_B, 0.25)], endings=[(queue("A"), 0.5), (failed, 0.25)]),
         Hop(AT_B, CHOSEN, onward=[(AT_B, 1.0)]),
@@ -74,12 +74,12 @@ def test_the_headline_counts_what_goes_round_for_ever_as_coming_to_no_queue():
 
 @pytest.mark.parametrize("end", [End.MORE_HOPS, End.LEAVES])
 def test_the_headline_does_not_say_how_ways_end_that_were_not_followed(end):
-    found = ending_in(queue("A"), Ending(end, "B", "Q"))
+    found = ending_in(queue("A"), WayEnd(end, "B", "Q"))
     assert headline(found).endswith("S1; 50.0% are not followed to their end")
 
 
 def test_a_put_to_a_queue_that_is_published_has_both_kinds_of_ends():
-    found = headline(ending_in(queue("B"), *(Ending(End.TOPIC, x, "/news") for x in "CD")))
+    found = headline(ending_in(queue("B"), *(WayEnd(End.TOPIC, x, "/news") for x in "CD")))
     assert "1 final queue and subscriptions on 2 queue managers in" in found
 
 
@@ -113,9 +113,9 @@ def test_a_way_on_names_all_channels_that_carry_its_share():
 @pytest.mark.parametrize(
     ("ending", "said"),
     [
-        (Ending(End.DEAD_END, "B", "Q", reason=2085), "B: ends with 2085 MQRC_UNKNOWN_OBJECT_NAME"),
-        (Ending(End.LEAVES, "B", "Q", "FAR", xmitq="XQ"), "B: Q on FAR by XQ, whose other end is"),
-        (Ending(End.MORE_HOPS, "B", "Q"), "B, not followed any further"),
+        (WayEnd(End.DEAD_END, "B", "Q", reason=2085), "B: ends with 2085 MQRC_UNKNOWN_OBJECT_NAME"),
+        (WayEnd(End.LEAVES, "B", "Q", "FAR", xmitq="XQ"), "B: Q on FAR by XQ, whose other end is"),
+        (WayEnd(End.MORE_HOPS, "B", "Q"), "B, not followed any further"),
     ],
 )
 def test_an_end_that_is_no_queue_says_where_and_why(ending, said):
@@ -149,7 +149,7 @@ def test_a_loop_that_can_be_left_is_come_to_more_than_once_and_is_no_end():
 
 
 def test_a_copy_of_a_publication_has_its_channel_and_what_stays_has_none():
-    ends = [Ending(End.TOPIC, x, "/news") for x in "AB"]
+    ends = [WayEnd(End.TOPIC, x, "/news") for x in "AB"]
     shown = lines(render(ending_in(*ends, place=PUBLISHED, routes=[route("B", "TO.B")])))
     assert shown[2].endswith("subscriptions of A")
     assert shown[3].endswith("subscriptions of B TO.B")
@@ -159,7 +159,7 @@ def test_a_copy_of_a_publication_has_its_channel_and_what_stays_has_none():
 def test_a_subscriptions_destination_names_a_queue_manager_only_where_it_is_another():
     told = [("Q", "B"), ("Q", ""), ("Q", "FAR"), (None, None)]
     each = [Subscription("B", "SUB", "/#", *x) for x in told]
-    found = ending_in(Ending(End.TOPIC, "B", "/news"), place=PUBLISHED, subscriptions=each)
+    found = ending_in(WayEnd(End.TOPIC, "B", "/news"), place=PUBLISHED, subscriptions=each)
     destinations = [x.removeprefix("SUB B /# ") for x in lines(render(found))[-4:]]
     assert destinations == ["Q", "Q", "Q on FAR", "not known"]
 

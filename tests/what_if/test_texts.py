@@ -3,10 +3,10 @@
 import pytest
 
 from clwl_spark.errors import InputError
-from clwl_spark.studies.what_if.texts import Known, NothingHitError, texts_of
+from clwl_spark.studies.what_if.texts import NothingHitError, SnapshotOutline, texts_of
 from clwl_spark.studies.what_if.words import understood
 
-KNOWN = Known(
+KNOWN = SnapshotOutline(
     qmgrs=frozenset({"QM1", "QM2", "QM3", "qm4", "ALONE"}),
     owners={
         ("channel", "TO.QM1"): frozenset({"QM1"}),

@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.studies.what_if.words import (
     ChannelState,
-    Definition,
+    DefinitionChange,
     QmgrDown,
     UnknownChangeError,
     understood,
@@ -28,7 +28,7 @@ from clwl_spark.studies.what_if.words import (
 )
 def test_a_definition_is_a_command_and_a_place(words, text, on):
     found = understood(words)
-    assert isinstance(found, Definition)
+    assert isinstance(found, DefinitionChange)
     assert (found.words, found.text, found.on) == (words, text, on)
 
 

@@ -5,23 +5,23 @@ from itertools import chain
 
 from clwl_spark.checks.assertions.answers import (
     Answer,
-    End,
+    Destination,
+    Inventory,
     KnownChannel,
-    Line,
-    Question,
-    Route,
-    Way,
+    PutQuestion,
+    RouteShare,
+    WholeWay,
+    XmitqLine,
 )
-from clwl_spark.checks.assertions.answers import Network as Names
-from clwl_spark.checks.assertions.model import ChannelStopped, Hit, QmgrDown, Request
+from clwl_spark.checks.assertions.model import ChannelStopped, DownClause, Hit, PutClause
 from clwl_spark.mq.vocabulary import ObjectType, Usage, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.studies.separation.apart import Leg, legs_of
 from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.sweep.outages import Case, Channels, Outage, Part, channels_of
+from clwl_spark.studies.sweep.outages import Case, Channels, Outage, OutageKind, channels_of
 from clwl_spark.studies.trace.places import Network, Place
-from clwl_spark.studies.what_if.ways import AS_IT_IS, CaseWay, Step, Ways
+from clwl_spark.studies.what_if.ways import AS_IT_IS, CaseWay, Ways, WayStep
 from clwl_spark.tables import columns as c
 
 
@@ -34,14 +34,14 @@ class SnapshotAnswers:
         self._ladder = ladder
         self._channels: Channels = channels_of(network.topology)
 
-    def network(self) -> Names:
+    def network(self) -> Inventory:
         """What there is."""
         topology: Topology = self._network.topology
         objects = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
         xmitqs = {x[c.QUEUE] for x in objects if x[c.USAGE] == Usage.XMITQ}
         beyond = {x[c.RQMNAME] for x in objects if x[c.XMITQ] or x[c.RQMNAME] in xmitqs}
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
-        return Names(
+        return Inventory(
             qmgrs=frozenset(qmgrs),
             objects=frozenset(str(row[0]) for row in objects),
             channels=frozenset(
@@ -52,7 +52,7 @@ class SnapshotAnswers:
             beyond=frozenset(filter(None, beyond)),
         )
 
-    def answer(self, questions: Sequence[Question]) -> Mapping[Question, Answer]:
+    def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
         """Answer each question; puts are planned together, in all cases."""
         cases = list(dict.fromkeys(_case(x) for x in questions if x.case))
         number = {case: at for at, case in enumerate(cases)} | {(): AS_IT_IS}
@@ -72,33 +72,33 @@ class SnapshotAnswers:
         }
 
 
-def _case(question: Question) -> Case:
+def _case(question: PutQuestion) -> Case:
     return tuple(sorted(_outage(hit) for hit in question.case))
 
 
 def _outage(hit: Hit) -> Outage:
     """What is down, as the sweep has it."""
-    if isinstance(hit, QmgrDown):
-        return Outage(Part.QMGR, hit.qmgr)
+    if isinstance(hit, DownClause):
+        return Outage(OutageKind.QMGR, hit.qmgr)
     if isinstance(hit, ChannelStopped):
-        return Outage(Part.CHANNEL, hit.channel, hit.to or "", hit.on or "")
-    return Outage(Part.CLUSTER, hit.cluster)
+        return Outage(OutageKind.CHANNEL, hit.channel, hit.to or "", hit.on or "")
+    return Outage(OutageKind.CLUSTER, hit.cluster)
 
 
-def _place(request: Request) -> Place:
+def _place(request: PutClause) -> Place:
     of_type = ObjectType.TOPIC if request.is_topic else ObjectType.QUEUE
     return Place(
         request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, of_type.value
     )
 
 
-def _answer(step: Step, way: CaseWay | None, legs: Iterable[Leg] | None) -> Answer:
+def _answer(step: WayStep, way: CaseWay | None, legs: Iterable[Leg] | None) -> Answer:
     """The sender's own choice, and the whole way, and what can be taken, where it is asked for."""
     reason = int(step.hop.plan[c.REASON])
     if reason:
         return Answer(reason=reason)
     routes = [
-        Route(
+        RouteShare(
             dest_qmgr=row[c.DEST_QMGR] or "",
             channel=None if row[c.IS_LOCAL] else row[c.CHANNEL],
             cluster=None if row[c.IS_LOCAL] else row[c.CLUSTER],
@@ -110,11 +110,11 @@ def _answer(step: Step, way: CaseWay | None, legs: Iterable[Leg] | None) -> Answ
     return Answer(
         routes=tuple(routes),
         way=None if way is None else _way(way),
-        lines=None if legs is None else frozenset(Line(**x._asdict()) for x in legs),
+        lines=None if legs is None else frozenset(XmitqLine(**x._asdict()) for x in legs),
     )
 
 
-def _way(way: CaseWay) -> Way:
+def _way(way: CaseWay) -> WholeWay:
     """The whole way in the words of assertions."""
     taken = [row for step in way.steps for row in step.routes if row[SHARE] > 0]
     come_to = chain(
@@ -123,8 +123,10 @@ def _way(way: CaseWay) -> Way:
     )
     loops = [loop for loop in way.chances.loops if loop.share > 0]
     loop = tuple(way.steps[at].hop.place.qmgr for at in loops[0].places) if loops else ()
-    ends = tuple(End(qmgr=x, share=min(share, 1.0), missed=why) for x, share, why in way.ends())
-    return Way(
+    ends = tuple(
+        Destination(qmgr=x, share=min(share, 1.0), missed=why) for x, share, why in way.ends()
+    )
+    return WholeWay(
         ends=ends,
         hops=_steps(way),
         clusters=frozenset(

@@ -10,7 +10,7 @@ from typing import Annotated, Protocol
 
 from pydantic import Field
 
-from clwl_spark.checks.assertions.model import Case, Request, Value
+from clwl_spark.checks.assertions.model import Case, PutClause, Value
 
 Part = Annotated[float, Field(ge=0, le=1 + 1e-9)]
 """A share of the messages of a put, from 0 to 1."""
@@ -24,7 +24,7 @@ class KnownChannel(Value):
     cluster: str
 
 
-class Network(Value):
+class Inventory(Value):
     """What there is in the snapshot.
 
     Attributes:
@@ -51,7 +51,7 @@ class Network(Value):
         return frozenset(x.cluster for x in self.channels if x.qmgr == qmgr)
 
 
-class Question(Value):
+class PutQuestion(Value):
     """One put in one case.
 
     Attributes:
@@ -64,12 +64,12 @@ class Question(Value):
     """
 
     case: Case
-    request: Request
+    request: PutClause
     is_whole_way: bool = False
     is_lines: bool = False
 
 
-class Route(Value):
+class RouteShare(Value):
     """A route that the sender chooses among; as in `clwl explain`, shares in the long run.
 
     Attributes:
@@ -85,7 +85,7 @@ class Route(Value):
     share: Part
 
 
-class End(Value):
+class Destination(Value):
     """Where messages end.
 
     Attributes:
@@ -100,7 +100,7 @@ class End(Value):
     missed: str = ""
 
 
-class Way(Value):
+class WholeWay(Value):
     """The whole way of a put over all queue managers; as in `clwl trace`.
 
     Attributes:
@@ -113,14 +113,14 @@ class Way(Value):
         loop: queue managers of one round of a loop on the way; empty = none.
     """
 
-    ends: tuple[End, ...] = ()
+    ends: tuple[Destination, ...] = ()
     hops: Annotated[int, Field(ge=0)] = 0
     clusters: frozenset[str] = frozenset()
     qmgrs: frozenset[str] = frozenset()
     loop: tuple[str, ...] = ()
 
 
-class Line(Value):
+class XmitqLine(Value):
     """A transmission queue and a channel that messages can take, in some state of the channels.
 
     Attributes:
@@ -149,21 +149,21 @@ class Answer(Value):
         error: why there is no answer; blank = there is one.
     """
 
-    routes: tuple[Route, ...] = ()
+    routes: tuple[RouteShare, ...] = ()
     reason: int = 0
-    way: Way | None = None
-    lines: frozenset[Line] | None = None
+    way: WholeWay | None = None
+    lines: frozenset[XmitqLine] | None = None
     error: str = ""
 
 
-class Answers(Protocol):
+class Answerer(Protocol):
     """Who answers."""
 
-    def network(self) -> Network:
+    def network(self) -> Inventory:
         """What there is."""
         ...
 
-    def answer(self, questions: Sequence[Question]) -> Mapping[Question, Answer]:
+    def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
         """Answer each question.
 
         Args:

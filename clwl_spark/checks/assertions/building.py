@@ -55,7 +55,7 @@ class ToValues(Transformer[Token, m.Statement]):
             meant = f"; perhaps {figure}%" if figure.isdigit() else ""
             raise OutOfRangeError(token, f"a share of 1 or 100% at most{meant}") from None
         sign = m.Comparison(comparison)
-        return m.Share(request=request, to=to, over=over, comparison=sign, figure=figure), False
+        return m.ShareFact(request=request, to=to, over=over, comparison=sign, figure=figure), False
 
     def destinations(self, parts: Sequence[Any]) -> Made:
         """`destinations(...) >= 2`."""
@@ -83,22 +83,22 @@ class ToValues(Transformer[Token, m.Statement]):
 
     def reachable(self, parts: Sequence[Any]) -> Made:
         """`reachable(...)`."""
-        return m.Reachable(request=parts[0]), False
+        return m.ReachableFact(request=parts[0]), False
 
     def crosses(self, parts: Sequence[Any]) -> Made:
         """`never crosses cluster K (...)`."""
         never, cluster, request = parts
-        return m.Crosses(request=request, cluster=cluster), never is not None
+        return m.CrossesFact(request=request, cluster=cluster), never is not None
 
     def goes_to(self, parts: Sequence[Any]) -> Made:
         """`never goes to queue manager QM (...)`."""
         never, qmgr, request = parts
-        return m.GoesTo(request=request, qmgr=qmgr), never is not None
+        return m.GoesToFact(request=request, qmgr=qmgr), never is not None
 
     def separate(self, parts: Sequence[Any]) -> Made:
         """`separate(A from QM1, B from QM1)`."""
         request, other = parts
-        return m.Separate(request=request, other=other), False
+        return m.SeparateFact(request=request, other=other), False
 
     def to_qmgr(self, parts: Sequence[Any]) -> tuple[str, str | None]:
         """`to QM1 over TO.QM1`."""
@@ -109,15 +109,15 @@ class ToValues(Transformer[Token, m.Statement]):
         """`over TO.QM1`."""
         return None, parts[0]
 
-    def queue_request(self, parts: Sequence[Any]) -> m.Request:
+    def queue_request(self, parts: Sequence[Any]) -> m.PutClause:
         """`ORDERS at QM9 from APP1`."""
         name, at, sender = parts
-        return m.Request(object_name=name, object_qmgr=at or "", sender=sender)
+        return m.PutClause(object_name=name, object_qmgr=at or "", sender=sender)
 
-    def topic_request(self, parts: Sequence[Any]) -> m.Request:
+    def topic_request(self, parts: Sequence[Any]) -> m.PutClause:
         """`topic 'a/b' from APP1`."""
         topic, sender = parts
-        return m.Request(object_name=topic, sender=sender, is_topic=True)
+        return m.PutClause(object_name=topic, sender=sender, is_topic=True)
 
     def when(self, parts: Sequence[Any]) -> tuple[m.Condition, ...]:
         """`when A and B`."""
@@ -125,7 +125,7 @@ class ToValues(Transformer[Token, m.Statement]):
 
     def qmgr_down(self, parts: Sequence[Any]) -> m.Condition:
         """`QM2 down`."""
-        return m.QmgrDown(qmgr=parts[0])
+        return m.DownClause(qmgr=parts[0])
 
     def channel_stopped(self, parts: Sequence[Any]) -> m.Condition:
         """`channel C to QM1 on QM2 stopped`."""
@@ -177,10 +177,10 @@ class ToValues(Transformer[Token, m.Statement]):
 
 
 def _count(
-    kind: Literal["destinations", "hops"], request: m.Request, sign: str, count: str
+    kind: Literal["destinations", "hops"], request: m.PutClause, sign: str, count: str
 ) -> m.Fact:
     comparison = m.Comparison(sign)
-    return m.Count(kind=kind, request=request, comparison=comparison, count=int(count))
+    return m.CountFact(kind=kind, request=request, comparison=comparison, count=int(count))
 
 
 def _named(kind: TypeAdapter[str], token: Token, expected: str) -> str:

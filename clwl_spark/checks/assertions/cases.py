@@ -9,7 +9,7 @@ from itertools import product
 from math import prod
 from typing import Final
 
-from clwl_spark.checks.assertions.answers import KnownChannel, Network
+from clwl_spark.checks.assertions.answers import Inventory, KnownChannel
 from clwl_spark.checks.assertions.measure import demand_of
 from clwl_spark.checks.assertions.model import (
     AnyDown,
@@ -18,14 +18,14 @@ from clwl_spark.checks.assertions.model import (
     ClusterDown,
     Comparison,
     Condition,
-    Crosses,
-    GoesTo,
+    CrossesFact,
+    DownClause,
+    GoesToFact,
     Hit,
-    QmgrDown,
+    PutClause,
     ReasonIs,
-    Request,
-    Separate,
-    Share,
+    SeparateFact,
+    ShareFact,
     Statement,
     requests_of,
 )
@@ -37,7 +37,7 @@ MOST_CASES: Final = 10_000
 """Cases of one assertion: 100 channels in pairs."""
 
 
-def cases_of(statement: Statement, network: Network) -> tuple[list[Case], list[str]]:
+def cases_of(statement: Statement, network: Inventory) -> tuple[list[Case], list[str]]:
     """The cases in which a statement must hold, or what is wrong with its names.
 
     Returns:
@@ -50,15 +50,15 @@ def cases_of(statement: Statement, network: Network) -> tuple[list[Case], list[s
     choices = [_alternatives(x, statement, network) for x in statement.conditions]
     count = prod(map(len, choices))
     if count > MOST_CASES:
-        said = f"there are {count:,} cases, and {MOST_CASES:,} are tried at most"
-        return [], [f"{said}: name what is down instead of one 'any'"]
+        problem = f"there are {count:,} cases, and {MOST_CASES:,} are tried at most"
+        return [], [f"{problem}: name what is down instead of one 'any'"]
     together = {frozenset(hit for part in parts for hit in part) for parts in product(*choices)}
     cases = [tuple(sorted(hits, key=condition_words)) for hits in together]
     return sorted(cases, key=lambda case: [condition_words(hit) for hit in case]), []
 
 
 def _alternatives(
-    condition: Condition, statement: Statement, network: Network
+    condition: Condition, statement: Statement, network: Inventory
 ) -> list[tuple[Hit, ...]]:
     """What a condition may mean: a sweep one of several, anything else all that it names."""
     match condition:
@@ -70,7 +70,7 @@ def _alternatives(
         case AnyDown():
             # A program on a queue manager that is down puts nothing.
             others = network.qmgrs - {statement.fact.request.sender}
-            return [(QmgrDown(qmgr=x),) for x in others]
+            return [(DownClause(qmgr=x),) for x in others]
         case ChannelStopped():
             to = {x.qmgr for x in _meant(condition, network)}
             return [tuple(condition.model_copy(update={"to": x}) for x in sorted(to))]
@@ -78,7 +78,7 @@ def _alternatives(
             return [(condition,)]
 
 
-def _meant(condition: ChannelStopped, network: Network) -> list[KnownChannel]:
+def _meant(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
     """The channels that a condition stops."""
     seen_from = network.clusters_of(condition.on) if condition.on else network.clusters
     return [
@@ -91,7 +91,7 @@ def _meant(condition: ChannelStopped, network: Network) -> list[KnownChannel]:
     ]
 
 
-def _unknown(statement: Statement, network: Network) -> Iterator[str]:
+def _unknown(statement: Statement, network: Inventory) -> Iterator[str]:
     """Names that nobody has."""
     for qmgr in _qmgrs(statement, network):
         if qmgr not in network.qmgrs:
@@ -119,7 +119,7 @@ def _may_be_nobodys(statement: Statement) -> bool:
     return demand_of(statement).comparison is Comparison.EQUAL or fact.reason in (0, unknown)
 
 
-def _unknown_object(request: Request, network: Network) -> Iterator[str]:
+def _unknown_object(request: PutClause, network: Inventory) -> Iterator[str]:
     """A queue that nobody has, or an object queue manager.
 
     Any topic string has a topic object, if only SYSTEM.BASE.TOPIC; what is put to a named queue
@@ -139,16 +139,16 @@ def _unknown_object(request: Request, network: Network) -> Iterator[str]:
         )
 
 
-def _missed(statement: Statement, network: Network) -> Iterator[str]:
+def _missed(statement: Statement, network: Inventory) -> Iterator[str]:
     """Names that somebody has, but that do not go together."""
     fact = statement.fact
-    if isinstance(fact, Separate):
+    if isinstance(fact, SeparateFact):
         yield from _not_two(fact, statement)
-    if isinstance(fact, Share) and fact.to and fact.over:
+    if isinstance(fact, ShareFact) and fact.to and fact.over:
         yield from _not_led(fact.over, fact.to, network)
     for condition in statement.conditions:
         match condition:
-            case QmgrDown(qmgr=fact.request.sender):
+            case DownClause(qmgr=fact.request.sender):
                 yield f"{condition.qmgr} puts the messages, so it cannot be down: leave it out"
             case ChannelStopped():
                 yield from _not_stopped(condition, network)
@@ -158,7 +158,7 @@ def _missed(statement: Statement, network: Network) -> Iterator[str]:
                 pass
 
 
-def _not_two(fact: Separate, statement: Statement) -> Iterator[str]:
+def _not_two(fact: SeparateFact, statement: Statement) -> Iterator[str]:
     """That there are no two puts to be apart, or a condition that changes nothing."""
     if fact.request == fact.other:
         yield "a put is not separate from itself: name two"
@@ -166,14 +166,14 @@ def _not_two(fact: Separate, statement: Statement) -> Iterator[str]:
         yield "separate(...) is about whatever state of the channels: leave the condition out"
 
 
-def _not_led(channel: str, qmgr: str, network: Network) -> Iterator[str]:
+def _not_led(channel: str, qmgr: str, network: Inventory) -> Iterator[str]:
     """That a channel leads to other queue managers than the one that is named."""
     led = sorted({x.qmgr for x in network.channels if x.channel == channel})
     if led and qmgr not in led:
         yield f"channel {channel} leads to {', '.join(led)}, not to {qmgr}: correct one of them"
 
 
-def _not_stopped(condition: ChannelStopped, network: Network) -> Iterator[str]:
+def _not_stopped(condition: ChannelStopped, network: Inventory) -> Iterator[str]:
     if condition.to:
         yield from _not_led(condition.channel, condition.to, network)
     clusters = {x.cluster for x in network.channels if x.channel == condition.channel}
@@ -184,27 +184,27 @@ def _not_stopped(condition: ChannelStopped, network: Network) -> Iterator[str]:
         )
 
 
-def _qmgrs(statement: Statement, network: Network) -> Iterator[str]:
+def _qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
     """Queue managers that a statement names, but for those that may be beyond the snapshot."""
     fact = statement.fact
     yield from dict.fromkeys(x.sender for x in requests_of(fact))
-    if isinstance(fact, Share) and fact.to and fact.to not in network.beyond:
+    if isinstance(fact, ShareFact) and fact.to and fact.to not in network.beyond:
         yield fact.to
-    if isinstance(fact, GoesTo):
+    if isinstance(fact, GoesToFact):
         yield fact.qmgr
     for condition in statement.conditions:
-        if isinstance(condition, QmgrDown):
+        if isinstance(condition, DownClause):
             yield condition.qmgr
         if isinstance(condition, ChannelStopped):
             yield from filter(None, (condition.to, condition.on))
 
 
 def _channels(statement: Statement) -> Iterator[str]:
-    if isinstance(statement.fact, Share) and statement.fact.over:
+    if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over
     yield from (x.channel for x in statement.conditions if isinstance(x, ChannelStopped))
 
 
 def _clusters(statement: Statement) -> Iterable[str]:
-    crossed = [statement.fact.cluster] if isinstance(statement.fact, Crosses) else []
+    crossed = [statement.fact.cluster] if isinstance(statement.fact, CrossesFact) else []
     return crossed + [x.cluster for x in statement.conditions if isinstance(x, ClusterDown)]

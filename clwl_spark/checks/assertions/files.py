@@ -9,7 +9,7 @@ from pydantic_core import ErrorDetails
 
 from clwl_spark.checks.assertions.model import Assertion, Statement
 from clwl_spark.checks.assertions.parse import FactError, parse
-from clwl_spark.checks.assertions.source import Place, Problem, Spot, Written, read_written
+from clwl_spark.checks.assertions.source import Place, Problem, Spot, YamlFile, read_written
 from clwl_spark.checks.assertions.wording import statement_words
 from clwl_spark.errors import InputError, did_you_mean
 from clwl_spark.small_files import read_small_text
@@ -35,7 +35,7 @@ class AssertionFilesError(InputError):
         super().__init__(head + "\n".join(map(str, problems)))
 
 
-class _Words(BaseModel):
+class _ItemWords(BaseModel):
     """An item of the list; one that is a text is a fact."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -59,19 +59,19 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
             text that is no fact, or two assertions of one name.
     """
     problems: list[Problem] = []
-    found: list[Assertion] = []
+    assertions: list[Assertion] = []
     for path in _files(paths):
         try:
             text = read_small_text(path)
         except (OSError, UnicodeDecodeError) as error:
-            said = error.strerror if isinstance(error, OSError) else str(error)
-            problem = f"cannot be read: {said}: give a file in UTF-8, or a folder with *.yml"
+            reason = error.strerror if isinstance(error, OSError) else str(error)
+            problem = f"cannot be read: {reason}: give a file in UTF-8, or a folder with *.yml"
             problems.append(Problem(str(path), Spot(1, 1), problem))
         else:
-            found += _assertions(read_written(text, str(path)), problems)
+            assertions += _assertions(read_written(text, str(path)), problems)
     if problems:
         raise AssertionFilesError(problems)
-    return tuple(found)
+    return tuple(assertions)
 
 
 def _files(paths: Iterable[Path]) -> dict[Path, None]:
@@ -84,7 +84,7 @@ def _files(paths: Iterable[Path]) -> dict[Path, None]:
     return files
 
 
-def _assertions(written: Written, problems: list[Problem]) -> list[Assertion]:
+def _assertions(written: YamlFile, problems: list[Problem]) -> list[Assertion]:
     """The assertions of a file; what is wrong is added to the problems."""
     problems += written.problems
     if written.content is None:
@@ -92,16 +92,16 @@ def _assertions(written: Written, problems: list[Problem]) -> list[Assertion]:
             problems.append(Problem(written.name, Spot(1, 1), f"nothing in it: write {_HINT}"))
         return []
     items = _items(written, problems)
-    found = {
-        at: made
+    by_index = {
+        at: assertion
         for at, item in enumerate(items)
-        if (made := _assertion(written, at, item, problems)) is not None
+        if (assertion := _assertion(written, at, item, problems)) is not None
     }
-    _refuse_doubles(written, found, problems)
-    return list(found.values())
+    _refuse_doubles(written, by_index, problems)
+    return list(by_index.values())
 
 
-def _items(written: Written, problems: list[Problem]) -> list[Any]:
+def _items(written: YamlFile, problems: list[Problem]) -> list[Any]:
     """The list of a file."""
     content = written.content
     if not isinstance(content, dict):
@@ -109,8 +109,8 @@ def _items(written: Written, problems: list[Problem]) -> list[Any]:
         return []
     for key in content:
         if key != _LIST:
-            said = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
-            problems.append(Problem(written.name, written.spot((str(key), "")), said))
+            message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
+            problems.append(Problem(written.name, written.spot((str(key), "")), message))
     items = content.get(_LIST, [])
     if isinstance(items, list) and items:
         return items
@@ -120,13 +120,13 @@ def _items(written: Written, problems: list[Problem]) -> list[Any]:
 
 
 def _assertion(
-    written: Written, at: int, item: object, problems: list[Problem]
+    written: YamlFile, at: int, item: object, problems: list[Problem]
 ) -> Assertion | None:
     """One item; None where something is wrong with it."""
     place: Place = (_LIST, at)
     words = None
     try:
-        words = _Words.model_validate({"fact": item} if isinstance(item, str) else item)
+        words = _ItemWords.model_validate({"fact": item} if isinstance(item, str) else item)
     except ValidationError as error:
         problems += [_unusable(written, place, x) for x in error.errors()]
     if isinstance(item, dict):
@@ -145,7 +145,7 @@ def _assertion(
 
 
 def _statement(
-    written: Written, place: Place, text: object, problems: list[Problem]
+    written: YamlFile, place: Place, text: object, problems: list[Problem]
 ) -> Statement | None:
     """What a fact says; None where it is no text, or cannot be read."""
     if not isinstance(text, str) or not text.strip():
@@ -158,30 +158,30 @@ def _statement(
         return None
 
 
-def _unusable(written: Written, item: Place, error: ErrorDetails) -> Problem:
+def _unusable(written: YamlFile, item: Place, error: ErrorDetails) -> Problem:
     """What pydantic refuses of an item, in words."""
     place: Place = (*item, *error["loc"])
     key = str(place[-1])
     if error["type"] == "extra_forbidden":
-        said = f"unknown key {key!r}: {did_you_mean(key, _Words.model_fields)}"
+        message = f"unknown key {key!r}: {did_you_mean(key, _ItemWords.model_fields)}"
         if "(" in key:
-            said = "a fact with ': ' in it: put it in double quotes"
-        return Problem(written.name, written.spot((*place, "")), said)
+            message = "a fact with ': ' in it: put it in double quotes"
+        return Problem(written.name, written.spot((*place, "")), message)
     if error["type"] == "missing":
         return Problem(written.name, written.spot(item), f"the key {key!r} is missing: add it")
     if error["loc"]:
-        said = f"{key}: expected a text: put it in quotes"
-        return Problem(written.name, written.spot(place), said)
+        message = f"{key}: expected a text: put it in quotes"
+        return Problem(written.name, written.spot(place), message)
     return Problem(written.name, written.spot(item), "expected a fact, or fact, name and why")
 
 
 def _refuse_doubles(
-    written: Written, found: Mapping[int, Assertion], problems: list[Problem]
+    written: YamlFile, by_index: Mapping[int, Assertion], problems: list[Problem]
 ) -> None:
     """Two of one name could not be told apart in what CI shows."""
     first: dict[str, Assertion] = {}
-    for at, assertion in found.items():
+    for at, assertion in by_index.items():
         other = first.setdefault(assertion.name, assertion)
         if other is not assertion:
-            said = f"{assertion.name!r} is there already (line {other.line}): give it a name"
-            problems.append(Problem(written.name, written.spot((_LIST, at)), said))
+            message = f"{assertion.name!r} is there already (line {other.line}): give it a name"
+            problems.append(Problem(written.name, written.spot((_LIST, at)), message))

@@ -7,7 +7,7 @@ from pathlib import PurePath
 from typing import Final
 from xml.etree import ElementTree as ET
 
-from clwl_spark.checks.assertions.results import Report, Result, Verdict
+from clwl_spark.checks.assertions.results import AssertionReport, AssertionVerdict, Result
 from clwl_spark.checks.assertions.wording import statement_words
 
 _SHOWN_CASES: Final = 20
@@ -15,7 +15,7 @@ _NOT_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U001
 """Characters that XML 1.0 cannot have, not even escaped."""
 
 
-def junit_xml(report: Report) -> str:
+def junit_xml(report: AssertionReport) -> str:
     """The report as one XML document: a suite per file, a testcase per assertion.
 
     Times are seconds; all questions are answered at once, so each testcase has an equal part.
@@ -39,8 +39,8 @@ def _counts(results: Sequence[Result], each: float) -> dict[str, str]:
     verdicts = [x.verdict for x in results]
     return {
         "tests": str(len(verdicts)),
-        "failures": str(verdicts.count(Verdict.FAILED)),
-        "errors": str(verdicts.count(Verdict.ERROR)),
+        "failures": str(verdicts.count(AssertionVerdict.FAILED)),
+        "errors": str(verdicts.count(AssertionVerdict.ERROR)),
         "time": f"{each * len(verdicts):.3f}",
     }
 
@@ -55,11 +55,11 @@ def _add_case(suite: ET.Element, result: Result, seconds: float) -> None:
         "time": f"{seconds:.3f}",
     }
     case = ET.SubElement(suite, "testcase", attributes)
-    if result.verdict == Verdict.PASSED:
+    if result.verdict == AssertionVerdict.PASSED:
         return
-    is_error = result.verdict == Verdict.ERROR
-    told = {"message": _clean(result.said), "type": "error" if is_error else "assertion"}
-    ET.SubElement(case, "error" if is_error else "failure", told).text = _clean(_details(result))
+    is_error = result.verdict == AssertionVerdict.ERROR
+    failure = {"message": _clean(result.said), "type": "error" if is_error else "assertion"}
+    ET.SubElement(case, "error" if is_error else "failure", failure).text = _clean(_details(result))
 
 
 def _details(result: Result) -> str:

@@ -6,17 +6,17 @@ from collections.abc import Callable
 from fractions import Fraction
 from typing import Final, NamedTuple
 
-from clwl_spark.checks.assertions.answers import Answer, Way
+from clwl_spark.checks.assertions.answers import Answer, WholeWay
 from clwl_spark.checks.assertions.model import (
     Comparison,
-    Count,
-    Crosses,
+    CountFact,
+    CrossesFact,
     Fact,
-    GoesTo,
-    Reachable,
+    GoesToFact,
+    ReachableFact,
     ReasonIs,
-    Separate,
-    Share,
+    SeparateFact,
+    ShareFact,
     Statement,
     fraction_of,
 )
@@ -45,7 +45,7 @@ class Demand(NamedTuple):
     wanted: Fraction
 
 
-class Figure(NamedTuple):
+class Measurement(NamedTuple):
     """What was found: a number, None where there is none to compare; and words."""
 
     value: float | None
@@ -69,9 +69,9 @@ def demand_of(statement: Statement) -> Demand:
     fact = statement.fact
     comparison, wanted = Comparison.EQUAL, Fraction(1)
     match fact:
-        case Share():
+        case ShareFact():
             comparison, wanted = fact.comparison, fraction_of(fact.figure)
-        case Count():
+        case CountFact():
             comparison, wanted = fact.comparison, Fraction(fact.count)
         case ReasonIs():
             comparison, wanted = fact.comparison, Fraction(fact.reason)
@@ -80,12 +80,12 @@ def demand_of(statement: Statement) -> Demand:
     return Demand(comparison.negated if statement.is_negated else comparison, wanted)
 
 
-def is_met(figure: Figure, demand: Demand) -> bool:
+def is_met(figure: Measurement, demand: Demand) -> bool:
     """Whether the figure is what is wanted; what has no number never is."""
     return figure.value is not None and _HOLDS[demand.comparison](_above(figure.value, demand), 0.0)
 
 
-def excess(figure: Figure, demand: Demand) -> float:
+def excess(figure: Measurement, demand: Demand) -> float:
     """How far a figure is on the wrong side of what is wanted; the worst case has the most."""
     if figure.value is None:
         return float("inf")
@@ -112,7 +112,7 @@ def needs_whole_way(fact: Fact) -> bool:
     return fact.kind in ("hops", "reachable", "crosses", "goes to")
 
 
-def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Figure:
+def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Measurement:
     """What an answer says about a fact.
 
     Args:
@@ -123,45 +123,45 @@ def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Figure
     Raises:
         UnansweredError: the whole way is needed and is not there.
     """
-    if isinstance(fact, Separate):
+    if isinstance(fact, SeparateFact):
         return _separation(fact, answer, other)
     if isinstance(fact, ReasonIs):
-        return Figure(answer.reason, f"the put ends with {reason_text(answer.reason)}")
+        return Measurement(answer.reason, f"the put ends with {reason_text(answer.reason)}")
     if answer.reason:
         return _of_failed_put(fact, answer.reason)
     match fact:
-        case Share():
+        case ShareFact():
             return _share(fact, answer)
-        case Count(kind="destinations"):
+        case CountFact(kind="destinations"):
             return _destinations(answer)
     if answer.way is None:
         raise UnansweredError(f"the whole way of {fact.request}")
     return _of_way(fact, answer.way)
 
 
-def _of_failed_put(fact: Fact, reason: int) -> Figure:
+def _of_failed_put(fact: Fact, reason: int) -> Measurement:
     """A put that fails sends nothing anywhere: some figures are 0, a share is one of nothing."""
-    said = f"the put ends with {reason_text(reason)}"
-    has_figure = not isinstance(fact, Share) and fact.kind != "hops"
-    return Figure(0.0 if has_figure else None, said)
+    explanation = f"the put ends with {reason_text(reason)}"
+    has_figure = not isinstance(fact, ShareFact) and fact.kind != "hops"
+    return Measurement(0.0 if has_figure else None, explanation)
 
 
-def _separation(fact: Separate, one: Answer, other: Answer | None) -> Figure:
+def _separation(fact: SeparateFact, one: Answer, other: Answer | None) -> Measurement:
     """Whether two puts are apart; one that fails sends nothing that could be."""
     if other is None:
         raise UnansweredError(f"the ways of {fact.other}")
     for put, answer in ((fact.request, one), (fact.other, other)):
         if answer.reason:
-            return Figure(
+            return Measurement(
                 None, f"the put to {put.object_name} ends with {reason_text(answer.reason)}"
             )
     if one.lines is None or other.lines is None:
         raise UnansweredError(f"the ways of {fact.request} and {fact.other}")
     shared = shared_words(one.lines, other.lines)
-    return Figure(float(not shared), shared or apart_words(fact, one.lines, other.lines))
+    return Measurement(float(not shared), shared or apart_words(fact, one.lines, other.lines))
 
 
-def _share(fact: Share, answer: Answer) -> Figure:
+def _share(fact: ShareFact, answer: Answer) -> Measurement:
     share = sum(
         x.share
         for x in answer.routes
@@ -170,45 +170,45 @@ def _share(fact: Share, answer: Answer) -> Figure:
     parts = Counter[str]()
     for x in answer.routes:
         parts[(fact.over and x.channel) or x.dest_qmgr] += x.share  # type: ignore[assignment]
-    said = first_names([f"{name} {percent(part)}" for name, part in parts.most_common()])
-    return Figure(share, f"the share is {percent(share)} ({said})")
+    breakdown = first_names([f"{name} {percent(part)}" for name, part in parts.most_common()])
+    return Measurement(share, f"the share is {percent(share)} ({breakdown})")
 
 
-def _destinations(answer: Answer) -> Figure:
+def _destinations(answer: Answer) -> Measurement:
     names = sorted({x.dest_qmgr for x in answer.routes if x.share > 0})
-    return Figure(len(names), f"{_counted(len(names), 'destination')}: {first_names(names)}")
+    return Measurement(len(names), f"{_counted(len(names), 'destination')}: {first_names(names)}")
 
 
-def _of_way(fact: Fact, way: Way) -> Figure:
+def _of_way(fact: Fact, way: WholeWay) -> Measurement:
     match fact:
-        case Reachable():
+        case ReachableFact():
             return _arriving(way, is_topic=fact.request.is_topic)
-        case Crosses():
+        case CrossesFact():
             crossed = first_names(sorted(way.clusters)) or "no cluster"
-            return Figure(fact.cluster in way.clusters, f"messages cross {crossed}")
-        case GoesTo():
+            return Measurement(fact.cluster in way.clusters, f"messages cross {crossed}")
+        case GoesToFact():
             come = first_names(sorted(way.qmgrs)) or "no other queue manager"
-            return Figure(fact.qmgr in way.qmgrs, f"messages come to {come}")
+            return Measurement(fact.qmgr in way.qmgrs, f"messages come to {come}")
         case _:
             return _hops(way)
 
 
-def _hops(way: Way) -> Figure:
+def _hops(way: WholeWay) -> Measurement:
     if way.loop:
-        return Figure(None, f"messages go round: {_round(way)}")
-    return Figure(way.hops, _counted(way.hops, "hop"))
+        return Measurement(None, f"messages go round: {_round(way)}")
+    return Measurement(way.hops, _counted(way.hops, "hop"))
 
 
-def _arriving(way: Way, *, is_topic: bool) -> Figure:
+def _arriving(way: WholeWay, *, is_topic: bool) -> Measurement:
     arriving = sum(x.share for x in way.ends if not x.missed)
     goal = "the end of their way, whether anybody subscribes or not" if is_topic else "a queue"
-    said = [f"{percent(arriving)} of the messages come to {goal}"]
+    clauses = [f"{percent(arriving)} of the messages come to {goal}"]
     missed = [x for x in way.ends if x.missed]
-    said += [f"{percent(x.share)} end on {x.qmgr}: {x.missed}" for x in missed[:_LISTED]]
+    clauses += [f"{percent(x.share)} end on {x.qmgr}: {x.missed}" for x in missed[:_LISTED]]
     left = 1 - sum(x.share for x in way.ends)
     if way.loop and left > NOISE:
-        said.append(f"{percent(left)} go round for ever: {_round(way)}")
-    return Figure(arriving, "; ".join(said))
+        clauses.append(f"{percent(left)} go round for ever: {_round(way)}")
+    return Measurement(arriving, "; ".join(clauses))
 
 
 def percent(share: float) -> str:
@@ -216,7 +216,7 @@ def percent(share: float) -> str:
     return f"{100 * share:.6g}%"
 
 
-def _round(way: Way) -> str:
+def _round(way: WholeWay) -> str:
     return " > ".join((*way.loop, way.loop[0]))
 
 

@@ -82,7 +82,7 @@ _NEGATED: Final = {
 }
 
 
-class Request(Value):
+class PutClause(Value):
     """A put.
 
     Attributes:
@@ -98,22 +98,22 @@ class Request(Value):
     is_topic: bool = False
 
 
-class Share(Value):
+class ShareFact(Value):
     """Share of the sender's messages that go to a queue manager, over a channel, or both."""
 
     kind: Literal["share"] = "share"
-    request: Request
+    request: PutClause
     to: ObjectName | None = None
     over: ChannelName | None = None
     comparison: Comparison
     figure: ShareFigure
 
 
-class Count(Value):
+class CountFact(Value):
     """How many queue managers the sender chooses among, or hops of the longest way."""
 
     kind: Literal["destinations", "hops"]
-    request: Request
+    request: PutClause
     comparison: Comparison
     count: Annotated[int, Field(ge=0)]
 
@@ -122,51 +122,51 @@ class ReasonIs(Value):
     """The MQRC that the put ends with; 0 = it does not fail."""
 
     kind: Literal["reason"] = "reason"
-    request: Request
+    request: PutClause
     comparison: Equality
     reason: ReasonCode
 
 
-class Reachable(Value):
+class ReachableFact(Value):
     """Every message comes to a queue, or to subscriptions, in the end; negated: none does."""
 
     kind: Literal["reachable"] = "reachable"
-    request: Request
+    request: PutClause
 
 
-class Crosses(Value):
+class CrossesFact(Value):
     """Some message takes a channel of the cluster on its way."""
 
     kind: Literal["crosses"] = "crosses"
-    request: Request
+    request: PutClause
     cluster: ObjectName
 
 
-class GoesTo(Value):
+class GoesToFact(Value):
     """Some message comes to the queue manager on its way, or ends there."""
 
     kind: Literal["goes to"] = "goes to"
-    request: Request
+    request: PutClause
     qmgr: ObjectName
 
 
-class Separate(Value):
+class SeparateFact(Value):
     """No channel and no transmission queue can have messages of both puts, in whatever state."""
 
     kind: Literal["separate"] = "separate"
-    request: Request
-    other: Request
+    request: PutClause
+    other: PutClause
 
 
-Fact = Share | Count | ReasonIs | Reachable | Crosses | GoesTo | Separate
+Fact = ShareFact | CountFact | ReasonIs | ReachableFact | CrossesFact | GoesToFact | SeparateFact
 
 
-def requests_of(fact: Fact) -> tuple[Request, ...]:
+def requests_of(fact: Fact) -> tuple[PutClause, ...]:
     """The puts that a fact is about."""
-    return (fact.request, fact.other) if isinstance(fact, Separate) else (fact.request,)
+    return (fact.request, fact.other) if isinstance(fact, SeparateFact) else (fact.request,)
 
 
-class QmgrDown(Value):
+class DownClause(Value):
     """A queue manager is down: no channel to it or from it runs."""
 
     qmgr: ObjectName
@@ -198,7 +198,7 @@ class AnyDown(Value):
     kind: Literal["channel", "queue manager", "cluster"]
 
 
-Hit = QmgrDown | ChannelStopped | ClusterDown
+Hit = DownClause | ChannelStopped | ClusterDown
 """Something definite that is down."""
 
 Condition = Hit | AnyDown

@@ -56,10 +56,10 @@ class FactError(InputError):
     def __init__(self, text: str, offset: int, expected: str) -> None:
         """Say what was expected there, what is there, and give an example."""
         self.offset = offset
-        found = _WORD.match(text.rstrip(), offset)
-        there = repr(found.group()) if found else "the end"
+        match = _WORD.match(text.rstrip(), offset)
+        actual = repr(match.group()) if match else "the end"
         super().__init__(
-            f"expected {expected}, found {there}; for example: {_example(text[:offset])}"
+            f"expected {expected}, found {actual}; for example: {_example(text[:offset])}"
         )
 
 
@@ -98,10 +98,10 @@ def _expected(error: _Unexpected, text: str, offset: int) -> str:
     if len(words) == 1:
         return words[0]
     listed = f"{', '.join(words[:-1])} or {words[-1]}"
-    found = _WORD.match(text, offset)
-    if found and found.group() == "'":
+    match = _WORD.match(text, offset)
+    if match and match.group() == "'":
         return f"{listed} whose quote is closed"
-    meant = did_you_mean(found.group().lower(), KEYWORDS.intersection(words)) if found else ""
+    meant = did_you_mean(match.group().lower(), KEYWORDS.intersection(words)) if match else ""
     return f"{listed} ({meant})" if meant.startswith("did") else listed
 
 

@@ -6,22 +6,28 @@ from rich.console import RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from clwl_spark.checks.assertions.results import Report, Result, Verdict
+from clwl_spark.checks.assertions.results import AssertionReport, AssertionVerdict, Result
 from clwl_spark.checks.assertions.wording import statement_words
 
 _SHOWN_CASES: Final = 10
-_STYLES: Final = {Verdict.PASSED: "green", Verdict.FAILED: "bold red", Verdict.ERROR: "magenta"}
+_STYLES: Final = {
+    AssertionVerdict.PASSED: "green",
+    AssertionVerdict.FAILED: "bold red",
+    AssertionVerdict.ERROR: "magenta",
+}
 
 
-def headline(report: Report) -> str:
+def headline(report: AssertionReport) -> str:
     """One sentence: how many hold."""
-    told = [f"{len(report.having(Verdict.PASSED))} of {len(report.results)} assertions hold"]
-    counts = ((Verdict.FAILED, "do not"), (Verdict.ERROR, "cannot be judged"))
-    told += [f"{len(found)} {what}" for x, what in counts if (found := report.having(x))]
-    return ", ".join(told)
+    clauses = [
+        f"{len(report.having(AssertionVerdict.PASSED))} of {len(report.results)} assertions hold"
+    ]
+    counts = ((AssertionVerdict.FAILED, "do not"), (AssertionVerdict.ERROR, "cannot be judged"))
+    clauses += [f"{len(results)} {what}" for x, what in counts if (results := report.having(x))]
+    return ", ".join(clauses)
 
 
-def report_table(report: Report) -> Table:
+def report_table(report: AssertionReport) -> Table:
     """A line per assertion: whether it holds, what it says, what was found."""
     table = Table(title=headline(report), title_justify="left")
     table.add_column("Verdict", no_wrap=True)
@@ -34,9 +40,9 @@ def report_table(report: Report) -> Table:
     return table
 
 
-def explained(report: Report) -> list[RenderableType]:
+def explained(report: AssertionReport) -> list[RenderableType]:
     """Each assertion that does not hold: where it is written, why it must, and the cases."""
-    bad = [x for x in report.results if x.verdict != Verdict.PASSED]
+    bad = [x for x in report.results if x.verdict != AssertionVerdict.PASSED]
     return [part for result in bad for part in _explained(result)]
 
 

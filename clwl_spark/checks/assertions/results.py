@@ -10,7 +10,7 @@ from clwl_spark.checks.assertions.wording import statement_words
 from clwl_spark.tables.moments import moment_text
 
 
-class Verdict(StrEnum):
+class AssertionVerdict(StrEnum):
     """Whether an assertion holds; ERROR = nobody can say."""
 
     PASSED = "PASSED"
@@ -19,7 +19,7 @@ class Verdict(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class CaseFound:
+class CaseResult:
     """What was found in one case.
 
     Attributes:
@@ -46,10 +46,10 @@ class Result:
     """
 
     assertion: Assertion
-    verdict: Verdict
+    verdict: AssertionVerdict
     cases: int = 0
-    worst: CaseFound | None = None
-    failing: tuple[CaseFound, ...] = ()
+    worst: CaseResult | None = None
+    failing: tuple[CaseResult, ...] = ()
     error: str = ""
 
     @property
@@ -81,7 +81,7 @@ class Result:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class AssertionReport:
     """What came of all assertions.
 
     Attributes:
@@ -94,19 +94,19 @@ class Report:
     judged_at: datetime
     seconds: float = 0.0
 
-    def having(self, verdict: Verdict) -> list[Result]:
+    def having(self, verdict: AssertionVerdict) -> list[Result]:
         """The results with that verdict."""
         return [x for x in self.results if x.verdict == verdict]
 
     @property
     def failed(self) -> bool:
         """Whether some assertion does not hold."""
-        return bool(self.having(Verdict.FAILED))
+        return bool(self.having(AssertionVerdict.FAILED))
 
     @property
     def broken(self) -> bool:
         """Whether of some assertion nobody can say."""
-        return bool(self.having(Verdict.ERROR))
+        return bool(self.having(AssertionVerdict.ERROR))
 
     def to_json(self) -> dict[str, Any]:
         """The document of `--json`."""
@@ -114,8 +114,8 @@ class Report:
             "judged_at": moment_text(self.judged_at),
             "seconds": self.seconds,
             "assertions": len(self.results),
-            "passed": len(self.having(Verdict.PASSED)),
-            "failed": len(self.having(Verdict.FAILED)),
-            "errors": len(self.having(Verdict.ERROR)),
+            "passed": len(self.having(AssertionVerdict.PASSED)),
+            "failed": len(self.having(AssertionVerdict.FAILED)),
+            "errors": len(self.having(AssertionVerdict.ERROR)),
             "results": [x.to_json() for x in self.results],
         }

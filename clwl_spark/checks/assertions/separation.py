@@ -3,11 +3,11 @@
 from collections.abc import Collection
 from itertools import chain
 
-from clwl_spark.checks.assertions.answers import Line
-from clwl_spark.checks.assertions.model import Separate
+from clwl_spark.checks.assertions.answers import XmitqLine
+from clwl_spark.checks.assertions.model import SeparateFact
 from clwl_spark.errors import first_names
 
-Lines = Collection[Line]
+Lines = Collection[XmitqLine]
 
 
 def shared_words(one: Lines, other: Lines) -> str:
@@ -18,11 +18,11 @@ def shared_words(one: Lines, other: Lines) -> str:
         other: of the other put.
     """
     qmgrs = sorted({x.qmgr for x in one} & {x.qmgr for x in other})
-    told = (_on_qmgr(name, _of(name, one), _of(name, other)) for name in qmgrs)
-    return "; ".join(filter(None, told))
+    clauses = (_on_qmgr(name, _lines_on(name, one), _lines_on(name, other)) for name in qmgrs)
+    return "; ".join(filter(None, clauses))
 
 
-def apart_words(fact: Separate, one: Lines, other: Lines) -> str:
+def apart_words(fact: SeparateFact, one: Lines, other: Lines) -> str:
     """Where messages of two puts go that share nothing."""
     parts = (
         f"{put.object_name} on {first_names(sorted({x.xmitq for x in lines})) or 'none'}"
@@ -31,7 +31,7 @@ def apart_words(fact: Separate, one: Lines, other: Lines) -> str:
     return f"they share no channel and no transmission queue ({', '.join(parts)})"
 
 
-def _of(qmgr: str, lines: Lines) -> Lines:
+def _lines_on(qmgr: str, lines: Lines) -> Lines:
     return [x for x in lines if x.qmgr == qmgr]
 
 

@@ -36,7 +36,7 @@ class Problem(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class YamlFile:
     """A YAML file.
 
     Attributes:
@@ -74,7 +74,7 @@ class Written:
         return _spot_at(self.text, at)
 
 
-def read_written(text: str, name: str) -> Written:
+def read_written(text: str, name: str) -> YamlFile:
     """Read one YAML document; what is wrong with it is in `problems`."""
     try:
         node = yaml.compose(text, yaml.BaseLoader)
@@ -82,20 +82,22 @@ def read_written(text: str, name: str) -> Written:
     except yaml.MarkedYAMLError as error:
         spot = _spot(error.problem_mark) if error.problem_mark else Spot(1, 1)
         problem = f"no YAML: {error.problem}: put a text with ': ' or ' #' in quotes"
-        return Written(name, text, problems=(Problem(name, spot, problem),))
+        return YamlFile(name, text, problems=(Problem(name, spot, problem),))
     except ReaderError as error:
-        said = f"no YAML: the character U+{ord(text[error.position]):04X}: remove it"
-        return Written(name, text, problems=(Problem(name, _spot_at(text, error.position), said),))
+        message = f"no YAML: the character U+{ord(text[error.position]):04X}: remove it"
+        return YamlFile(
+            name, text, problems=(Problem(name, _spot_at(text, error.position), message),)
+        )
     if node is None:
-        return Written(name, text)
+        return YamlFile(name, text)
     nodes: dict[Place, yaml.Node] = {}
     problems = []
-    for place, found in _nodes(node, ()):
+    for place, child in _nodes(node, ()):
         if place in nodes and place[-1] == "":
-            said = f"the key {place[-2]!r} is there twice: leave one out"
-            problems.append(Problem(name, _spot(found.start_mark), said))
-        nodes[place] = found
-    return Written(name, text, content, nodes, tuple(problems))
+            message = f"the key {place[-2]!r} is there twice: leave one out"
+            problems.append(Problem(name, _spot(child.start_mark), message))
+        nodes[place] = child
+    return YamlFile(name, text, content, nodes, tuple(problems))
 
 
 def _nodes(node: yaml.Node, place: Place) -> Iterator[tuple[Place, yaml.Node]]:

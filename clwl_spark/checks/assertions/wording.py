@@ -9,16 +9,16 @@ from clwl_spark.checks.assertions.model import (
     ChannelStopped,
     ClusterDown,
     Condition,
-    Count,
-    Crosses,
+    CountFact,
+    CrossesFact,
+    DownClause,
     Fact,
-    GoesTo,
-    QmgrDown,
-    Reachable,
+    GoesToFact,
+    PutClause,
+    ReachableFact,
     ReasonIs,
-    Request,
-    Separate,
-    Share,
+    SeparateFact,
+    ShareFact,
     Statement,
     requests_of,
 )
@@ -63,7 +63,7 @@ def statement_words(statement: Statement) -> str:
     """A statement in one line."""
     words = _fact(statement.fact)
     if statement.is_negated:
-        is_way = isinstance(statement.fact, Crosses | GoesTo)
+        is_way = isinstance(statement.fact, CrossesFact | GoesToFact)
         words = f"{'never' if is_way else 'not'} {words}"
     if statement.conditions:
         words += " when " + " and ".join(condition_words(x) for x in statement.conditions)
@@ -73,7 +73,7 @@ def statement_words(statement: Statement) -> str:
 def condition_words(condition: Condition) -> str:
     """One condition."""
     match condition:
-        case QmgrDown():
+        case DownClause():
             return f"queue manager {_name(condition.qmgr)} down"
         case ClusterDown():
             return f"cluster {_name(condition.cluster)} down"
@@ -93,23 +93,23 @@ def case_words(case: Case) -> str:
 def _fact(fact: Fact) -> str:
     put = _request(fact.request)
     match fact:
-        case Share():
+        case ShareFact():
             to = f" to {_name(fact.to)}" if fact.to else ""
             over = f" over {_name(fact.over)}" if fact.over else ""
             return f"share({put}{to}{over}) {fact.comparison} {fact.figure}"
-        case Count():
+        case CountFact():
             return f"{fact.kind}({put}) {fact.comparison} {fact.count}"
         case ReasonIs():
             return f"reason({put}) {fact.comparison} {fact.reason}"
-        case Reachable() | Separate():
+        case ReachableFact() | SeparateFact():
             return f"{fact.kind}({', '.join(map(_request, requests_of(fact)))})"
-        case Crosses():
+        case CrossesFact():
             return f"crosses cluster {_name(fact.cluster)} ({put})"
-        case GoesTo():
+        case GoesToFact():
             return f"goes to queue manager {_name(fact.qmgr)} ({put})"
 
 
-def _request(request: Request) -> str:
+def _request(request: PutClause) -> str:
     sender = f"from {_name(request.sender)}"
     if request.is_topic:
         return f"topic {_quoted(request.object_name)} {sender}"

@@ -71,7 +71,7 @@ def account(lake: Lake) -> Accounts:
     kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
     bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
     strayed = _first(_strayed(each)) if suspicious else each.limit(0)
-    return Accounts(figures, _named(lake, bad), _named(lake, strayed))
+    return Accounts(figures, _with_qmgr_names(lake, bad), _with_qmgr_names(lake, strayed))
 
 
 def _each_message(lake: Lake) -> DataFrame:
@@ -94,8 +94,8 @@ def _each_message(lake: Lake) -> DataFrame:
 
 def _of_messages(lake: Lake) -> DataFrame:
     """Messages with the keys that they may be bound by."""
-    asked = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
-    words = (c.QMGR, F.col(c.OBJECT_NAME), asked)
+    object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
+    words = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
     has_open = F.lit(semantics_of(lake).shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
     option = (
         F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, _NEITHER)
@@ -237,7 +237,7 @@ def _first(bad: DataFrame) -> DataFrame:
     return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
-def _named(lake: Lake, bad: DataFrame) -> DataFrame:
+def _with_qmgr_names(lake: Lake, bad: DataFrame) -> DataFrame:
     """Offences with the queue manager's name in place of its number."""
     names = (
         lake.read(MESSAGES.name)

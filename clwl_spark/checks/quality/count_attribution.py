@@ -15,7 +15,7 @@ _WAY: Final = [c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
 
 
 @dataclass(frozen=True, slots=True)
-class Window:
+class TimeWindow:
     """A time, in microseconds since 1970, UTC; its end is not within."""
 
     start: int
@@ -37,7 +37,7 @@ class Window:
 
 
 @dataclass(frozen=True, slots=True)
-class Routed:
+class RoutedCounts:
     """What routing gives, in times between the moments at which counts begin and end.
 
     Attributes:
@@ -79,7 +79,7 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
     return grouped.agg(outcomes=("outcomes", "sum"), channels=("takes", "nunique"))
 
 
-def of_plans(routed: Routed, window: Window) -> pd.DataFrame:
+def of_plans(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
     """What each plan of a time gives to what counts its messages, and what chance may change.
 
     Grain: one row per object and plan: outcomes, tried (all messages of the plan), spread (the
@@ -95,13 +95,13 @@ def of_plans(routed: Routed, window: Window) -> pd.DataFrame:
     of_plan = of_plan.fillna({"squares": 0, "largest": 1})
     resets = routed.resets[window.has(routed.resets["at"])]
     of_plan["was_reset"] = of_plan[c.QMGR].isin(resets[c.QMGR]).astype(int)
-    found = attributed_counts(routes).merge(of_plan.rename(columns={c.QMGR: PUTTER}), on=_PLAN)
+    counts = attributed_counts(routes).merge(of_plan.rename(columns={c.QMGR: PUTTER}), on=_PLAN)
     # One message added to each side: a route that got nothing might have got some.
-    share = (found.outcomes + 1) / (found.tried + 2)
-    each = np.where(found.several, share * (1 - share), 0)
-    found["spread"] = each * found.tried
-    found["open_spread"] = each * (found.tried + found.squares)
-    return found
+    share = (counts.outcomes + 1) / (counts.tried + 2)
+    each = np.where(counts.several, share * (1 - share), 0)
+    counts["spread"] = each * counts.tried
+    counts["open_spread"] = each * (counts.tried + counts.squares)
+    return counts
 
 
 def _choices(routes: pd.DataFrame) -> pd.DataFrame:
@@ -117,11 +117,11 @@ def _choices(routes: pd.DataFrame) -> pd.DataFrame:
     others = remote.groupby([c.QMGR, "way"])["those"].transform("nunique")
     shared = remote.assign(shared=others > 1).groupby([c.QMGR, c.PLAN_ID])["shared"].max()
     several = ways.groupby([c.QMGR, c.PLAN_ID]).size().gt(1).rename("several")
-    found = pd.concat([several, shared], axis=1).reset_index()
-    return found.assign(shared=found["shared"].eq(other=True).astype(int))
+    flags = pd.concat([several, shared], axis=1).reset_index()
+    return flags.assign(shared=flags["shared"].eq(other=True).astype(int))
 
 
-def _opens(opens: pd.DataFrame, window: Window) -> pd.DataFrame:
+def _opens(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
     """Opens that have messages in a time, by plan."""
     within = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
     return within.groupby(c.PLAN_ID, as_index=False).agg(

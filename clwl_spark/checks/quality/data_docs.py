@@ -31,19 +31,21 @@ def data_docs(folder: Path | None) -> Iterator[OnValidated]:
     Args:
         folder: where to, its `index.html` first; None = nowhere.
     """
-    found: list[ExpectationSuiteValidationResult] = []
-    yield keep_nothing if folder is None else found.append
+    validations: list[ExpectationSuiteValidationResult] = []
+    yield keep_nothing if folder is None else validations.append
     if folder is not None:
         with quiet(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
-            _write(found, folder, project)
+            _write(validations, folder, project)
 
 
-def _write(found: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str) -> None:
+def _write(
+    validations: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str
+) -> None:
     """Render in a project of its own: what is on disk of another one is not touched."""
     context = gx.get_context(mode="file", project_root_dir=project)
     context.add_data_docs_site(_SITE, _site(folder))
     run = RunIdentifier(run_name=_SITE, run_time=datetime.now(UTC))
-    for validation in found:
+    for validation in validations:
         name = str(validation.suite_name)
         context.suites.add(_suite(name, validation))
         validation.meta["run_id"] = run

@@ -17,8 +17,8 @@ import pandas as pd
 
 from clwl_spark.checks.quality.count_attribution import (
     PUTTER,
-    Routed,
-    Window,
+    RoutedCounts,
+    TimeWindow,
     attributed_counts,
     of_plans,
 )
@@ -36,7 +36,7 @@ _IDLE_CHANNELS: Final = 3
 _KEY: Final = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR]
 
 
-class Cause(StrEnum):
+class DeviationCause(StrEnum):
     """What most likely made a count deviate; blank = it does not."""
 
     NONE = ""
@@ -48,7 +48,7 @@ class Cause(StrEnum):
     UNKNOWN = "UNKNOWN"
 
 
-def compare(counts: pd.DataFrame, routed: Routed) -> pd.DataFrame:
+def compare(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
     """Tell what each count was expected to be, and why it is another where it is.
 
     Grain: one row per count, before and after.
@@ -63,8 +63,8 @@ def compare(counts: pd.DataFrame, routed: Routed) -> pd.DataFrame:
     """
     level = math.log(2 * max(1, len(counts)) / CHANCE)
     times = counts[["from_time", "to_time"]].drop_duplicates().to_numpy().tolist()
-    found = [_of_window(counts, Window(start, end), routed, level) for start, end in times]
-    return pd.concat(found, ignore_index=True) if found else _nothing(counts)
+    compared = [_of_window(counts, TimeWindow(start, end), routed, level) for start, end in times]
+    return pd.concat(compared, ignore_index=True) if compared else _nothing(counts)
 
 
 def room(variance: pd.Series, largest: pd.Series | int, level: float) -> pd.Series:
@@ -79,26 +79,28 @@ def room(variance: pd.Series, largest: pd.Series | int, level: float) -> pd.Seri
     return third + (third**2 + 2 * level * variance).pow(0.5)
 
 
-def _of_window(counts: pd.DataFrame, window: Window, routed: Routed, level: float) -> pd.DataFrame:
+def _of_window(
+    counts: pd.DataFrame, window: TimeWindow, routed: RoutedCounts, level: float
+) -> pd.DataFrame:
     """The counts of one time.
 
     Grain: one row per count of that time.
     """
     plans = of_plans(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
-    found = counts.merge(_expected(plans), on=_KEY, how="left")
+    table = counts.merge(_expected(plans), on=_KEY, how="left")
     near = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
     edges = near.groupby(_KEY, as_index=False).agg(edge=("outcomes", "sum"))
-    found = found.merge(edges, on=_KEY, how="left")
-    numbers = {*found.columns} - {*counts.columns}
-    found = found.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
-    found["administration"] = _administration(found, window)
-    chance = room(found.spread, 1, level)
-    above = room(found.spread + found.administration, 1, level)
-    found["lowest"] = np.floor(np.maximum(0, found.expected - found.edge - chance))
-    found["highest"] = np.ceil(found.expected + found.edge + found.administration + above)
-    found["cause"] = _causes(found, _totals(found, plans, level), level)
-    return found
+    table = table.merge(edges, on=_KEY, how="left")
+    numbers = {*table.columns} - {*counts.columns}
+    table = table.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
+    table["administration"] = _administration(table, window)
+    chance = room(table.spread, 1, level)
+    above = room(table.spread + table.administration, 1, level)
+    table["lowest"] = np.floor(np.maximum(0, table.expected - table.edge - chance))
+    table["highest"] = np.ceil(table.expected + table.edge + table.administration + above)
+    table["cause"] = _causes(table, _totals(table, plans, level), level)
+    return table
 
 
 def _expected(plans: pd.DataFrame) -> pd.DataFrame:
@@ -118,36 +120,36 @@ def _expected(plans: pd.DataFrame) -> pd.DataFrame:
     )
 
 
-def _administration(found: pd.DataFrame, window: Window) -> pd.Series:
+def _administration(table: pd.DataFrame, window: TimeWindow) -> pd.Series:
     """Messages of the cluster itself that a count may have, from channels that carry no others.
 
     A transmission queue has those of each of its channels.
     """
     hours = window.micros / HOUR
-    is_channel = found[c.OBJECT_TYPE] == "CHANNEL"
-    idle = found[is_channel & (found.tried == 0)].groupby(c.QMGR)["messages"]
+    is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
+    idle = table[is_channel & (table.tried == 0)].groupby(c.QMGR)["messages"]
     known = idle.median()[idle.size() >= _IDLE_CHANNELS]
     least = ADMINISTRATION_PER_HOUR * hours
-    a_channel = np.maximum(found[c.QMGR].map(known).fillna(0).astype(float), least)
-    allowed: pd.Series = a_channel * found.channels.where(~is_channel, 1)
+    a_channel = np.maximum(table[c.QMGR].map(known).fillna(0).astype(float), least)
+    allowed: pd.Series = a_channel * table.channels.where(~is_channel, 1)
     return allowed
 
 
-def _totals(found: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
+def _totals(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
     """Whether the counts that share messages deviate together, where all of them are there.
 
     Channels of one queue manager share them, and queues of one name.
 
-    Grain: one row per count, in the order of `found`: above, below.
+    Grain: one row per count, in the order of `table`: above, below.
     """
-    is_channel = found[c.OBJECT_TYPE] == "CHANNEL"
-    family = found[c.OBJECT_TYPE] + " " + found[c.QMGR].where(is_channel, found[c.OBJECT_NAME])
-    counted = plans.merge(found[_KEY].assign(family=family), on=_KEY)
+    is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
+    family = table[c.OBJECT_TYPE] + " " + table[c.QMGR].where(is_channel, table[c.OBJECT_NAME])
+    counted = plans.merge(table[_KEY].assign(family=family), on=_KEY)
     of_plan = counted.groupby(["family", PUTTER, c.PLAN_ID]).agg(
         here=("outcomes", "sum"), tried=("tried", "first")
     )
     whole = (of_plan.here == of_plan.tried).groupby("family").all()
-    sums = found.groupby(family)[["messages", "expected", "edge", "administration"]].sum()
+    sums = table.groupby(family)[["messages", "expected", "edge", "administration"]].sum()
     excess = sums.messages - sums.expected
     more = sums.edge + sums.administration + room(sums.administration, 1, level)
     less = sums.edge + room(sums.administration * 0, 1, level)
@@ -160,33 +162,33 @@ def _totals(found: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFr
     )
 
 
-def _causes(found: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
+def _causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
     """The likeliest cause, what the figures show before what may be."""
-    above, below = found.messages > found.highest, found.messages < found.lowest
-    of_opens = room(found.open_spread + found.administration, found.largest, level)
-    by_opens = (found.messages - found.expected).abs() <= found.edge + found.administration + (
+    above, below = table.messages > table.highest, table.messages < table.lowest
+    of_opens = room(table.open_spread + table.administration, table.largest, level)
+    by_opens = (table.messages - table.expected).abs() <= table.edge + table.administration + (
         of_opens
     )
-    more_than_all = found.messages > found.tried + found.highest - found.expected
-    system = found[c.OBJECT_NAME].str.startswith("SYSTEM.") & (found.tried == 0)
+    more_than_all = table.messages > table.tried + table.highest - table.expected
+    system = table[c.OBJECT_NAME].str.startswith("SYSTEM.") & (table.tried == 0)
     conditions = [
-        ~(above | below) | (system & (found[c.OBJECT_TYPE] == "QUEUE")),
+        ~(above | below) | (system & (table[c.OBJECT_TYPE] == "QUEUE")),
         above & (totals.above | more_than_all),
-        below & (totals.below | (found.spread == 0)),
-        (found.largest > 1) & by_opens,
-        found.was_reset > 0,
-        found.shared > 0,
+        below & (totals.below | (table.spread == 0)),
+        (table.largest > 1) & by_opens,
+        table.was_reset > 0,
+        table.shared > 0,
     ]
     names = [
-        Cause.NONE,
-        Cause.OTHER_TRAFFIC,
-        Cause.NOT_COUNTED,
-        Cause.BIND_ON_OPEN,
-        Cause.RESET,
-        Cause.SHARED_COUNTERS,
+        DeviationCause.NONE,
+        DeviationCause.OTHER_TRAFFIC,
+        DeviationCause.NOT_COUNTED,
+        DeviationCause.BIND_ON_OPEN,
+        DeviationCause.RESET,
+        DeviationCause.SHARED_COUNTERS,
     ]
-    chosen = np.select(conditions, [x.value for x in names], Cause.UNKNOWN.value)
-    return pd.Series(chosen, index=found.index)
+    chosen = np.select(conditions, [x.value for x in names], DeviationCause.UNKNOWN.value)
+    return pd.Series(chosen, index=table.index)
 
 
 def _nothing(counts: pd.DataFrame) -> pd.DataFrame:

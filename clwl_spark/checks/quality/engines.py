@@ -14,7 +14,7 @@ import pyarrow as pa
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 
-from clwl_spark.checks.quality.results import KEPT_ROWS, Found, Row
+from clwl_spark.checks.quality.results import KEPT_ROWS, GateFinding, Row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.named import NamedFrames
 
@@ -28,7 +28,7 @@ _AFFINITY: Final = {"int": "INTEGER", "boo": "INTEGER", "dou": "REAL", "flo": "R
 
 
 @dataclass(frozen=True, slots=True)
-class View:
+class SqlView:
     """A table that SQL can name: made from others by a query."""
 
     name: str
@@ -43,7 +43,7 @@ class SqliteEngine:
     def __init__(
         self,
         tables: Mapping[str, pa.Table],
-        views: Iterable[View],
+        views: Iterable[SqlView],
         indexes: Mapping[str, Sequence[str]],
     ) -> None:
         """Load the tables, make the views of them as tables, and index both.
@@ -62,7 +62,7 @@ class SqliteEngine:
             self._index(view.name, indexes.get(view.name, ()))
         self._database.execute("COMMIT")
 
-    def failing(self, sql: str) -> Found:
+    def failing(self, sql: str) -> GateFinding:
         """The rows that the SQL returns."""
         try:
             cursor = self._database.execute(sql)
@@ -70,8 +70,8 @@ class SqliteEngine:
             rows = tuple(dict(zip(names, x, strict=True)) for x in islice(cursor, KEPT_ROWS))
             more = sum(1 for _ in cursor)
         except sqlite3.Error as error:
-            return Found(0, error=str(error))
-        return Found(len(rows) + more, rows)
+            return GateFinding(0, error=str(error))
+        return GateFinding(len(rows) + more, rows)
 
     def close(self) -> None:
         """Give the memory back."""
@@ -93,13 +93,13 @@ class SqliteEngine:
             self._database.executemany(insert, zip(*cells, strict=True))
 
 
-class SparkEngine:
+class SparkSqlEngine:
     """Rows as Spark has them."""
 
     name = "spark"
 
     def __init__(
-        self, spark: SparkSession, tables: Mapping[str, DataFrame], views: Iterable[View]
+        self, spark: SparkSession, tables: Mapping[str, DataFrame], views: Iterable[SqlView]
     ) -> None:
         """Name the tables and the views of them."""
         self._named = NamedFrames(spark)
@@ -108,16 +108,16 @@ class SparkEngine:
         for view in views:
             self._add(view.name, self._named.query(view.query))
 
-    def failing(self, sql: str) -> Found:
+    def failing(self, sql: str) -> GateFinding:
         """The rows that the SQL returns."""
         try:
             frame = self._named.query(sql)
-            rows = tuple(_plain(x.asDict(recursive=True)) for x in frame.take(KEPT_ROWS))
+            rows = tuple(_jsonable(x.asDict(recursive=True)) for x in frame.take(KEPT_ROWS))
             failing = len(rows) if len(rows) < KEPT_ROWS else frame.count()
         except PySparkException as error:
             first = next((x for x in str(error).splitlines() if x.strip()), "it raised")
-            return Found(0, error=first.strip())
-        return Found(failing, rows)
+            return GateFinding(0, error=first.strip())
+        return GateFinding(failing, rows)
 
     def close(self) -> None:
         """Take the names back."""
@@ -139,7 +139,7 @@ def _cells(column: pa.Array) -> list[Any]:
     return cells
 
 
-def _plain(row: Row) -> Row:
+def _jsonable(row: Row) -> Row:
     """Cells that JSON can say."""
     return {
         name: x if isinstance(x, (str, int, float, bool, type(None))) else str(x)

@@ -25,7 +25,7 @@ from clwl_spark.checks.quality.library import (
     gx,
     quiet,
 )
-from clwl_spark.checks.quality.results import KEPT_ROWS, Found, GateResult, Row, Severity
+from clwl_spark.checks.quality.results import KEPT_ROWS, GateFinding, GateResult, Row, Severity
 from clwl_spark.checks.quality.suites import Expectation
 from clwl_spark.errors import SettingsError
 
@@ -63,7 +63,7 @@ def check_words(expectations: Sequence[Expectation]) -> None:
         SettingsError: with file and line.
     """
     for expectation in expectations:
-        _made(expectation)
+        _gx_expectation(expectation)
 
 
 def run_expectations(
@@ -96,11 +96,11 @@ def _of_table(
     started = time.monotonic()
     in_memory = isinstance(rows.frame, pd.DataFrame)
     validation = _validated(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
-    found = {_gate(x): _found(x, rows.keys) for x in validation.results}
-    failed = [x for x in expectations if found[x.words.id].failing and not in_memory]
+    findings = {_gate(x): _finding(x, rows.keys) for x in validation.results}
+    failed = [x for x in expectations if findings[x.words.id].failing and not in_memory]
     if failed:
         again = {_gate(x): x for x in _validated(failed, rows, "SUMMARY").results}
-        found |= {gate: _found(x, rows.keys) for gate, x in again.items()}
+        findings |= {gate: _finding(x, rows.keys) for gate, x in again.items()}
         validation.results = [again.get(_gate(x), x) for x in validation.results]
     keep(validation)
     seconds = round((time.monotonic() - started) / len(expectations), 4)
@@ -111,7 +111,7 @@ def _of_table(
             suite=x.suite,
             table=x.table,
             severity=x.severity,
-            found=found[x.words.id],
+            found=findings[x.words.id],
             engine=engine,
             seconds=seconds,
             title=x.words.title,
@@ -127,16 +127,16 @@ def _validated(
 ) -> ExpectationSuiteValidationResult:
     """What Great Expectations says of a table."""
     names = ", ".join(dict.fromkeys(x.suite for x in expectations))
-    suite = gx.ExpectationSuite(names, expectations=[_made(x) for x in expectations])
+    suite = gx.ExpectationSuite(names, expectations=[_gx_expectation(x) for x in expectations])
     result_format: dict[str, Any] = {"result_format": how}
     if how != "BOOLEAN_ONLY":
         # On Spark, too, this is how many rows come to the driver, whatever else is wrong.
         result_format["partial_unexpected_count"] = KEPT_ROWS
         result_format["unexpected_index_column_names"] = list(rows.keys)
-    found: ExpectationSuiteValidationResult = _batch(rows.frame).validate(
+    validation: ExpectationSuiteValidationResult = _batch(rows.frame).validate(
         suite, result_format=result_format
     )
-    return found
+    return validation
 
 
 def _gate(validation: ExpectationValidationResult) -> str:
@@ -165,7 +165,7 @@ def _context() -> Any:  # noqa: ANN401
     return context
 
 
-def _made(expectation: Expectation) -> GxExpectation:
+def _gx_expectation(expectation: Expectation) -> GxExpectation:
     """The expectation as Great Expectations has it.
 
     Raises:
@@ -184,23 +184,24 @@ def _made(expectation: Expectation) -> GxExpectation:
             "give one of its expectations, such as expect_column_values_to_not_be_null"
         ) from error
     except (ValueError, TypeError, GreatExpectationsError) as error:
-        said = " ".join(str(error).split())
+        reason = " ".join(str(error).split())
         raise SettingsError(
-            f"{expectation.where}: {words.id}: {words.expect} does not take these arguments: {said}"
+            f"{expectation.where}: {words.id}: {words.expect} does not take these arguments: "
+            f"{reason}"
         ) from error
 
 
-def _found(validation: ExpectationValidationResult, keys: Sequence[str]) -> Found:
+def _finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
     """What an expectation found; one that raised has an error and no verdict."""
     if error := _raised(validation.exception_info):
-        return Found(0, error=error)
+        return GateFinding(0, error=error)
     result = validation.result or {}
     checked = result.get("element_count")
     if validation.success:
-        return Found(0, checked=checked)
+        return GateFinding(0, checked=checked)
     failing = result.get("unexpected_count")
     rows = tuple(_rows(validation, keys))
-    return Found(failing or max(1, len(rows)), rows, checked)
+    return GateFinding(failing or max(1, len(rows)), rows, checked)
 
 
 def _rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
@@ -208,25 +209,25 @@ def _rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[
     result = validation.result or {}
     configuration = validation.expectation_config
     arguments = configuration.kwargs if configuration else {}
-    told = str(arguments.get("column") or ", ".join(arguments.get("column_list", ())) or "rows")
+    columns = str(arguments.get("column") or ", ".join(arguments.get("column_list", ())) or "rows")
     indexed = result.get("partial_unexpected_index_list") or ()
     if indexed:
-        return [_row(x, told, keys) for x in indexed[:KEPT_ROWS]]
+        return [_row(x, columns, keys) for x in indexed[:KEPT_ROWS]]
     values = result.get("partial_unexpected_list") or ()
     if values:
-        return [{"detail": f"{told}: {_plain(x)!r}"} for x in values[:KEPT_ROWS]]
+        return [{"detail": f"{columns}: {_jsonable(x)!r}"} for x in values[:KEPT_ROWS]]
     if "observed_value" in result:
-        return [{"detail": f"{told}: {_plain(result['observed_value'])}"}]
+        return [{"detail": f"{columns}: {_jsonable(result['observed_value'])}"}]
     return []
 
 
-def _row(found: Mapping[str, Any], told: str, keys: Sequence[str]) -> Row:
-    row = {key: _plain(found.get(key)) for key in keys}
-    value = ", ".join(f"{x} {_plain(found.get(x))!r}" for x in told.split(", "))
+def _row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
+    row = {key: _jsonable(unexpected.get(key)) for key in keys}
+    value = ", ".join(f"{x} {_jsonable(unexpected.get(x))!r}" for x in columns.split(", "))
     return row | {"detail": value}
 
 
-def _plain(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
+def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
     """A value that JSON can say; moments as text."""
     if hasattr(value, "item"):
         value = value.item()

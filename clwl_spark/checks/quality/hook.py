@@ -6,11 +6,11 @@ import shlex
 import subprocess
 import sys
 
-from clwl_spark.checks.quality.results import Report
+from clwl_spark.checks.quality.results import ValidationReport
 from clwl_spark.errors import UsageError
 
 
-def run_hook(command: str, report: Report, lake: str) -> str:
+def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     """Run a command with the report's JSON as its input; its output goes to standard error.
 
     The variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and CLWL_VALIDATION say what it is about.
@@ -22,7 +22,7 @@ def run_hook(command: str, report: Report, lake: str) -> str:
         UsageError: the command cannot be read as words.
     """
     words = words_of(command)
-    told = {
+    variables = {
         "CLWL_LAKE": lake,
         "CLWL_SCOPE": report.scope.value,
         "CLWL_SUBJECT": report.subject,
@@ -34,7 +34,7 @@ def run_hook(command: str, report: Report, lake: str) -> str:
             words,
             input=document,
             text=True,
-            env=os.environ | told,
+            env=os.environ | variables,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             check=False,

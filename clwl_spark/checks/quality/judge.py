@@ -9,7 +9,7 @@ from typing import Final
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.checks.quality.engines import SparkEngine, SqliteEngine, View
+from clwl_spark.checks.quality.engines import SparkSqlEngine, SqliteEngine, SqlView
 from clwl_spark.checks.quality.results import GateResult
 from clwl_spark.checks.quality.suites import Rule
 from clwl_spark.checks.quality.views import INDEXES, RAW, Frames, SnapshotRows, snapshot_views
@@ -21,7 +21,7 @@ IN_MEMORY_ROWS: Final = 1_500_000
 
 
 @dataclass(frozen=True)
-class Judged:
+class GateInput:
     """Rows, and the engines that evaluate rules on them, made when they are first needed.
 
     Attributes:
@@ -35,7 +35,7 @@ class Judged:
     lake: Lake
     arrow: Mapping[str, pa.Table]
     spark: Mapping[str, DataFrame]
-    views: Sequence[View]
+    views: Sequence[SqlView]
     indexes: Mapping[str, Sequence[str]]
 
     @cached_property
@@ -44,11 +44,11 @@ class Judged:
         return SqliteEngine(self.arrow, self.views, self.indexes)
 
     @cached_property
-    def in_spark(self) -> SparkEngine:
+    def in_spark(self) -> SparkSqlEngine:
         """The engine for all data."""
-        return SparkEngine(self.lake.spark, self.spark, self.views)
+        return SparkSqlEngine(self.lake.spark, self.spark, self.views)
 
-    def engine_of(self, rule: Rule) -> SqliteEngine | SparkEngine:
+    def engine_of(self, rule: Rule) -> SqliteEngine | SparkSqlEngine:
         """The engine that evaluates a rule."""
         small = bool(self.arrow) and rule.words.runs_on == "any"
         return self.in_memory if small else self.in_spark
@@ -60,9 +60,9 @@ class Judged:
                 getattr(self, name).close()
 
 
-def snapshot_judged(lake: Lake, rows: SnapshotRows) -> Judged:
+def snapshot_judged(lake: Lake, rows: SnapshotRows) -> GateInput:
     """A snapshot's rows as rules see them."""
-    return Judged(
+    return GateInput(
         lake,
         {RAW.format(name): table for name, table in rows.arrow.items()},
         Frames({RAW.format(x): partial(rows.spark.__getitem__, x) for x in rows.spark}),
@@ -71,21 +71,21 @@ def snapshot_judged(lake: Lake, rows: SnapshotRows) -> Judged:
     )
 
 
-def run_rules(rules: Iterable[Rule], judged: Judged) -> list[GateResult]:
+def run_rules(rules: Iterable[Rule], judged: GateInput) -> list[GateResult]:
     """Evaluate rules, in their order."""
     return [_run(rule, judged) for rule in rules]
 
 
-def _run(rule: Rule, judged: Judged) -> GateResult:
+def _run(rule: Rule, judged: GateInput) -> GateResult:
     started = time.monotonic()
     engine = judged.engine_of(rule)
-    found = engine.failing(rule.words.sql)
+    finding = engine.failing(rule.words.sql)
     return GateResult(
         gate=rule.words.id,
         suite=rule.suite,
         table="",
         severity=rule.severity,
-        found=found,
+        found=finding,
         engine=engine.name,
         seconds=round(time.monotonic() - started, 4),
         title=rule.words.title,

@@ -22,7 +22,7 @@ _PUT_OFF: Final = ("altair", "scipy.sparse", "scipy.stats")
 """Libraries that it imports for a few expectations: a third of its own import."""
 
 
-class _PutOff(ModuleType):
+class _LazyModule(ModuleType):
     """A module that runs when something of it is first asked for.
 
     importlib's own LazyLoader, as of Python 3.11, takes `import` itself for such a question.
@@ -42,7 +42,7 @@ def _put_off(name: str) -> None:
     if spec is None or name in sys.modules:
         return
     module = importlib.util.module_from_spec(spec)
-    module.__class__ = _PutOff
+    module.__class__ = _LazyModule
     sys.modules[name] = module
     parent, _, own = name.rpartition(".")
     if parent:

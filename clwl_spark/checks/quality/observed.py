@@ -13,8 +13,8 @@ from pyspark.sql import DataFrame
 from clwl_spark.checks.quality.data_docs import data_docs
 from clwl_spark.checks.quality.deviations import EDGE_MICROS, compare
 from clwl_spark.checks.quality.expectations import TableRows, check_words
-from clwl_spark.checks.quality.judge import Judged
-from clwl_spark.checks.quality.results import Report, Scope
+from clwl_spark.checks.quality.judge import GateInput
+from clwl_spark.checks.quality.results import Scope, ValidationReport
 from clwl_spark.checks.quality.routed import routed_between
 from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.checks.quality.validate import ValidateOptions, recorded, report_of, results_of
@@ -50,7 +50,7 @@ _AGREEMENT: Final = pa.schema(
 _COUNTED: Final = pa.schema([("name", pa.string()), ("counted", pa.int64())])
 
 
-def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Report:
+def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> ValidationReport:
     """Judge `observed_counts` and `observed_routes` by the outcomes.
 
     Args:
@@ -68,7 +68,7 @@ def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Report
     counts = _counts(lake).toArrow()
     tables = _judged_tables(lake, counts, options.least_agreement)
     rows = {OBSERVED_COUNTS.name: TableRows(pandas_of(counts), TABLE_KEYS[OBSERVED_COUNTS.name])}
-    judged = Judged(
+    judged = GateInput(
         lake,
         tables,
         {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()},
@@ -118,12 +118,12 @@ def comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
     Grain: one row per count: its columns, expected, lowest, highest, cause and detail.
     """
     usable = _usable(pandas_of(counts))
-    found = compare(usable, routed_between(lake, _moments(usable)))
+    table = compare(usable, routed_between(lake, _moments(usable)))
     for name in _TIMES:
-        found[name] = pd.to_datetime(found[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
-    found = found.astype(dict.fromkeys(_FIGURES, "int64"))
-    found["detail"] = [_difference_text(*figures) for figures in found[[*_FIGURES]].to_numpy()]
-    return pa.Table.from_pandas(found[_SCHEMA.names], schema=_SCHEMA, preserve_index=False)
+        table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
+    table = table.astype(dict.fromkeys(_FIGURES, "int64"))
+    table["detail"] = [_difference_text(*figures) for figures in table[[*_FIGURES]].to_numpy()]
+    return pa.Table.from_pandas(table[_SCHEMA.names], schema=_SCHEMA, preserve_index=False)
 
 
 def _difference_text(messages: int, expected: int, lowest: int, highest: int) -> str:

@@ -15,7 +15,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.quality.accounts import Accounts
-from clwl_spark.checks.quality.engines import View
+from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.checks.quality.ordered import TABLE as ORDERED_WORDS
 from clwl_spark.checks.quality.ordered import ordered_words
 from clwl_spark.delta.lake import Lake
@@ -35,12 +35,12 @@ from clwl_spark.tables import columns as c
 _UNKNOWN: Final = ""
 
 
-def outcome_tables(lake: Lake, found: Accounts) -> dict[str, DataFrame]:
+def outcome_tables(lake: Lake, accounts: Accounts) -> dict[str, DataFrame]:
     """The tables that rules on outcomes name.
 
     Grain: see the module; every table but the offences is as long as there are groups.
     """
-    figures = [(name, count) for name, count in sorted(found.figures.items())]
+    figures = [(name, count) for name, count in sorted(accounts.figures.items())]
     return {
         "outcome_counts": _outcome_counts(lake),
         "rejected_counts": _rejected_counts(lake),
@@ -48,13 +48,13 @@ def outcome_tables(lake: Lake, found: Accounts) -> dict[str, DataFrame]:
         ORDERED_WORDS: ordered_words(lake),
         "plans": _plans(lake),
         "candidates": _candidates(lake),
-        "message_offences": found.offences,
-        "binding_offences": found.bindings,
+        "message_offences": accounts.offences,
+        "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
     }
 
 
-def outcome_views() -> list[View]:
+def outcome_views() -> list[SqlView]:
     """Views of those tables, for the rule on shares."""
     return _VIEWS
 
@@ -165,28 +165,28 @@ OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
     "plan_ways": ("plan_id, choice",),
 }
 _VIEWS: Final = [
-    View(
+    SqlView(
         # Surviving candidates; all local ones are one way, as a local outcome names no channel.
         "routes",
         "SELECT DISTINCT plan_id, choice, dest_qmgr, channel, clwlwght, "
         "CASE WHEN is_local THEN '' ELSE dest_qmgr || ' ' || channel END AS way "
         "FROM candidates WHERE eliminated_by IS NULL",
     ),
-    View(
+    SqlView(
         # A way's pace: how often it is taken against others, by CLWLWGHT.
         "ways",
         "SELECT plan_id, choice, way, COUNT(*) AS channels, MIN(clwlwght) AS lightest, "
         "MAX(clwlwght) AS heaviest, SUM(1.0 / CAST(1000 / clwlwght AS INTEGER)) AS pace "
         "FROM routes GROUP BY plan_id, choice, way",
     ),
-    View(
+    SqlView(
         "plan_ways",
         "SELECT plan_id, choice, "
         "CASE WHEN MIN(lightest) = 50 AND MAX(heaviest) = 50 THEN 0 ELSE 1 END AS is_weighted, "
         "SUM(CASE WHEN way = '' THEN 0 ELSE channels END) AS remote_channels "
         "FROM ways GROUP BY plan_id, choice HAVING COUNT(*) > 1",
     ),
-    View(
+    SqlView(
         # Choices that moved the history: of plans with more than local routes, not bound.
         "picks",
         "SELECT o.plan_id, o.qmgr, "
@@ -197,8 +197,8 @@ _VIEWS: Final = [
         "GROUP BY o.plan_id, o.qmgr, CASE WHEN o.is_local THEN '' "
         "ELSE o.dest_qmgr || ' ' || o.channel END",
     ),
-    View("picked", "SELECT qmgr, way, SUM(picks) AS picks FROM picks GROUP BY qmgr, way"),
-    View(
+    SqlView("picked", "SELECT qmgr, way, SUM(picks) AS picks FROM picks GROUP BY qmgr, way"),
+    SqlView(
         # Ways whose weight was another one in another plan: their factors do not compare.
         "reweighted",
         "SELECT p.qmgr, r.way FROM routes r JOIN plans p ON p.plan_id = r.plan_id "

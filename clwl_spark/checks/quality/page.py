@@ -4,7 +4,14 @@ from collections.abc import Iterable, Sequence
 from html import escape
 from typing import Final
 
-from clwl_spark.checks.quality.results import GateResult, Report, Row, Severity, Verdict, ordered
+from clwl_spark.checks.quality.results import (
+    GateResult,
+    Row,
+    Severity,
+    ValidationReport,
+    Verdict,
+    ordered,
+)
 
 SHOWN_ROWS: Final = 100
 _STYLE: Final = """
@@ -58,7 +65,7 @@ th { font-size: .85rem; font-weight: 600; color: var(--dim); }
 """
 
 
-def page(report: Report) -> str:
+def page(report: ValidationReport) -> str:
     """The whole report: what failed first, with why, remedy and failing rows; then what passed."""
     bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
     good = report.having(Verdict.PASSED)
@@ -80,7 +87,7 @@ def page(report: Report) -> str:
     )
 
 
-def sentence(report: Report) -> str:
+def sentence(report: ValidationReport) -> str:
     """What a report comes to, in one sentence."""
     errors = len(report.having(Verdict.FAILED, Severity.ERROR))
     warnings = len(report.having(Verdict.FAILED, Severity.WARN))
@@ -100,24 +107,24 @@ def sentence(report: Report) -> str:
     return f"{report.status}: {counted}{used}"
 
 
-def _subject(report: Report) -> str:
+def _subject(report: ValidationReport) -> str:
     return f"Snapshot {report.subject}" if report.status else report.subject
 
 
-def _tone(report: Report) -> str:
+def _tone(report: ValidationReport) -> str:
     if report.failed:
         return "no"
     return "odd" if report.broken else "yes"
 
 
-def _when(report: Report) -> str:
+def _when(report: ValidationReport) -> str:
     return (
         f'<p class="dim">Judged {report.judged_at:%Y-%m-%d %H:%M:%S} UTC in '
         f"{report.seconds:.1f} s; validation <code>{report.validation_id}</code></p>"
     )
 
 
-def _figures(report: Report) -> str:
+def _figures(report: ValidationReport) -> str:
     counts = (
         ("failed", len(report.having(Verdict.FAILED, Severity.ERROR)), "no"),
         ("warnings", len(report.having(Verdict.FAILED, Severity.WARN)), "warn"),
@@ -139,11 +146,11 @@ def _article(result: GateResult) -> str:
         "Remedy": escape(result.remedy),
         "Error": escape(result.found.error),
     }
-    told = "".join(f"<dt>{name}</dt><dd>{x}</dd>" for name, x in words.items() if x)
+    entries = "".join(f"<dt>{name}</dt><dd>{x}</dd>" for name, x in words.items() if x)
     tone, label = tone_of(result)
     return (
         f'<article class="{tone}"><span class="verdict {tone}">{label}</span> '
-        f"<h3>{escape(result.title)}</h3><dl>{told}</dl>{_rows(result)}</article>"
+        f"<h3>{escape(result.title)}</h3><dl>{entries}</dl>{_rows(result)}</article>"
     )
 
 

@@ -8,14 +8,14 @@ from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.checks.quality.page import sentence, tone_of
-from clwl_spark.checks.quality.results import GateResult, Report, Row, Verdict, ordered
+from clwl_spark.checks.quality.results import GateResult, Row, ValidationReport, Verdict, ordered
 from clwl_spark.checks.quality.suites import Rule
 
 SHOWN_ROWS: Final = 10
 _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "green"}
 
 
-def report_table(report: Report) -> RenderableType:
+def report_table(report: ValidationReport) -> RenderableType:
     """What needs attention, a line per gate; and what it comes to."""
     bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
     if not bad:
@@ -33,7 +33,7 @@ def report_table(report: Report) -> RenderableType:
     return table
 
 
-def explained(report: Report) -> list[RenderableType]:
+def explained(report: ValidationReport) -> list[RenderableType]:
     """Each gate that did not pass: why it matters, what to do, and the failing rows."""
     bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
     return [part for result in bad for part in _explained(result)]
@@ -55,7 +55,7 @@ def _explained(result: GateResult) -> list[RenderableType]:
     head = Text.assemble("\n", (label, _STYLES[tone]), f" {result.gate}: ", (result.title, "bold"))
     lines = [("why    ", result.why), ("remedy ", result.remedy), ("error  ", result.found.error)]
     parts: list[RenderableType] = [head]
-    parts += [Text.assemble("  ", (name, "dim"), said) for name, said in lines if said]
+    parts += [Text.assemble("  ", (name, "dim"), text) for name, text in lines if text]
     parts += [Text(f"  - {_line(row)}") for row in result.found.rows[:SHOWN_ROWS]]
     more = result.found.failing - min(SHOWN_ROWS, len(result.found.rows))
     if more > 0:

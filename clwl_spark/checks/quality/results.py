@@ -38,7 +38,7 @@ class Scope(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class GateFinding:
     """What one look at the rows found.
 
     Attributes:
@@ -75,7 +75,7 @@ class GateResult:
     suite: str
     table: str
     severity: Severity
-    found: Found
+    found: GateFinding
     engine: str
     seconds: float
     title: str
@@ -92,19 +92,19 @@ class GateResult:
     def to_json(self) -> dict[str, Any]:
         """Its part of the documents of `clwl validate --json` and `clwl lint --json`."""
         fields = asdict(self)
-        found = fields.pop("found")
+        finding = fields.pop("found")
         return fields | {
             "severity": self.severity.value,
             "verdict": self.verdict.value,
-            "failing": found["failing"],
-            "checked": found["checked"],
-            "error": found["error"],
-            "rows": list(found["rows"]),
+            "failing": finding["failing"],
+            "checked": finding["checked"],
+            "error": finding["error"],
+            "rows": list(finding["rows"]),
         }
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class ValidationReport:
     """A validation.
 
     Attributes:

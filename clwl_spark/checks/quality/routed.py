@@ -14,7 +14,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql.pandas.functions import pandas_udf
 
-from clwl_spark.checks.quality.count_attribution import Routed
+from clwl_spark.checks.quality.count_attribution import RoutedCounts
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
@@ -38,7 +38,7 @@ _SIZE: Final = "size"
 
 
 @dataclass(frozen=True, slots=True)
-class _Bounds:
+class _CountMoments:
     """The moments at which counts begin and end, those near to them included; microseconds."""
 
     starts: tuple[int, ...]
@@ -57,7 +57,7 @@ class _Bounds:
         return at.between(self.starts[0], self.starts[-1])
 
 
-def routed_between(lake: Lake, moments: Sequence[int]) -> Routed:
+def routed_between(lake: Lake, moments: Sequence[int]) -> RoutedCounts:
     """What routing gave, on later hops too, from the first moment to the last.
 
     Args:
@@ -68,14 +68,14 @@ def routed_between(lake: Lake, moments: Sequence[int]) -> Routed:
     Raises:
         MissingLakeError: there is no table of outcomes, or none of messages where some are bound.
     """
-    bounds = _Bounds(tuple(moments) or (0,))
+    bounds = _CountMoments(tuple(moments) or (0,))
     taken = _taken(lake, bounds).toPandas()
     bound = taken.pop(c.BOUND).fillna(0).sum()
     opens = _opens(lake, bounds) if bound else _opens(lake, bounds).limit(0)
-    return Routed(taken, _ways(lake).toPandas(), opens.toPandas(), _resets(lake).toPandas())
+    return RoutedCounts(taken, _ways(lake).toPandas(), opens.toPandas(), _resets(lake).toPandas())
 
 
-def _taken(lake: Lake, bounds: _Bounds) -> DataFrame:
+def _taken(lake: Lake, bounds: _CountMoments) -> DataFrame:
     """Messages that were put in these times and routed, on their hops too.
 
     Grain: one row per moment of `bounds`, plan and route.
@@ -117,7 +117,7 @@ def _ways(lake: Lake) -> DataFrame:
     )
 
 
-def _opens(lake: Lake, bounds: _Bounds) -> DataFrame:
+def _opens(lake: Lake, bounds: _CountMoments) -> DataFrame:
     """Opens and groups of several messages in these times.
 
     Grain: one row per plan and the moments of `bounds` from which they begin and end.
@@ -129,8 +129,8 @@ def _opens(lake: Lake, bounds: _Bounds) -> DataFrame:
     )
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT)
     messages = lake.read(MESSAGES.name).select(c.QMGR, c.PUT_SEQ, c.BIND, c.OPEN_ID, c.GROUP_ID)
-    asked = F.nullif(F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.lit(Bind.AS_Q_DEF.value))
-    option = F.coalesce(asked, default)
+    explicit = F.nullif(F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.lit(Bind.AS_Q_DEF.value))
+    option = F.coalesce(explicit, default)
     open_id = F.col(c.OPEN_ID).cast("string")
     if semantics_of(lake).shares_null_opens:
         open_id = F.coalesce(open_id, F.lit(""))
@@ -172,7 +172,7 @@ def _plan(hop: Column) -> Column:
     return F.concat_ws(" ", hop, c.PLAN_ID).alias(c.PLAN_ID)
 
 
-def _slot_of(bounds: _Bounds, name: str) -> Column:
+def _slot_of(bounds: _CountMoments, name: str) -> Column:
     return bounds.slot(F.col(name)).alias(name)
 
 

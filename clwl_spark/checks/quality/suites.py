@@ -45,11 +45,11 @@ def _off(word: object) -> object:
 _SeverityWord = Annotated[Literal["error", "warn", "off"], BeforeValidator(_off)]
 
 
-class _Words(BaseModel):
+class _StrictModel(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
 
-class _Gate(_Words):
+class _Gate(_StrictModel):
     """What an expectation and a rule have in common."""
 
     id: str = Field(pattern=r"^[\w.-]+$")
@@ -77,7 +77,7 @@ class RuleWords(_Gate):
     runs_on: Literal["any", "spark"] = "spark"
 
 
-class SuiteWords(_Words):
+class SuiteWords(_StrictModel):
     """A file."""
 
     suite: str = Field(min_length=1)
@@ -155,8 +155,8 @@ def load_gates(scope: Scope, added: Sequence[Path] = ()) -> Gates:
     rules = [x for document, words in here for x in _rules(document, words)]
     _refuse_doubles([*expectations, *rules])
     return Gates(
-        tuple(_weighed(x, severities) for x in expectations if _is_on(x, severities)),
-        tuple(_weighed(x, severities) for x in rules if _is_on(x, severities)),
+        tuple(_with_severity(x, severities) for x in expectations if _is_on(x, severities)),
+        tuple(_with_severity(x, severities) for x in rules if _is_on(x, severities)),
     )
 
 
@@ -165,10 +165,10 @@ def _files(paths: Iterable[Path]) -> list[Path]:
     files: list[Path] = []
     for path in paths:
         if path.is_dir():
-            found = sorted(x for suffix in _SUFFIXES for x in path.glob(suffix))
-            if not found:
+            in_folder = sorted(x for suffix in _SUFFIXES for x in path.glob(suffix))
+            if not in_folder:
                 raise SettingsError(f"{path}: no suites (*.yml) there: give another --gates")
-            files += found
+            files += in_folder
         elif path.is_file():
             files.append(path)
         else:
@@ -221,13 +221,15 @@ def _known_keys(place: Place) -> list[str]:
 
 def _expectations(document: Document, words: SuiteWords) -> list[Expectation]:
     columns = _tables().get(words.table, ())
-    found = []
+    expectations = []
     for at, gate in enumerate(words.expectations):
         place: Place = ("expectations", at)
         _check_columns(document, (*place, "with"), gate, words.table, columns)
         where = document.where(place)
-        found.append(Expectation(gate, words.suite, words.table, Severity(gate.severity), where))
-    return found
+        expectations.append(
+            Expectation(gate, words.suite, words.table, Severity(gate.severity), where)
+        )
+    return expectations
 
 
 def _rules(document: Document, words: SuiteWords) -> list[Rule]:
@@ -281,7 +283,7 @@ def _is_on(gate: Expectation | Rule, severities: Mapping[str, str]) -> bool:
     return severities.get(gate.words.id) != "off"
 
 
-def _weighed(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
+def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
     """The gate with the severity that users give it."""
     return replace(gate, severity=Severity(severities.get(gate.words.id, gate.severity)))
 

@@ -24,12 +24,12 @@ from clwl_spark.checks.quality.expectations import (
 )
 from clwl_spark.checks.quality.judge import (
     IN_MEMORY_ROWS,
-    Judged,
+    GateInput,
     run_rules,
     snapshot_judged,
 )
 from clwl_spark.checks.quality.outcomes import OUTCOME_INDEXES, outcome_tables, outcome_views
-from clwl_spark.checks.quality.results import GateResult, Report, Scope
+from clwl_spark.checks.quality.results import GateResult, Scope, ValidationReport
 from clwl_spark.checks.quality.suites import OWN_VIEWS, Gates, load_gates
 from clwl_spark.checks.quality.views import TABLE_KEYS, SnapshotRows, in_memory, read_rows
 from clwl_spark.delta.lake import Lake
@@ -59,7 +59,7 @@ class ValidateOptions:
 
 def validate_snapshot(
     lake: Lake, snapshot_id: str | None = None, options: ValidateOptions = ValidateOptions()
-) -> Report:
+) -> ValidationReport:
     """Judge a snapshot; publish it if no gate of severity error fails, else quarantine it.
 
     Where a gate could not be evaluated and none failed, the snapshot keeps its status.
@@ -85,7 +85,7 @@ def validate_snapshot(
     return recorded(lake, _published(lake, head, report), head.snapshot_id)
 
 
-def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> Report:
+def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
     """Judge messages and outcomes; two passes over each, none where rows go to the driver.
 
     Args:
@@ -102,7 +102,7 @@ def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) 
     frames = outcome_tables(lake, account(lake))
     arrow = in_memory(frames, options.in_memory_rows)
     rows = SnapshotRows(arrow, frames)
-    judged = Judged(lake, arrow, frames, outcome_views(), OUTCOME_INDEXES)
+    judged = GateInput(lake, arrow, frames, outcome_views(), OUTCOME_INDEXES)
     with data_docs(options.data_docs) as keep:
         results = results_of(gates, _tables(lake, rows, gates), judged, keep)
     return recorded(lake, report_of(Scope.OUTCOMES, "outcomes", results, started))
@@ -116,7 +116,7 @@ def judge_rows(
 
 
 def results_of(
-    gates: Gates, tables: Mapping[str, TableRows], judged: Judged, keep: OnValidated
+    gates: Gates, tables: Mapping[str, TableRows], judged: GateInput, keep: OnValidated
 ) -> list[GateResult]:
     """What the expectations say of `tables`, then the rules of what is judged, which is closed."""
     try:
@@ -128,15 +128,19 @@ def results_of(
         judged.close()
 
 
-def report_of(scope: Scope, subject: str, results: Sequence[GateResult], started: float) -> Report:
+def report_of(
+    scope: Scope, subject: str, results: Sequence[GateResult], started: float
+) -> ValidationReport:
     """A report with a name of its own, of a judging that began at this monotonic second."""
     seconds = round(time.monotonic() - started, 3)
-    return Report(
+    return ValidationReport(
         uuid.uuid4().hex, scope, subject, datetime.now(UTC), tuple(results), seconds=seconds
     )
 
 
-def recorded(lake: Lake, report: Report, snapshot_id: str | None = None) -> Report:
+def recorded(
+    lake: Lake, report: ValidationReport, snapshot_id: str | None = None
+) -> ValidationReport:
     """The report, after it was appended to `gate_results` and `gate_failures`."""
     lake.create([GATE_RESULTS, GATE_FAILURES])
     lake.append(GATE_RESULTS.name, _results(lake, report, snapshot_id))
@@ -148,16 +152,16 @@ def recorded(lake: Lake, report: Report, snapshot_id: str | None = None) -> Repo
 def _tables(lake: Lake, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
     """The tables that expectations are about: a snapshot's in memory if it fits."""
 
-    def of(name: str) -> TableRows:
+    def table_rows(name: str) -> TableRows:
         if name in rows.arrow:
             return TableRows(rows.pandas(name), TABLE_KEYS.get(name, OWN_VIEWS.get(name, ())))
         frame = rows.spark[name] if name in rows.spark else lake.read_or_empty(name)
         return TableRows(frame, TABLE_KEYS.get(name, OWN_VIEWS.get(name, ())))
 
-    return {name: of(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
+    return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
 
 
-def _published(lake: Lake, head: SnapshotHead, report: Report) -> Report:
+def _published(lake: Lake, head: SnapshotHead, report: ValidationReport) -> ValidationReport:
     """Give the snapshot the status that the report says."""
     if report.broken and not report.failed:
         return replace(report, status=head.status)
@@ -178,7 +182,7 @@ def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
     lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
 
 
-def _results(lake: Lake, report: Report, snapshot_id: str | None) -> pa.Table:
+def _results(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
     """Grain: one row per gate."""
     rows = [
         (
@@ -204,7 +208,7 @@ def _results(lake: Lake, report: Report, snapshot_id: str | None) -> pa.Table:
     return lake.arrow_rows(GATE_RESULTS.name, rows)
 
 
-def _failures(lake: Lake, report: Report, snapshot_id: str | None) -> pa.Table:
+def _failures(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
     """Grain: one row per failing row."""
     rows = [
         (

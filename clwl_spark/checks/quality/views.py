@@ -17,7 +17,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.quality import ordered
-from clwl_spark.checks.quality.engines import View
+from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning import put_authority
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -113,21 +113,21 @@ def _ordered(lake: Lake) -> pa.Table:
     """Messages put in logical order; grain as `ordered.ordered_words`."""
     if ordered.has_none(lake):
         return ordered.SCHEMA.empty_table()
-    found = to_arrow(ordered.ordered_words(lake))
-    keys = [(x, "ascending") for x in found.column_names]
-    return found.cast(ordered.SCHEMA).sort_by(keys)
+    table = to_arrow(ordered.ordered_words(lake))
+    keys = [(x, "ascending") for x in table.column_names]
+    return table.cast(ordered.SCHEMA).sort_by(keys)
 
 
 def _put_authority(authorities: pa.Table) -> pa.Table:
     """Who may put to cluster queues; grain as `put_authority`."""
-    found = put_authority.put_authority(authorities.to_pylist())
-    return pa.Table.from_pylist([x._asdict() for x in found], put_authority.SCHEMA)
+    grants = put_authority.put_authority(authorities.to_pylist())
+    return pa.Table.from_pylist([x._asdict() for x in grants], put_authority.SCHEMA)
 
 
 def _put_authority_frame(lake: Lake, frames: Mapping[str, DataFrame]) -> DataFrame:
     """The same for Spark: authority records are few, whatever else is many."""
-    found = _put_authority(to_arrow(frames[AUTHORITIES.name])).to_pylist()
-    return frame_from_rows(lake.spark, [tuple(x.values()) for x in found], put_authority.DDL)
+    grants = _put_authority(to_arrow(frames[AUTHORITIES.name])).to_pylist()
+    return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
 
 
 def _before(lake: Lake, snapshot_id: str, frames: Mapping[str, DataFrame]) -> DataFrame:
@@ -149,12 +149,12 @@ def _in_memory(
     lake: Lake, snapshot_id: str, frames: Mapping[str, DataFrame], most: int
 ) -> dict[str, pa.Table]:
     """A snapshot's rows; nothing where a table has more than so many."""
-    found = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], most) for x in frames}
-    unread = {x: frames[x] for x in frames if found[x] is None}
+    tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], most) for x in frames}
+    unread = {x: frames[x] for x in frames if tables[x] is None}
     read = in_memory(unread, most)
     if unread and not read:
         return {}
-    return {**read, **{x: _in_order(few) for x, few in found.items() if few is not None}}
+    return {**read, **{x: _in_order(few) for x, few in tables.items() if few is not None}}
 
 
 def _in_order(table: pa.Table) -> pa.Table:
@@ -183,17 +183,17 @@ def pandas_of(table: pa.Table) -> pd.DataFrame:
     return frame
 
 
-def snapshot_views() -> list[View]:
+def snapshot_views() -> list[SqlView]:
     """The views of a snapshot, each one made from those before it."""
     views = []
     for table in SNAPSHOT_TABLES:
         if {c.OBSERVER, c.QMGR} <= set(table.names):
-            views.append(View(f"{table.name}_as_seen", _filled(table)))
-            views.append(View(table.name, _settled(table)))
+            views.append(SqlView(f"{table.name}_as_seen", _filled(table)))
+            views.append(SqlView(table.name, _settled(table)))
         else:
-            views.append(View(table.name, _filled(table)))
+            views.append(SqlView(table.name, _filled(table)))
     views += [
-        View(x, f"SELECT * FROM {RAW.format(x)}")  # noqa: S608  (our names)
+        SqlView(x, f"SELECT * FROM {RAW.format(x)}")  # noqa: S608  (our names)
         for x in (BEFORE, put_authority.TABLE, ordered.TABLE)
     ]
     return [*views, *_DERIVED]
@@ -237,15 +237,15 @@ _WIDTH: Final = 264
 _PLACES: Final = " UNION ALL ".join(f"SELECT {x} AS place" for x in range(10))
 
 _DERIVED: Final = (
-    View(
+    SqlView(
         "members",
         "SELECT DISTINCT cluster, qmgr FROM cluster_channels WHERE cluster <> ''",
     ),
-    View(
+    SqlView(
         "repositories",
         "SELECT DISTINCT cluster, qmgr FROM cluster_channels WHERE qmtype = 'REPOS'",
     ),
-    View(
+    SqlView(
         # Members of a cluster, by their own definitions, that a full repository does not show in
         # a view that is whole.
         "unseen_members",
@@ -259,7 +259,7 @@ _DERIVED: Final = (
         "ON k.observer = r.qmgr AND k.qmgr = m.qmgr AND k.cluster = m.cluster "
         "WHERE k.qmgr IS NULL",
     ),
-    View(
+    SqlView(
         # Queue managers whose own channels' definitions were read, in a snapshot where manual
         # CLUSSDRs were: only of these something that is absent is known to be absent.
         "defined",
@@ -268,7 +268,7 @@ _DERIVED: Final = (
         "UNION SELECT qmgr FROM cluster_channels_as_seen "
         f"WHERE observer = '*' AND COALESCE(source, '') NOT LIKE '%{SHOWS_IT}')",
     ),
-    View(
+    SqlView(
         # Instances of cluster queues with each channel that leads there, one row per channel.
         "instances",
         "SELECT q.queue, q.cluster, q.qmgr, q.qtype, q.put_enabled, q.clwlrank AS queue_rank, "
@@ -277,7 +277,7 @@ _DERIVED: Final = (
         "FROM queues q JOIN cluster_channels k ON k.qmgr = q.qmgr AND k.cluster = q.cluster "
         "WHERE q.cluster <> '' AND NOT (q.qtype = 'QREMOTE' AND q.rname = '')",
     ),
-    View(
+    SqlView(
         # The first ten addresses of each CONNAME; without a port it is 1414, and case does not
         # count. SQLite cannot split: commas become so many blanks that each has a place of its own.
         "addresses",

@@ -331,16 +331,16 @@ def recent_routes(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> Flags:
     """True for the local routes and the `mruc` most recently used remote ones (rule 15)."""
-    kept = choices.is_local[begin:end].copy()
-    remote = end - begin - kept.sum()
+    is_recent = choices.is_local[begin:end].copy()
+    remote = end - begin - is_recent.sum()
     for _ in range(min(mruc, remote)):
         newest, greatest = NOT_CHOSEN, -1
         for route in range(begin, end):
             own = standing[choices.channel[route]] & low
-            if not kept[route - begin] and own > greatest:
+            if not is_recent[route - begin] and own > greatest:
                 newest, greatest = route, own
-        kept[newest - begin] = True
-    return kept
+        is_recent[newest - begin] = True
+    return is_recent
 
 
 @internal
@@ -348,8 +348,8 @@ def _best_recent(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> int:
     """`_best` over the routes that rule 15 keeps; only their weights count."""
-    kept = recent_routes(begin, end, choices, mruc, standing, low)
-    routes = begin + np.nonzero(kept)[0]
+    is_recent = recent_routes(begin, end, choices, mruc, standing, low)
+    routes = begin + np.nonzero(is_recent)[0]
     weighted = (choices.weight[routes] != DEFAULT_WEIGHT).any()
     looked_at = -1 if weighted or choices.by_factor else low
     return int(routes[_best(0, routes.shape[0], choices.channel[routes], standing, looked_at)])

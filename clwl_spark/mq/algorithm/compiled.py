@@ -42,10 +42,10 @@ def inlined(loop: Loop) -> Loop:
 
 
 def _compiled(loop: Loop, **options: object) -> Loop:
-    return cast("Loop", _Deferred(loop, {"no_cfunc_wrapper": True, **options}))
+    return cast("Loop", _LazyDispatcher(loop, {"no_cfunc_wrapper": True, **options}))
 
 
-class _Deferred:
+class _LazyDispatcher:
     """Stands for numba's dispatcher of a loop, to Python and to numba, and makes it when asked."""
 
     def __init__(self, loop: Callable[..., Any], options: dict[str, Any]) -> None:

@@ -61,7 +61,7 @@ def follow(
     history: History,
     seen: Seen,
     limits: tuple[int, int],
-    held: Verdicts,
+    verdicts: Verdicts,
 ) -> None:
     """Foretell each message's choice; the history and the results are changed in place.
 
@@ -72,12 +72,12 @@ def follow(
         seen: what was seen, of messages whose plans have one choice.
         limits: microseconds after which a binding is forgotten, and how many choices of others
             may be supposed before a message, so that it fits.
-        held: the results.
+        verdicts: the results.
 
     Source: SEMANTICS 5, 6, C1, P15, P21.
     """
     ttl, most = limits
-    verdict, extra = held
+    verdict, extra = verdicts
     for message in range(puts.plan.shape[0]):
         _bring(puts.snapshot[message], history)
         key, plan, pattern = puts.key[message], puts.plan[message], seen.pattern[message]
@@ -88,7 +88,7 @@ def follow(
             continue
         route = NOT_CHOSEN
         if pattern != NOT_SEEN:
-            route, verdict[message], extra[message] = _held(
+            route, verdict[message], extra[message] = _judge(
                 plan, pattern, choices, history, seen, most
             )
             _take(route, choices, history)
@@ -101,7 +101,7 @@ def follow(
 
 @internal
 def _stretch(
-    begin: int, end: int, puts: Puts, seen: Seen, held: Verdicts
+    begin: int, end: int, puts: Puts, seen: Seen, verdicts: Verdicts
 ) -> tuple[Puts, Seen, Verdicts]:
     """Some of the messages, what was seen of them, and the places for their results."""
     some = Puts(
@@ -111,8 +111,8 @@ def _stretch(
         puts.put_time[begin:end],
         puts.first[begin:end],
     )
-    told = Seen(seen.pattern[begin:end], seen.fits, seen.fits_end)
-    return some, told, Verdicts(held.verdict[begin:end], held.extra[begin:end])
+    observed = Seen(seen.pattern[begin:end], seen.fits, seen.fits_end)
+    return some, observed, Verdicts(verdicts.verdict[begin:end], verdicts.extra[begin:end])
 
 
 @compiled
@@ -139,21 +139,21 @@ def wrong_of(
     """
     size, done, missed = puts.plan.shape[0], 0, 0
     wrong = np.zeros(altered.shape[0], np.int64)
-    held = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
+    verdicts = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
     before = _copied(history)
     for at in range(altered.shape[0]):
         begin, channel, weight, resets = altered[at]
-        some, told, results = _stretch(done, begin, puts, seen, held)
-        follow(some, choices, before, told, limits, results)
+        some, observed, results = _stretch(done, begin, puts, seen, verdicts)
+        follow(some, choices, before, observed, limits, results)
         missed += _differing(results.verdict)
         done = begin
         own = _copied(before)
         if resets:
             own.balance[:, 1] = 0
         changed = weighted(choices, channel, weight)
-        some, told, results = _stretch(begin, size, puts, seen, held)
+        some, observed, results = _stretch(begin, size, puts, seen, verdicts)
         results.verdict[:] = 0
-        follow(some, changed, own, told, limits, results)
+        follow(some, changed, own, observed, limits, results)
         wrong[at] = missed + _differing(results.verdict)
     return wrong
 
@@ -215,7 +215,7 @@ def _foretold(plan: int, choices: Choices, history: History) -> int:
 
 
 @borrowing
-def _held(
+def _judge(
     plan: int, pattern: int, choices: Choices, history: History, seen: Seen, most: int
 ) -> tuple[int, int, int]:
     """The route that a message which was seen took, whether it is foretold, and after how many."""
@@ -227,7 +227,7 @@ def _held(
         route, supposed = _after_others(plan, route, seen.fits[pattern], choices, history, most)
         if supposed:
             return route, AGREES, supposed
-    return _meant(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
+    return _recorded_route(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
 
 
 @internal
@@ -270,7 +270,7 @@ def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
 
 
 @borrowing
-def _meant(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
+def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     """The route that a record means: of its choice, else of any; NOT_CHOSEN = none."""
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
     best, least = NOT_CHOSEN, 0

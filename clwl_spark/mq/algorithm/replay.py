@@ -15,7 +15,7 @@ _GREATEST = np.iinfo(np.int64).max
 
 @compiled
 def replay(
-    made: tuple[Longs, Longs, Longs],
+    recorded: tuple[Longs, Longs, Longs],
     resets: Flags,
     choices: Choices,
     counter: Longs,
@@ -24,7 +24,7 @@ def replay(
     """Repeat choices in turn; the history is changed in place.
 
     Args:
-        made: (outcomes,) channel that was chosen, NONE_MADE, or LOCAL where only that is known;
+        recorded: (outcomes,) channel that was chosen, NONE_MADE, or LOCAL where only that is known;
             (outcomes,) place of the choice; (outcomes,) what the channel's factor grows by.
         resets: (outcomes,) True where every factor becomes 0 before.
         choices: what plans choose from; `mruc` is of each choice here.
@@ -33,7 +33,7 @@ def replay(
 
     Source: SEMANTICS 5, C1, P21.
     """
-    chosen, choice, step = made
+    chosen, choice, step = recorded
     for at in range(chosen.shape[0]):
         if resets[at]:
             balance[:, 1] = 0
@@ -82,8 +82,8 @@ def _best_recent(
     local: bool,  # noqa: FBT001
 ) -> int:
     """`_best` of the routes that rule 15 keeps."""
-    kept = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
-    return _best(routes, (True, kept), choices, balance, local)
+    is_recent = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
+    return _best(routes, (True, is_recent), choices, balance, local)
 
 
 @inlined
@@ -95,11 +95,11 @@ def _best(
     local: bool,  # noqa: FBT001
 ) -> int:
     """The route of the least factor and number; `cut` says whether only some count, and which."""
-    (begin, end), (is_cut, kept) = routes, cut
-    is_weighted = choices.by_factor or _has_weights(begin, end, choices, is_cut, kept)
+    (begin, end), (is_cut, is_recent) = routes, cut
+    is_weighted = choices.by_factor or _has_weights(begin, end, choices, is_cut, is_recent)
     best, least = -1, (_GREATEST, _GREATEST)
     for route in range(begin, end):
-        if (is_cut and not kept[route - begin]) or (local and not choices.is_local[route]):
+        if (is_cut and not is_recent[route - begin]) or (local and not choices.is_local[route]):
             continue
         number, factor = balance[choices.channel[route]]
         own = (factor if is_weighted else 0, number)
@@ -109,10 +109,10 @@ def _best(
 
 
 @inlined
-def _has_weights(begin: int, end: int, choices: Choices, is_cut: bool, kept: Flags) -> bool:  # noqa: FBT001
+def _has_weights(begin: int, end: int, choices: Choices, is_cut: bool, recent: Flags) -> bool:  # noqa: FBT001
     """Whether weights count among the routes that rule 15 keeps."""
-    found = False
+    is_weighted = False
     for route in range(begin, end):
-        if not is_cut or kept[route - begin]:
-            found |= choices.weight[route] != DEFAULT_WEIGHT
-    return found
+        if not is_cut or recent[route - begin]:
+            is_weighted |= choices.weight[route] != DEFAULT_WEIGHT
+    return is_weighted

@@ -13,7 +13,7 @@ MOST_STEPS: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class QueueDefinition:
     """A queue definition of the queue manager itself: its row of the lowest cluster name (P3).
 
     `shared` says that some row of it is in a cluster of the queue manager's (S3).
@@ -41,7 +41,7 @@ class Definition:
 
 
 @dataclass(frozen=True, slots=True)
-class Knowledge:
+class QmgrView:
     """What one queue manager knows in one snapshot, as far as resolution asks.
 
     Attributes:
@@ -53,7 +53,7 @@ class Knowledge:
     """
 
     qmgr: str
-    definitions: Mapping[str, Definition] = field(default_factory=dict)
+    definitions: Mapping[str, QueueDefinition] = field(default_factory=dict)
     seen_queues: Mapping[str, str] = field(default_factory=dict)
     seen_qmgrs: frozenset[str] = frozenset()
     defxmitq: str = ""
@@ -85,7 +85,7 @@ class Resolution:
 class _Walk:
     """One walk over the rows: where it is, where it has been, and what it has looked at."""
 
-    def __init__(self, knowledge: Knowledge, name: str, qmgr: str) -> None:
+    def __init__(self, knowledge: QmgrView, name: str, qmgr: str) -> None:
         self.know = knowledge
         self.name = name
         self.qmgr = qmgr
@@ -108,7 +108,7 @@ class _Walk:
         """End with a reason; the kind is what was being looked for."""
         return self.end(PlanKind.QMGR if self.qmgr else PlanKind.QUEUE, reason.value)
 
-    def look_at(self, definition: Definition) -> None:
+    def look_at(self, definition: QueueDefinition) -> None:
         """The first definition looked at gives DEFBIND (P9)."""
         if self.bind_default is None:
             self.bind_default = definition.defbind
@@ -146,7 +146,7 @@ class _Walk:
             return self.end(PlanKind.QUEUE)
         return self.fail(Reason.UNKNOWN_OBJECT_NAME)
 
-    def _alias(self, alias: Definition) -> Resolution | None:  # noqa: PLR0911 - one per way out
+    def _alias(self, alias: QueueDefinition) -> Resolution | None:  # noqa: PLR0911 - one per way out
         """Row 1: a QALIAS, then its target."""
         self.look_at(alias)
         if not alias.put_enabled:
@@ -166,20 +166,20 @@ class _Walk:
             return self.fail(Reason.ALIAS_BASE_Q_TYPE_ERROR)
         return self.fail(Reason.UNKNOWN_ALIAS_BASE_Q)
 
-    def _local(self, queue: Definition) -> Resolution:
+    def _local(self, queue: QueueDefinition) -> Resolution:
         """Row 2: a QLOCAL, shared or not."""
         self.look_at(queue)
         if queue.shared:
             return self.end(PlanKind.QUEUE)
         return self._this_queue(queue)
 
-    def _this_queue(self, queue: Definition) -> Resolution:
+    def _this_queue(self, queue: QueueDefinition) -> Resolution:
         self.look_at(queue)
         if not queue.put_enabled:
             return self.end(PlanKind.LOCAL, Reason.PUT_INHIBITED.value)
         return self.end(PlanKind.LOCAL)
 
-    def _remote(self, remote: Definition) -> Resolution | None:
+    def _remote(self, remote: QueueDefinition) -> Resolution | None:
         """Row 3: a QREMOTE; 2184 goes before put-disabled (P12)."""
         self.look_at(remote)
         if remote.is_qmgr_alias or self.passed_remote:
@@ -223,7 +223,7 @@ class _Walk:
         return self._this_queue(own)
 
 
-def resolve(knowledge: Knowledge, name: str, qmgr: str) -> Resolution:
+def resolve(knowledge: QmgrView, name: str, qmgr: str) -> Resolution:
     """Resolve `(O, R)`, an object name and an object queue manager name (blank = none).
 
     Source: SEMANTICS 2.

@@ -35,9 +35,9 @@ class Semantics:
         return self.null_open_id == NullOpenId.SHARED
 
     @property
-    def wanted(self) -> "Wanted":
+    def wanted(self) -> "SemanticsOptions":
         """These, and no others, asked for."""
-        return Wanted(self.algorithm, self.edition, self.null_open_id)
+        return SemanticsOptions(self.algorithm, self.edition, self.null_open_id)
 
     def to_json(self) -> dict[str, Any]:
         """As documents and headers of files have it; opens of one's own are not mentioned."""
@@ -46,7 +46,7 @@ class Semantics:
 
     def __str__(self) -> str:
         """As messages say it."""
-        return _said(self.to_json())
+        return _describe(self.to_json())
 
 
 NEWEST: Final = Semantics()
@@ -54,7 +54,7 @@ NEWEST: Final = Semantics()
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class SemanticsOptions:
     """Which semantics are asked for.
 
     Attributes:
@@ -77,12 +77,12 @@ class Wanted:
 
     def __str__(self) -> str:
         """As messages say it."""
-        return _said({name: x.value for name in self.__slots__ if (x := getattr(self, name))})
+        return _describe({name: x.value for name in self.__slots__ if (x := getattr(self, name))})
 
 
-def _said(values: Mapping[str, Any]) -> str:
+def _describe(values: Mapping[str, Any]) -> str:
     return ", ".join(f"{name} {value}" for name, value in values.items()) or "any"
 
 
-ANY: Final = Wanted()
+ANY: Final = SemanticsOptions()
 """Nothing is asked for: the lake's."""

@@ -75,7 +75,7 @@ def _of_kept(routes: Sequence[Route], kept: Sequence[int]) -> list[Fraction]:
     return [pace.get(at, Fraction(0)) / total for at in range(len(routes))]
 
 
-def _kept(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelKey]) -> list[int]:
+def _recent_routes(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelKey]) -> list[int]:
     """Rule 15: the local routes and the `mruc` most recently used remote ones, in route order."""
     remote = [at for at, route in enumerate(routes) if not route.is_local]
     remote.sort(key=lambda at: -numbers[routes[at].key])
@@ -93,7 +93,7 @@ def _kept_for_good(routes: Sequence[Route], mruc: int) -> list[int]:
     """
     numbers: Counter[ChannelKey] = Counter()
     factors: Counter[ChannelKey] = Counter()
-    kept = _kept(routes, mruc, numbers)
+    kept = _recent_routes(routes, mruc, numbers)
     before, unchanged = _channels(routes, kept), 0
     for number in range(1, _MOST_ROUNDS):
         if unchanged >= 2 * _round(routes, kept):
@@ -102,7 +102,7 @@ def _kept_for_good(routes: Sequence[Route], mruc: int) -> list[int]:
         chosen = routes[min(kept, key=lambda at: _standing(routes[at], numbers, factors, weighted))]
         numbers[chosen.key] = number
         factors[chosen.key] += chosen.step
-        kept = _kept(routes, mruc, numbers)
+        kept = _recent_routes(routes, mruc, numbers)
         now = _channels(routes, kept)
         before, unchanged = now, unchanged + 1 if now == before else 0
     return kept

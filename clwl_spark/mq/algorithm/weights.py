@@ -48,15 +48,15 @@ def nearest_weights(wanted: Sequence[int], channels: Sequence[int]) -> Weights:
         for weight in _weights()
     )
     best: tuple[Fraction, int, tuple[int, ...]] | None = None
-    held: list[tuple[Fraction, int, int] | None] = [None] * len(wanted)
+    latest: list[tuple[Fraction, int, int] | None] = [None] * len(wanted)
     for value, off, weight, host in got:
-        held[host] = (value, off, weight)
-        there = [x for x in held if x is not None]
-        if len(there) < len(held):
+        latest[host] = (value, off, weight)
+        assigned = [x for x in latest if x is not None]
+        if len(assigned) < len(latest):
             continue
-        range_ = value / min(x[0] for x in there)
-        found = (range_ - 1, sum(x[1] for x in there), tuple(x[2] for x in there))
-        best = found if best is None or found < best else best
+        range_ = value / min(x[0] for x in assigned)
+        candidate = (range_ - 1, sum(x[1] for x in assigned), tuple(x[2] for x in assigned))
+        best = candidate if best is None or candidate < best else best
     if best is None:
         raise ValueError("nobody is wanted")
     return Weights(best[2], best[0])

@@ -14,7 +14,16 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.read.documents import DECODER
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
-from clwl_spark.mq.read.records import Ending, Event, Failure, Hint, Opening, Other, Script, Shown
+from clwl_spark.mq.read.records import (
+    CommandFailure,
+    DisplayObject,
+    Event,
+    Hint,
+    OtherLine,
+    Script,
+    SessionEnd,
+    SessionStart,
+)
 
 TABLES_OF_VIEWS: Final = {"clusqmgr": "cluster_channels", "queue": "queues"}
 """Kind of a displayed object -> the table of which a queue manager's view can be whole."""
@@ -43,9 +52,9 @@ def with_questions(events: Iterable[Event]) -> Iterator[Event]:
     Returns:
         The same events; `asked` of a displayed object is the line of such a command.
     """
-    question = _Question(PART)
+    question = _LastDisplay(PART)
     for event in events:
-        if isinstance(event, Shown):
+        if isinstance(event, DisplayObject):
             whole = question.kind != PART and event.kind == question.kind
             yield replace(event, asked=question.line) if whole else event
         else:
@@ -53,7 +62,7 @@ def with_questions(events: Iterable[Event]) -> Iterator[Event]:
             question = _question_after(question, event)
 
 
-class _Question(NamedTuple):
+class _LastDisplay(NamedTuple):
     """What was asked for last."""
 
     kind: str
@@ -61,21 +70,21 @@ class _Question(NamedTuple):
     by_script: bool = False
 
 
-def _question_after(question: _Question, event: Event) -> _Question:
+def _question_after(question: _LastDisplay, event: Event) -> _LastDisplay:
     """What is asked for from an event on."""
     if isinstance(event, Script):
-        return _Question(asked(event.text) or PART, event.line, by_script=True)
-    if isinstance(event, Other | Hint):
-        found = asked_on(event.text)
-        return question if found is None else _Question(found, event.line)
+        return _LastDisplay(requested_kind(event.text) or PART, event.line, by_script=True)
+    if isinstance(event, OtherLine | Hint):
+        kind = requested_kind_on(event.text)
+        return question if kind is None else _LastDisplay(kind, event.line)
     # What a shell's line asks for comes behind the words that a session opens with.
-    ends = isinstance(event, Failure | Ending) or (
-        isinstance(event, Opening) and question.by_script
+    ends = isinstance(event, CommandFailure | SessionEnd) or (
+        isinstance(event, SessionStart) and question.by_script
     )
-    return _Question(PART) if ends else question
+    return _LastDisplay(PART) if ends else question
 
 
-def asked(command: str) -> str | None:
+def requested_kind(command: str) -> str | None:
     """The kind of objects that a DISPLAY command asks for without leaving any out.
 
     Args:
@@ -85,16 +94,16 @@ def asked(command: str) -> str | None:
         A kind as in `TABLES_OF_VIEWS`; `PART` where it asks for some, or for others; None where
         it is no DISPLAY command.
     """
-    found = _DISPLAY.match(command.strip())
-    return _kind(found) if found else None
+    match = _DISPLAY.match(command.strip())
+    return _kind(match) if match else None
 
 
-def asked_on(line: str) -> str | None:
-    """As `asked`, of a line that is more than a command: a prompt's, a shell's, a console's."""
+def requested_kind_on(line: str) -> str | None:
+    """As `requested_kind`, of a line with more than a command: a prompt's, shell's, console's."""
     if "{" in line and (request := _request_on(line)):
-        return asked(request)
-    found = _DISPLAY.search(line)
-    return _kind(found) if found else None
+        return requested_kind(request)
+    match = _DISPLAY.search(line)
+    return _kind(match) if match else None
 
 
 def _words(text: str) -> Iterator[re.Match[str]]:
@@ -125,8 +134,8 @@ def _limits(text: str) -> dict[str, str] | None:
     words = list(_words(text))
     if not _AROUND.match(text, words[-1].end() if words else 0):
         return None
-    told = {x[1].upper(): (x[2] or "").strip().strip("'").strip().upper() for x in words}
-    return {key: value for key, value in told.items() if value or key == "WHERE"}
+    attributes = {x[1].upper(): (x[2] or "").strip().strip("'").strip().upper() for x in words}
+    return {key: value for key, value in attributes.items() if value or key == "WHERE"}
 
 
 def request_of(item: Mapping[str, object]) -> str:

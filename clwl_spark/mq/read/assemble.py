@@ -91,25 +91,31 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
 
 def _namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
     """Name list -> its names."""
-    found = [x for state in states for x in state.objects.values() if x.kind == "namelist"]
-    return {x.name: cook_list(x.attributes.get("NAMES", "")) for x in sorted(found, key=_changed)}
+    namelists = [x for state in states for x in state.objects.values() if x.kind == "namelist"]
+    return {
+        x.name: cook_list(x.attributes.get("NAMES", "")) for x in sorted(namelists, key=_changed)
+    }
 
 
 def _repositories(
     states: Sequence[TextState], bare: Surroundings, rejects: list[Reject]
 ) -> frozenset[str] | None:
     """Clusters that the queue manager is a full repository of; None = no text tells it."""
-    found: set[str] = set()
-    told = False
+    clusters: set[str] = set()
+    is_stated = False
     for state in states:
         own = state.objects.get(("qmgr", state.qmgr))
         if own is None:
             continue
-        told = told or not own.shown or not own.attributes.keys().isdisjoint(_REPOSITORY_KEYS)
-        found.add(own.attributes.get("REPOS", ""))
+        is_stated = (
+            is_stated or not own.shown or not own.attributes.keys().isdisjoint(_REPOSITORY_KEYS)
+        )
+        clusters.add(own.attributes.get("REPOS", ""))
         place = (state.source, own.line)
-        found.update(_resolved(own.attributes.get("REPOSNL", ""), "REPOSNL", bare, place, rejects))
-    return frozenset(found - {""}) if told else None
+        clusters.update(
+            _resolved(own.attributes.get("REPOSNL", ""), "REPOSNL", bare, place, rejects)
+        )
+    return frozenset(clusters - {""}) if is_stated else None
 
 
 _REPOSITORY_KEYS: Final = frozenset({"REPOS", "REPOSNL"})
@@ -174,11 +180,11 @@ def _whole_views(state: TextState, unread: AbstractSet[str]) -> Iterator[Row]:
 
     Grain: one row per table. Source: CONTRACT, "What MQ's texts become", 11.
     """
-    asked = {x.kind: x.asked for x in reversed(state.views) if x.asked}
+    display_lines = {x.kind: x.asked for x in reversed(state.views) if x.asked}
     for kind, table in TABLES_OF_VIEWS.items():
-        if kind in asked and kind not in unread:
+        if kind in display_lines and kind not in unread:
             row: dict[str, object] = {"observer": state.qmgr, "table": table, "whole": True}
-            yield Row("views", row, state.source, asked[kind])
+            yield Row("views", row, state.source, display_lines[kind])
 
 
 def with_remote(rows: Sequence[Row]) -> Iterator[Row]:

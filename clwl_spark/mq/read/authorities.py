@@ -117,17 +117,17 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[Row]:
 
     Grain: one row per record that is there in the end.
     """
-    held: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
+    records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
     for state in states:
         for change in state.authorities:
             if change.gone:
-                held.pop(change.key, None)
+                records.pop(change.key, None)
                 continue
-            before = held.get(change.key)
-            kept = before[0] if before and not change.whole else frozenset[str]()
-            words = (kept | change.added) - change.removed
-            held[change.key] = (words, state.source, change.line)
-    for key, (words, source, line) in held.items():
+            before = records.get(change.key)
+            granted = before[0] if before and not change.whole else frozenset[str]()
+            words = (granted | change.added) - change.removed
+            records[change.key] = (words, state.source, change.line)
+    for key, (words, source, line) in records.items():
         row: dict[str, object] = {
             "qmgr": states[0].qmgr,
             **key._asdict(),

@@ -56,9 +56,9 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
     """
     rows = _rows_before(base, qmgr)
     state = TextState(qmgr, source)
-    for table, found in rows.items():
+    for table, table_rows in rows.items():
         grouped: dict[str, list[Values]] = {}
-        for row in found:
+        for row in table_rows:
             grouped.setdefault(str(row[_KINDS[table][1]]), []).append(row)
         for name, of_object in grouped.items():
             _define(state, table, name, of_object)

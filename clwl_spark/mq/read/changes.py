@@ -112,11 +112,11 @@ def settle(states: Sequence[TextState]) -> None:
 def _settle_defaults(state: TextState, before: Sequence[TextState]) -> None:
     """Take from default objects of earlier texts what new objects start with."""
     owner_of = {key: other for other in before for key in other.objects}
-    for key, made in state.objects.items():
-        owner = owner_of.get((made.kind, made.starts_as))
-        if made.starts_as and owner is not None:
-            template, _ = _template(owner, made.kind, made.subtype, made.starts_as)
-            state.objects[key] = replace(made, attributes={**template, **made.attributes})
+    for key, created in state.objects.items():
+        owner = owner_of.get((created.kind, created.starts_as))
+        if created.starts_as and owner is not None:
+            template, _ = _template(owner, created.kind, created.subtype, created.starts_as)
+            state.objects[key] = replace(created, attributes={**template, **created.attributes})
 
 
 def _settle_implied(state: TextState, before: Sequence[TextState], known: set[Key]) -> None:
@@ -141,13 +141,13 @@ def _settle(state: TextState, before: Sequence[TextState], script: Script, known
     like = command.attributes.get("LIKE", "")
     key = (command.kind, like or command.name)
     owners = [other for other in before if key in other.objects]
-    made = [state] if key in state.pending and key in state.objects else []
+    creators = [state] if key in state.pending and key in state.objects else []
     if command.verb == "DEFINE":
-        _settle_define(state, [*owners, *made], command, script)
+        _settle_define(state, [*owners, *creators], command, script)
         return
-    for owner in (*owners, *made):
+    for owner in (*owners, *creators):
         _carry_out(owner, command, script, dump=False)
-    if not (owners or made or command.verb == "DELETE"):
+    if not (owners or creators or command.verb == "DELETE"):
         raise _nowhere_defined(f"{command.verb} of {command.name}", command.kind)
 
 
@@ -210,8 +210,8 @@ def _command(state: TextState, script: Script) -> Command:
 
 def _carry_out(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
     """Apply one parsed command."""
-    told = command.attributes
-    if told.get("CHLTYPE") == "CLNTCONN" or told.get("CHLTABLE") == "CLNTTBL":
+    attributes = command.attributes
+    if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
         return
     if command.kind == "qmgr":
         _change_qmgr(state, command, script)
@@ -340,10 +340,10 @@ def _template(state: TextState, kind: str, subtype: str, like: str) -> tuple[Att
         Them, and the object of MQ's that has the others, where the text does not tell all of it.
     """
     name = like or DEFAULT_OBJECTS.get((kind, subtype), "")
-    found = state.objects.get((kind, name))
-    if found is None:
+    model = state.objects.get((kind, name))
+    if model is None:
         if like and not like.startswith("SYSTEM."):
             raise _NotDefinedError(like)
         return {}, name
-    told = {key: value for key, value in found.attributes.items() if not key.startswith("ALT")}
-    return told, name if found.implied else found.starts_as
+    inherited = {key: value for key, value in model.attributes.items() if not key.startswith("ALT")}
+    return inherited, name if model.implied else model.starts_as

@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
 from clwl_spark.mq.read.pairs import KEY, Pairs, clean, is_unclosed, pairs_of
-from clwl_spark.mq.read.records import Attributes, Shown
+from clwl_spark.mq.read.records import Attributes, DisplayObject
 from clwl_spark.mq.read.words import ENDS, OTHER_VERBS, VERBS
 
 AMQ_KINDS: Final = {
@@ -72,7 +72,7 @@ Line = tuple[int, str]
 Found = tuple[int, str, str]
 
 
-def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[Shown], int]:
+def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[DisplayObject], int]:
     """Read the objects behind one message.
 
     Args:
@@ -94,20 +94,20 @@ def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[Shown]
         return [], end
     tail = _TAIL.search(lines[index])
     head = lines[index][tail.end() :] if tail else ""
-    found = list(objects(_attributes([head, *lines[index + 1 : end]], index + 1), kind))
+    displayed = list(objects(_attributes([head, *lines[index + 1 : end]], index + 1), kind))
     is_unlike = end < len(lines) and _is_unlike(lines[end])
-    if not found and not is_unlike:
+    if not displayed and not is_unlike:
         begin = _behind_other_text(lines, end, kind)
         if begin is None:
-            return [Shown(index + 1, kind, {}, unread=lines[index].strip())], end
+            return [DisplayObject(index + 1, kind, {}, unread=lines[index].strip())], end
         return _objects_at(lines, begin, kind)
     if is_unlike:
-        found.append(Shown(end + 1, kind, {}, unread=lines[end].strip()))
+        displayed.append(DisplayObject(end + 1, kind, {}, unread=lines[end].strip()))
         end = _end_of_unlike(lines, end)
-    return found, end
+    return displayed, end
 
 
-def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterator[Shown]:
+def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterator[DisplayObject]:
     """Group attributes into objects; the first keyword coming again starts the next one.
 
     Args:
@@ -120,7 +120,7 @@ def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterato
     current: Attributes = {}
     for line, key, value in attributes:
         if key == first and current:
-            yield Shown(start, kind or FIRST_KEYS.get(first, ""), current, system)
+            yield DisplayObject(start, kind or FIRST_KEYS.get(first, ""), current, system)
             current = {}
         if not current:
             if not value:
@@ -128,7 +128,7 @@ def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterato
             first, start = key, line
         current.setdefault(key, value)
     if current:
-        yield Shown(start, kind or FIRST_KEYS.get(first, ""), current, system)
+        yield DisplayObject(start, kind or FIRST_KEYS.get(first, ""), current, system)
 
 
 def _end_of_block(lines: Sequence[str], index: int) -> int:
@@ -140,7 +140,7 @@ def _end_of_block(lines: Sequence[str], index: int) -> int:
     return index
 
 
-def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[Shown], int]:
+def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[DisplayObject], int]:
     """The objects that begin on a line, as `read_block` gives them."""
     end = _end_of_block(lines, begin)
     return list(objects(_attributes(lines[begin:end], begin + 1), kind)), end
@@ -198,7 +198,7 @@ def _begins_attribute(line: str) -> bool:
 
 def _attributes(body: Sequence[str], first: int) -> Iterator[Found]:
     """Give (line, keyword, value) of every attribute; bare words have the value ''."""
-    whole = list(_whole(body))
+    whole = list(_joined_lines(body))
     margin = min((_indent(line) for _, line in whole if line.strip()), default=0)
     column = margin + SECOND_COLUMN
     columnar = any(_is_pair_of_cells(line, column) for _, line in whole)
@@ -207,7 +207,7 @@ def _attributes(body: Sequence[str], first: int) -> Iterator[Found]:
         yield from ((first + index, key, value) for key, value in pairs(line, column))
 
 
-def _whole(body: Sequence[str]) -> Iterator[Line]:
+def _joined_lines(body: Sequence[str]) -> Iterator[Line]:
     """Index and text of each line, with the lines that its last value goes on over."""
     index = 0
     while index < len(body):
@@ -241,7 +241,7 @@ def _is_pair_of_cells(line: str, column: int) -> bool:
 
 def _columns(line: str, column: int) -> Pairs:
     """Split a line at the second column; in such output one column holds one attribute."""
-    found: Pairs = []
+    pairs: Pairs = []
     halves = (line[:column], line[column:]) if _starts_at(line, column) else (line,)
     for half in halves:
         text = half.strip()
@@ -249,7 +249,7 @@ def _columns(line: str, column: int) -> Pairs:
         free = key is not None and key[0] in _FREE_TEXT
         if key and free and text.endswith(")") and len(half) <= column + SECOND_COLUMN:
             # A description may hold parentheses that do not match, so the last one counts.
-            found.append((key[0], clean(text[text.index("(") + 1 : -1])))
+            pairs.append((key[0], clean(text[text.index("(") + 1 : -1])))
         else:
-            found += pairs_of(half)
-    return found
+            pairs += pairs_of(half)
+    return pairs

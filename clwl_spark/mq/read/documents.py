@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.read.records import SHOWN_TEXT, Broken
+from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
 from clwl_spark.mq.read.resources import RESOURCES
 
 DECODER: Final = json.JSONDecoder()
@@ -37,7 +37,7 @@ class LineNumbers:
 
 
 def pieces_of(text: str) -> list[Piece]:
-    """The items of all documents of a text, in order; a broken one is a `Broken`.
+    """The items of all documents of a text, in order; a broken one is a `BrokenPiece`.
 
     Behind a broken one, documents begin at lines that begin with a parenthesis; each is decoded
     by itself, so that the time does not grow with what follows.
@@ -48,10 +48,10 @@ def pieces_of(text: str) -> list[Piece]:
     starts = [broken, *(match.start() for match in _START.finditer(text, broken + 1)), len(text)]
     for start, stop in pairwise(starts):
         part = text[start:stop]
-        found, at = _documents(part)
+        part_pieces, at = _documents(part)
         if at < len(part):
-            found += _salvaged(part, at)
-        pieces += [piece._replace(offset=piece.offset + start) for piece in found]
+            part_pieces += _salvaged(part, at)
+        pieces += [piece._replace(offset=piece.offset + start) for piece in part_pieces]
     return pieces
 
 
@@ -80,14 +80,14 @@ def document_items(text: str, at: int, end: int, document: object) -> Iterator[P
     if isinstance(document, list):
         yield from _items(text, text.index("[", at) + 1, "")
         return
-    found = _LISTS.search(text, at, end)
-    if found and isinstance(document, dict) and isinstance(document.get(found[1]), list):
-        yield from _items(text, found.end(), found[1])
+    match = _LISTS.search(text, at, end)
+    if match and isinstance(document, dict) and isinstance(document.get(match[1]), list):
+        yield from _items(text, match.end(), match[1])
     else:
         yield Piece(at, "", document)
 
 
-def _items(text: str, at: int, of: str) -> Iterator[Piece]:
+def _items(text: str, at: int, list_name: str) -> Iterator[Piece]:
     """The items of a list, as far as they are whole; an array's may be answers themselves."""
     at = _skip(text, at)
     while at < len(text) and text[at] != "]":
@@ -95,8 +95,8 @@ def _items(text: str, at: int, of: str) -> Iterator[Piece]:
             item, end = DECODER.raw_decode(text, at)
         except (json.JSONDecodeError, RecursionError):
             return
-        if of or not isinstance(item, dict):
-            yield Piece(at, of, item)
+        if list_name or not isinstance(item, dict):
+            yield Piece(at, list_name, item)
         else:
             yield from document_items(text, at, end, item)
         at = _skip(text, end)
@@ -104,14 +104,14 @@ def _items(text: str, at: int, of: str) -> Iterator[Piece]:
 
 def _salvaged(text: str, at: int) -> list[Piece]:
     """The whole items of a document that breaks off, and the break."""
-    found = _LISTS.search(text, at)
-    of = found[1] if found else ""
+    match = _LISTS.search(text, at)
+    list_name = match[1] if match else ""
     pieces: list[Piece] = []
-    if found:
-        pieces = list(_items(text, found.end(), of))
+    if match:
+        pieces = list(_items(text, match.end(), list_name))
     elif text[at] == "[":
         pieces = list(_items(text, at + 1, ""))
     place = pieces[-1].offset if pieces else at
     near = text[place:].split("\n", 1)[0][:SHOWN_TEXT]
-    broken = Broken(0, near, "JSON that breaks off here or behind")
-    return [*pieces, Piece(place, of, broken)]
+    broken = BrokenPiece(0, near, "JSON that breaks off here or behind")
+    return [*pieces, Piece(place, list_name, broken)]

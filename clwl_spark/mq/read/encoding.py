@@ -55,7 +55,7 @@ def decode(data: bytes, encoding: str | None = None) -> str:
     Raises:
         IngestError: there is no such encoding.
     """
-    text = _named(data, encoding) if encoding else _guessed(data)
+    text = _decode_as(data, encoding) if encoding else _guessed(data)
     return text.replace("\r\n", "\n").replace("\r", "\n").removeprefix("\ufeff")
 
 
@@ -124,14 +124,14 @@ def _guessed(data: bytes) -> str:
     """Decode by what the bytes look like."""
     encoding = "utf-8" if data.startswith(codecs.BOM_UTF8) else marked(data) or unmarked(data)
     if encoding:
-        return _named(data, encoding)
+        return _decode_as(data, encoding)
     try:
         return data.decode()
     except UnicodeDecodeError:
         return data.decode("latin-1")
 
 
-def _named(data: bytes, encoding: str) -> str:
+def _decode_as(data: bytes, encoding: str) -> str:
     """Decode by an encoding's name; EBCDIC has its own line ends, or none."""
     name = encoding.lower().replace("_", "-")
     page = re.sub(r"^(?:ibm|cp)-?(?=\d)", "cp", name)

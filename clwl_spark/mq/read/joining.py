@@ -15,7 +15,7 @@ _NEW_STARTS: Final = frozenset({"DEF", "ALT", "DEL", "def", "alt", "del", "Def",
 _SIGNS: Final = frozenset({"+", "-"})
 
 
-class Joined(NamedTuple):
+class JoinedCommand(NamedTuple):
     """A command on one line, the attributes in its comment lines, and where the next one starts.
 
     `cut` is true where its last line says that it goes on, but it does not.
@@ -27,7 +27,7 @@ class Joined(NamedTuple):
     cut: bool = False
 
 
-def join(lines: Sequence[str], index: int, first: str) -> Joined:
+def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
     """Join the command that starts at `lines[index]`.
 
     A `+` at the end goes on with the first non-blank of the next line, a `-` with its column 1;
@@ -51,17 +51,17 @@ def join(lines: Sequence[str], index: int, first: str) -> Joined:
         sign = body[-1:]
         if sign not in _SIGNS:
             parts.append(body)
-            return Joined("".join(parts), notes, index + 1)
+            return JoinedCommand("".join(parts), notes, index + 1)
         parts.append(body[:-1])
-        index = _next(lines, index + 1, notes)
+        index = _next_line(lines, index + 1, notes)
         body = lines[index].strip() if index < len(lines) else ""
         if not body or (body[:3] in _NEW_STARTS and _NEW.match(body)):
-            return Joined("".join(parts), notes, index, cut=True)
+            return JoinedCommand("".join(parts), notes, index, cut=True)
         if sign == "-":
             body = lines[index].rstrip()
 
 
-def _next(lines: Sequence[str], index: int, notes: Attributes) -> int:
+def _next_line(lines: Sequence[str], index: int, notes: Attributes) -> int:
     """The command's next line; comments on the way leave their notes."""
     for place in range(index, len(lines)):
         body = lines[place].lstrip()

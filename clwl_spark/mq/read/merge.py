@@ -54,8 +54,8 @@ def merge(rows: Iterable[Row]) -> tuple[list[Row], list[Reject]]:
     Source: CONTRACT, "What MQ's texts become", 8 and 9.
     """
     rejects: list[Reject] = []
-    kept = [_settled(of_key, rejects) for of_key in _by_key(rows)]
-    return kept, rejects
+    merged = [_settled(of_key, rejects) for of_key in _by_key(rows)]
+    return merged, rejects
 
 
 def _by_key(rows: Iterable[Row]) -> Iterable[list[Row]]:
@@ -100,17 +100,17 @@ def _settled(rows: list[Row], rejects: list[Reject]) -> Row:
 
 
 def _folded(rows: list[Row], rejects: list[Reject]) -> Row:
-    kept, *others = rows
+    merged, *others = rows
     for row in others:
-        kept = _joined(kept, row, rejects)
-    return kept
+        merged = _joined(merged, row, rejects)
+    return merged
 
 
 def _joined(old: Row, row: Row, rejects: list[Reject]) -> Row:
     """What is known by two rows of a key."""
     column = _contradiction(old, row)
     if not column:
-        return _counted(_filled(old, row), row)
+        return _with_later_counts(_filled(old, row), row)
     if old.stamp and row.stamp and old.stamp != row.stamp:
         newer, older = (row, old) if row.stamp > old.stamp else (old, row)
         return newer if newer.known() is None else _updated(newer, older)
@@ -126,12 +126,12 @@ def _contradiction(old: Row, new: Row) -> str:
         right = new.values[column]
         if column in COUNTS or left == right or not (old.knows(column) and new.knows(column)):
             continue
-        if _plain(old.values, column) != _plain(new.values, column):
+        if _value_or_default(old.values, column) != _value_or_default(new.values, column):
             return column
     return ""
 
 
-def _plain(values: Mapping[str, object], column: str) -> object:
+def _value_or_default(values: Mapping[str, object], column: str) -> object:
     """A column's value with MQ's default in place of null and blank."""
     value = values[column]
     if value is not None and value != "":
@@ -156,16 +156,16 @@ def _filled(row: Row, other: Row) -> Row:
     return replace(row, values=values, stamp=stamp, partial=partial, shown=shown)
 
 
-def _counted(row: Row, later: Row) -> Row:
+def _with_later_counts(row: Row, later: Row) -> Row:
     """The row with the later counts: what waits for a channel changes from moment to moment."""
-    told = {x: y for x, y in later.values.items() if x in COUNTS and y is not None}
-    return replace(row, values={**row.values, **told}) if told else row
+    counts = {x: y for x, y in later.values.items() if x in COUNTS and y is not None}
+    return replace(row, values={**row.values, **counts}) if counts else row
 
 
 def _updated(newer: Row, older: Row) -> Row:
     """The older row with what the newer one tells."""
-    told = {column: value for column, value in newer.values.items() if newer.knows(column)}
-    return replace(_filled(newer, older), values={**older.values, **told})
+    known = {column: value for column, value in newer.values.items() if newer.knows(column)}
+    return replace(_filled(newer, older), values={**older.values, **known})
 
 
 def _tier(row: Row) -> int:

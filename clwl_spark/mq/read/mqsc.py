@@ -62,18 +62,18 @@ class _ToCommand(Transformer[Token, Command]):
 
     def start(self, tokens: list[Token]) -> Command:
         """Turn the tokens of one command into a record."""
-        found: list[tuple[str, str]] = []
+        pairs: list[tuple[str, str]] = []
         word = value = ""
         for token in tokens[1:]:
             if token.type == "ATTRIBUTES":
-                found += _ATTRIBUTE.findall(token)
+                pairs += _ATTRIBUTE.findall(token)
             elif token.type == "FLAG":
-                found.append((token, ""))
+                pairs.append((token, ""))
             else:
                 word, _, value = token.partition("(")
         kind, subtype = OBJECTS[word.strip().upper()]
         verb, name = VERBS[tokens[0].upper()], cook(value[:-1])
-        raw = {key.upper(): text for key, text in found}
+        raw = {key.upper(): text for key, text in pairs}
         used = raw.keys() & _USED
         attributes = {SYNONYMS.get(key, key): _cooked(key, raw[key]) for key in used}
         return Command(
@@ -159,11 +159,11 @@ def attributes_behind(text: str) -> Attributes:
     """
     head = _HEAD.match(text)
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
-    found = list(_ATTRIBUTE.finditer(rest.strip()))
-    if "".join(x[0] for x in found) != rest.strip():
+    matches = list(_ATTRIBUTE.finditer(rest.strip()))
+    if "".join(x[0] for x in matches) != rest.strip():
         reason = f"not a valid MQSC command near '{without_passwords(rest.strip())[-30:]}'"
         raise PieceRefusedError(reason)
-    return {x[1].upper(): (x[2] or "()")[1:-1] for x in found}
+    return {x[1].upper(): (x[2] or "()")[1:-1] for x in matches}
 
 
 def defined_name(text: str) -> tuple[str, str] | None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.mqsc import is_mqs_command
-from clwl_spark.mq.read.records import Event, Script, Shown
+from clwl_spark.mq.read.records import DisplayObject, Event, Script
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ def with_names(sections: Sequence[Section], source: str, observer: str | None) -
 
 
 def _has_content(section: Section) -> bool:
-    return any(isinstance(event, Script | Shown) for event in section.events)
+    return any(isinstance(event, Script | DisplayObject) for event in section.events)
 
 
 def _refuse_nameless(sections: Iterable[Section], source: str) -> None:
@@ -73,7 +73,7 @@ def _refuse_nameless(sections: Iterable[Section], source: str) -> None:
 def _says_something(section: Section) -> bool:
     """True where rows may come of a section, so that it matters whose text it is."""
     return any(
-        (isinstance(event, Shown) and event.kind not in ("", "qmstatus", "pubsub"))
+        (isinstance(event, DisplayObject) and event.kind not in ("", "qmstatus", "pubsub"))
         or (isinstance(event, Script) and is_mqs_command(event.text, changing=True))
         for event in section.events
     )
@@ -84,7 +84,7 @@ def _own_receiver(events: Iterable[Event]) -> str:
     names = {
         event.attributes.get("CLUSQMGR", "")
         for event in events
-        if isinstance(event, Shown)
+        if isinstance(event, DisplayObject)
         and event.kind == "clusqmgr"
         and event.attributes.get("DEFTYPE") == "CLUSRCVR"
     }
@@ -101,7 +101,7 @@ def _hinted(sections: Iterable[Section]) -> str:
     hints: set[str] = set()
     systems: set[str] = set()
     for event in events:
-        if not isinstance(event, Shown):
+        if not isinstance(event, DisplayObject):
             continue
         systems.add(event.system)
         if event.kind == "qmstatus" or event.attributes.get("TYPE") == "LOCAL":

@@ -7,7 +7,7 @@ from typing import Final
 
 from clwl_spark.mq.read.authorities import is_authority_command
 from clwl_spark.mq.read.mqsc import command_words
-from clwl_spark.mq.read.records import Event, Passed, Script, Shown
+from clwl_spark.mq.read.records import DisplayObject, Event, Script, SkippedPiece
 from clwl_spark.mq.read.values import MESSAGE_CHANNEL_TYPES
 from clwl_spark.mq.read.words import ENDS, OBJECTS, VERBS
 
@@ -81,14 +81,14 @@ def action_of(text: str) -> str:
 
 def _kind(event: Event) -> str | None:
     """What an event is; '' = nothing by itself, None = it may give a row."""
-    if isinstance(event, Passed):
+    if isinstance(event, SkippedPiece):
         return event.what
-    if isinstance(event, Shown):
-        return _shown(event)
+    if isinstance(event, DisplayObject):
+        return _displayed_kind(event)
     return _command(event) if isinstance(event, Script) else ""
 
 
-def _shown(shown: Shown) -> str | None:
+def _displayed_kind(shown: DisplayObject) -> str | None:
     """What a displayed object is; None = it may give a row."""
     chltype = shown.attributes.get("CHLTYPE", "")
     qtype = shown.attributes.get("TYPE", "")
@@ -120,6 +120,6 @@ def _command(script: Script) -> str | None:
 
 def _other_channel(script: Script) -> str | None:
     """A channel of a kind that gives no row; None = of another one."""
-    found = _CHLTYPE.match(script.text)
-    chltype = found[1].upper() if found else ""
+    match = _CHLTYPE.match(script.text)
+    chltype = match[1].upper() if match else ""
     return f"{chltype} channel" if chltype and chltype not in _CHANNELS["channel"] else None

@@ -25,20 +25,20 @@ def pairs_of(text: str) -> Pairs:
     single = _SINGLE.fullmatch(text)
     if single:
         return [(single[1], clean(single[2]))]
-    found: Pairs = []
+    pairs: Pairs = []
     position = 0
     while key := _WORD.search(text, position):
         start = key.end()
         while text[start : start + 1] in (" ", "\t"):
             start += 1
         if text[start : start + 1] != "(":
-            found.append((key[0], ""))
+            pairs.append((key[0], ""))
             position = key.end()
             continue
         end = _closing(text, start)
-        found.append((key[0], clean(text[start + 1 : end])))
+        pairs.append((key[0], clean(text[start + 1 : end])))
         position = end + 1
-    return found
+    return pairs
 
 
 def is_open(text: str) -> bool:

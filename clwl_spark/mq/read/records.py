@@ -56,7 +56,7 @@ class PassedOver:
 
 
 @dataclass(frozen=True, slots=True)
-class Opening:
+class SessionStart:
     """From this line on, the text is a queue manager's: a dump, a session or a here-document."""
 
     line: int
@@ -75,14 +75,14 @@ class Hint:
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class SessionEnd:
     """A runmqsc session ends at this line."""
 
     line: int
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class CommandFailure:
     """MQ's message that the command before it was not carried out."""
 
     line: int
@@ -105,7 +105,7 @@ class Script:
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class DisplayObject:
     """One object of a DISPLAY command's output.
 
     `system` is a z/OS message's command prefix; `asked` is the line of the command, where the text
@@ -123,7 +123,7 @@ class Shown:
 
 
 @dataclass(frozen=True, slots=True)
-class Other:
+class OtherLine:
     """A line that is neither a command nor output of one."""
 
     line: int
@@ -131,7 +131,7 @@ class Other:
 
 
 @dataclass(frozen=True, slots=True)
-class Broken:
+class BrokenPiece:
     """A piece that is known to be MQ's and cannot be read."""
 
     line: int
@@ -140,7 +140,7 @@ class Broken:
 
 
 @dataclass(frozen=True, slots=True)
-class Embedded:
+class EmbeddedOutput:
     """Output of runmqsc within an answer of the REST interface; it is read like other output."""
 
     line: int
@@ -148,14 +148,25 @@ class Embedded:
 
 
 @dataclass(frozen=True, slots=True)
-class Passed:
+class SkippedPiece:
     """Something of MQ's that gives no row, and what it is."""
 
     line: int
     what: str
 
 
-Event = Opening | Hint | Ending | Failure | Script | Shown | Other | Broken | Embedded | Passed
+Event = (
+    SessionStart
+    | Hint
+    | SessionEnd
+    | CommandFailure
+    | Script
+    | DisplayObject
+    | OtherLine
+    | BrokenPiece
+    | EmbeddedOutput
+    | SkippedPiece
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,7 +245,7 @@ class TextState:
     qmgr: str
     source: str
     objects: dict[Key, Definition] = field(default_factory=dict)
-    views: list[Shown] = field(default_factory=list)
+    views: list[DisplayObject] = field(default_factory=list)
     suspensions: dict[Key, tuple[bool, int]] = field(default_factory=dict)
     rejects: list[Reject] = field(default_factory=list)
     open: list[Script] = field(default_factory=list)

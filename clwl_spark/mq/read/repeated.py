@@ -32,7 +32,7 @@ def _repeated(states: Sequence[TextState]) -> Iterator[tuple[Key, list[TextState
         for key, definition in state.objects.items():
             if definition.line and not definition.implied and BESIDE not in definition.attributes:
                 texts.setdefault(key, []).append(state)
-    return ((key, of) for key, of in texts.items() if of[1:])
+    return ((key, sources) for key, sources in texts.items() if sources[1:])
 
 
 def _stamp(definition: Definition) -> str:
@@ -57,15 +57,17 @@ def change_repositories(states: Sequence[TextState], lists: Lists) -> None:
             if own.is_change:
                 _refuse_list(state, own, listed)
         elif not (old.line or "" < _stamp(own) < _stamp(old)):
-            texts[0].objects[key] = replace(old, attributes=old.attributes | _said(own))
+            texts[0].objects[key] = replace(
+                old, attributes=old.attributes | _cluster_attributes(own)
+            )
 
 
 def _refuse_list(state: TextState, own: Definition, listed: str) -> None:
     """Take out of a text's ALTER QMGR what it says of being a repository."""
     reason = str(no_namelist(listed, "REPOSNL", state.qmgr))
     state.rejects.append(Reject(state.source, own.line, f"REPOSNL({listed})", reason))
-    kept = {x: value for x, value in own.attributes.items() if x not in _KEYWORDS["qmgr"]}
-    state.objects[own.kind, own.name] = replace(own, attributes=kept)
+    remaining = {x: value for x, value in own.attributes.items() if x not in _KEYWORDS["qmgr"]}
+    state.objects[own.kind, own.name] = replace(own, attributes=remaining)
 
 
 def change_earlier(states: Sequence[TextState]) -> None:
@@ -108,7 +110,7 @@ def agree(states: Sequence[TextState], lists: Lists) -> None:
         lists: its name lists.
     """
     for key, texts in _repeated(states):
-        telling = [x for x in texts if _said(x.objects[key])]
+        telling = [x for x in texts if _cluster_attributes(x.objects[key])]
         if not telling:
             continue
         right = telling[0]
@@ -122,7 +124,7 @@ def agree(states: Sequence[TextState], lists: Lists) -> None:
 def _follow(state: TextState, right: TextState, key: Key, lists: Lists) -> None:
     """Let a text's object be where it is in the text that counts, or refuse it."""
     own, other = state.objects[key], right.objects[key]
-    mine, others = _what(own, other, lists), _what(other, own, lists)
+    mine, others = _description(own, other, lists), _description(other, own, lists)
     if mine == others:
         return
     is_older = "" < _stamp(own) < _stamp(other)
@@ -133,23 +135,23 @@ def _follow(state: TextState, right: TextState, key: Key, lists: Lists) -> None:
         )
         state.rejects.append(Reject(state.source, own.line, own.name, reason))
     if own.kind == "qmgr" or (is_older and own.subtype in ("", other.subtype or own.subtype)):
-        state.objects[key] = replace(own, attributes=own.attributes | _said(other))
+        state.objects[key] = replace(own, attributes=own.attributes | _cluster_attributes(other))
     else:
         del state.objects[key]
 
 
-def _said(definition: Definition) -> Attributes:
+def _cluster_attributes(definition: Definition) -> Attributes:
     """What a text tells of an object's clusters; where one attribute is set, the other is blank."""
     keywords = _KEYWORDS.get(definition.kind, ())
-    said = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
-    in_part = (definition.shown or definition.is_change) and not any(said.values())
-    return said if in_part else dict.fromkeys(keywords, "") | said
+    stated = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
+    in_part = (definition.shown or definition.is_change) and not any(stated.values())
+    return stated if in_part else dict.fromkeys(keywords, "") | stated
 
 
-def _what(definition: Definition, other: Definition, lists: Lists) -> str:
+def _description(definition: Definition, other: Definition, lists: Lists) -> str:
     """An object's type and clusters in words; what its text leaves open is as in the other."""
-    said = _said(other) | _said(definition)
-    cluster, listed = (said.get(x, "") for x in _KEYWORDS[definition.kind])
+    stated = _cluster_attributes(other) | _cluster_attributes(definition)
+    cluster, listed = (stated.get(x, "") for x in _KEYWORDS[definition.kind])
     names = ", ".join(sorted({cluster, *lists.get(listed, [listed])} - {""})) or "no cluster"
     if definition.kind == "qmgr":
         return f"a full repository of {names}"

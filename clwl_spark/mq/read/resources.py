@@ -6,7 +6,7 @@ Its attributes are nested and have names of their own; they are turned into thos
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from clwl_spark.mq.read.records import Attributes, Shown
+from clwl_spark.mq.read.records import Attributes, DisplayObject
 from clwl_spark.mq.read.values import MESSAGE_CHANNEL_TYPES
 
 _TYPES: Final = {
@@ -98,7 +98,7 @@ RESOURCES: Final = {
 """Name of a resource's list -> kind of its objects, and path of an attribute -> MQSC keyword."""
 
 
-def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iterator[Shown]:
+def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iterator[DisplayObject]:
     """Give one resource as displayed objects: its definition, and a channel's status.
 
     Args:
@@ -117,19 +117,19 @@ def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iter
         elif keyword:
             attributes[keyword] = _word(keyword, value)
     if kind != "channel" or attributes.get("CHLTYPE") in _CHANNELS:
-        yield Shown(line, kind, attributes)
+        yield DisplayObject(line, kind, attributes)
         yield from _status(item, attributes, line)
 
 
-def _status(item: Mapping[str, object], channel: Attributes, line: int) -> Iterator[Shown]:
+def _status(item: Mapping[str, object], channel: Attributes, line: int) -> Iterator[DisplayObject]:
     """The instances of a channel that run."""
     instances = item.get("currentStatus")
     for instance in instances if isinstance(instances, list) else []:
-        found = dict(_leaves(instance)) if isinstance(instance, dict) else {}
-        state = found.get("state", found.get("general.state", ""))
-        partner = found.get("partner.qmgrName", found.get("remoteQmgrName", ""))
+        fields = dict(_leaves(instance)) if isinstance(instance, dict) else {}
+        state = fields.get("state", fields.get("general.state", ""))
+        partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
         attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
-        yield Shown(
+        yield DisplayObject(
             line,
             "status",
             {**attributes, "STATUS": str(state).upper(), "RQMNAME": str(partner).strip()},

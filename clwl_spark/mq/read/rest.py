@@ -4,18 +4,18 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from clwl_spark.mq.read.asking import asked, request_of
+from clwl_spark.mq.read.asking import request_of, requested_kind
 from clwl_spark.mq.read.display import FIRST_KEYS
 from clwl_spark.mq.read.documents import DECODER, LineNumbers, Piece, document_items, pieces_of
 from clwl_spark.mq.read.records import (
     Attributes,
-    Broken,
-    Embedded,
+    BrokenPiece,
+    DisplayObject,
+    EmbeddedOutput,
     Event,
-    Opening,
-    Passed,
     Script,
-    Shown,
+    SessionStart,
+    SkippedPiece,
 )
 from clwl_spark.mq.read.resources import RESOURCES, shown_resource
 
@@ -59,13 +59,13 @@ def read_json(text: str) -> list[Event] | None:
     if text.lstrip()[:1] not in ("{", "["):
         return None
     pieces = pieces_of(text)
-    if not pieces or (isinstance(pieces[0].item, Broken) and not pieces[0].of):
+    if not pieces or (isinstance(pieces[0].item, BrokenPiece) and not pieces[0].of):
         return None
     counts = LineNumbers(text)
     events = [event for piece in pieces for event in _events(piece, counts.at(piece.offset))]
     if any(piece.of for piece in pieces):
         return events
-    return events if any(not isinstance(event, Broken) for event in events) else None
+    return events if any(not isinstance(event, BrokenPiece) for event in events) else None
 
 
 def read_embedded(lines: Sequence[str], index: int) -> tuple[list[Event], int] | None:
@@ -89,10 +89,10 @@ def read_embedded(lines: Sequence[str], index: int) -> tuple[list[Event], int] |
     if not isinstance(document.get("commandResponse"), list):
         return None
     counts = LineNumbers(text)
-    found: list[Event] = []
+    events: list[Event] = []
     for piece in document_items(text, 0, stop, document):
-        found.extend(_events(piece, index + counts.at(piece.offset)))
-    return [event for event in found if not isinstance(event, Embedded)], end
+        events.extend(_events(piece, index + counts.at(piece.offset)))
+    return [event for event in events if not isinstance(event, EmbeddedOutput)], end
 
 
 def _end_of_answer(lines: Sequence[str], index: int) -> int:
@@ -109,20 +109,20 @@ def _end_of_answer(lines: Sequence[str], index: int) -> int:
 def _events(piece: Piece, line: int) -> Iterator[Event]:
     """What one item says; an item with a completion code tells of an object not found."""
     item = piece.item
-    if isinstance(item, Broken):
-        yield Broken(line, item.text, item.reason)
+    if isinstance(item, BrokenPiece):
+        yield BrokenPiece(line, item.text, item.reason)
     elif not isinstance(item, dict):
         return
     elif _LOGGED in item:
-        yield Passed(line, ERROR_LOG)
-    elif asked(request_of(item)) is not None:
+        yield SkippedPiece(line, ERROR_LOG)
+    elif requested_kind(request_of(item)) is not None:
         yield Script(line, request_of(item), "DISPLAY")
     elif piece.of in RESOURCES:
         yield from shown_resource(piece.of, item, line)
     elif piece.of and item.get("completionCode"):
         return
     elif isinstance(item.get("text"), list):
-        yield Embedded(line, "\n".join(str(part) for part in item["text"]))
+        yield EmbeddedOutput(line, "\n".join(str(part) for part in item["text"]))
     else:
         yield from _objects(item, line)
 
@@ -131,7 +131,7 @@ def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
     """The objects of an item: its parameters, or itself where it is a row of a display."""
     name = item.get("qmgr")
     if isinstance(name, str) and name.strip():
-        yield Opening(line, name.strip(), "json")
+        yield SessionStart(line, name.strip(), "json")
     parameters = item.get("parameters", item)
     if not isinstance(parameters, dict):
         return
@@ -140,10 +140,10 @@ def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
         attributes = _attributes({**parameters, **(part if isinstance(part, dict) else {})})
         kind = _kind(attributes)
         if kind is not None:
-            yield Shown(line, kind, attributes)
+            yield DisplayObject(line, kind, attributes)
         elif attributes:
             text = " ".join(f"{key}({value})" for key, value in attributes.items())
-            yield Broken(line, text, "an object without an attribute that names it")
+            yield BrokenPiece(line, text, "an object without an attribute that names it")
 
 
 def _attributes(parameters: Mapping[str, object]) -> Attributes:

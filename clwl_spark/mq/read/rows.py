@@ -50,11 +50,11 @@ def definition_rows(definition: Definition, around: Surroundings, file: str) -> 
         return
     changed = values.stamp(definition.attributes, "ALT")
     for table, row in build(definition, around):
-        shown = _told(definition, table, row, around)
+        shown = _stated_columns(definition, table, row, around)
         yield Row(table, row, file, definition.line, changed, definition.shown, shown)
 
 
-def _told(
+def _stated_columns(
     definition: Definition, table: str, row: Mapping[str, object], around: Surroundings
 ) -> frozenset[str] | None:
     """The columns that a definition tells; None = all, as a DEFINE does.
@@ -68,7 +68,7 @@ def _told(
         columns = set(row)
     else:
         attributes = definition.attributes
-        columns = values.told(_MAPPINGS[table], attributes) | values.NAMES
+        columns = values.stated_columns(_MAPPINGS[table], attributes) | values.NAMES
         if attributes.keys() & {"CLUSTER", "CLUSNL"}:
             columns.add("cluster")
         if "TOPICOBJ" in attributes:

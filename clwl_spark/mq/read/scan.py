@@ -14,16 +14,16 @@ from clwl_spark.mq.read.encoding import is_binary, packed
 from clwl_spark.mq.read.joining import join, notes_of
 from clwl_spark.mq.read.records import (
     Attributes,
-    Broken,
-    Embedded,
-    Ending,
+    BrokenPiece,
+    CommandFailure,
+    EmbeddedOutput,
     Event,
-    Failure,
     Hint,
-    Opening,
-    Other,
-    Passed,
+    OtherLine,
     Script,
+    SessionEnd,
+    SessionStart,
+    SkippedPiece,
 )
 from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded, read_json
 from clwl_spark.mq.read.words import ENDS, OTHER_VERBS, VERBS
@@ -84,20 +84,20 @@ def scan(text: str) -> Iterator[Event]:
     """
     text = text.lstrip("\ufeff").replace("\r", "")
     if not text.strip():
-        yield Broken(1, "", "the text is empty")
+        yield BrokenPiece(1, "", "the text is empty")
         return
     if is_binary(text):
         reason = "binary data, not a text; name its encoding if it is one of EBCDIC"
         if by := packed(text):
             reason = f"it is packed by {by}: unpack it first"
-        yield Broken(1, ascii(text[:20]), reason)
+        yield BrokenPiece(1, ascii(text[:20]), reason)
         return
-    found = read_json(text)
-    if found is None:
+    events = read_json(text)
+    if events is None:
         yield from _lines(_significant(text))
         return
-    for event in found:
-        if isinstance(event, Embedded):
+    for event in events:
+        if isinstance(event, EmbeddedOutput):
             inner = _lines(event.text.split("\n"))
             yield from (replace(part, line=event.line) for part in inner)
         else:
@@ -150,7 +150,7 @@ def _log_entry(lines: Lines, index: int) -> Found | None:
         return None
     limit = min(len(lines), index + _LONGEST_ENTRY)
     ends = (at for at in range(index + 1, limit) if _LOGGED_END.match(lines[at]))
-    entry: list[Event] = [Passed(index + 1, ERROR_LOG)]
+    entry: list[Event] = [SkippedPiece(index + 1, ERROR_LOG)]
     return entry, next(ends, index) + 1
 
 
@@ -159,7 +159,7 @@ def _other(lines: Lines, index: int) -> list[Event]:
     line = lines[index]
     here = _HERE.search(line) if "<<" in line else None
     if here:
-        return [Opening(index + 1, here[1].strip("'\""), "here", here[2])]
+        return [SessionStart(index + 1, here[1].strip("'\""), "here", here[2])]
     run = _RUNMQSC.search(line)
     if run:
         return [Hint(index + 1, run[1], line)]
@@ -167,8 +167,8 @@ def _other(lines: Lines, index: int) -> list[Event]:
     if "MQSC" in line and _LOCAL_SESSION.match(line) and any(map(_BANNER.search, before)):
         words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
         names = [word for word in words if re.search(r"[A-Z0-9]", word)]
-        return [Opening(index + 1, names[-1], "session")] if names else []
-    return [Other(index + 1, line)]
+        return [SessionStart(index + 1, names[-1], "session")] if names else []
+    return [OtherLine(index + 1, line)]
 
 
 def _skip(_lines: Lines, index: int, _match: Match) -> Found:
@@ -178,11 +178,11 @@ def _skip(_lines: Lines, index: int, _match: Match) -> Found:
 def _opening(_lines: Lines, index: int, match: Match) -> Found:
     origin = "dump" if match["dump"] else "session"
     name = match["dump"] or match["session"].removesuffix(".")
-    return [Opening(index + 1, name.strip("'\""), origin)], index + 1
+    return [SessionStart(index + 1, name.strip("'\""), origin)], index + 1
 
 
 def _ending(_lines: Lines, index: int, _match: Match) -> Found:
-    return [Ending(index + 1)], index + 1
+    return [SessionEnd(index + 1)], index + 1
 
 
 def _prompt(_lines: Lines, index: int, match: Match) -> Found:
@@ -214,11 +214,11 @@ def _command(lines: Lines, index: int, match: Match) -> Found:
     text, rest = joined.text, ""
     if ";" in text and (ended := _TERMINATED.match(text)):
         text, rest = ended[1], ended[2].strip()
-    found: list[Event] = [Script(index + 1, text, verb, 0, joined.notes, joined.cut)]
+    events: list[Event] = [Script(index + 1, text, verb, 0, joined.notes, joined.cut)]
     if rest:
         reason = "behind a semicolon, where MQ ignores the rest of the line"
-        found.append(Broken(index + 1, rest, reason))
-    return found, joined.next_index
+        events.append(BrokenPiece(index + 1, rest, reason))
+    return events, joined.next_index
 
 
 def _is_command(verb: str, line: str) -> bool:
@@ -237,10 +237,10 @@ def _message(lines: Lines, index: int, match: Match) -> Found:
         return list(shown), end
     failed = match["severity"] in ("E", "S", "T") or code in _FAILED_CODES
     if failed or (match["severity"] is None and _FAILED.search(line)):
-        return [Failure(index + 1)], index + 1
+        return [CommandFailure(index + 1)], index + 1
     text = line.partition(":")[2].strip().rstrip(".")
     passed: list[Event] = (
-        [Passed(index + 1, f"'{text}'")] if end > index + 1 and code not in AMQ_KINDS else []
+        [SkippedPiece(index + 1, f"'{text}'")] if end > index + 1 and code not in AMQ_KINDS else []
     )
     return passed, max(end, index + 1)
 
@@ -253,8 +253,8 @@ def _zos(lines: Lines, index: int, match: Match) -> Found:
         return list(shown), max(end, index + 1)
     name = zos.named(lines[index])
     if name:
-        return [Opening(index + 1, name, "zos")], index + 1
-    return ([Failure(index + 1)] if _ZOS_FAILED.match(code) else []), index + 1
+        return [SessionStart(index + 1, name, "zos")], index + 1
+    return ([CommandFailure(index + 1)] if _ZOS_FAILED.match(code) else []), index + 1
 
 
 def _zos_message(lines: Lines, index: int, match: Match) -> Found:

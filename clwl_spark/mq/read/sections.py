@@ -8,15 +8,15 @@ from clwl_spark.mq.read.mqsc import is_mqs_command
 from clwl_spark.mq.read.naming import Section, with_names
 from clwl_spark.mq.read.records import (
     SHOWN_TEXT,
-    Broken,
-    Ending,
+    BrokenPiece,
+    DisplayObject,
     Event,
     Hint,
-    Opening,
-    Other,
+    OtherLine,
     Reject,
     Script,
-    Shown,
+    SessionEnd,
+    SessionStart,
 )
 from clwl_spark.mq.read.unknown import unknown_lines, unknown_types
 from clwl_spark.mq.read.words import ENDS
@@ -46,7 +46,7 @@ def read_sections(
     broken = [
         Reject(source, event.line, event.text[:SHOWN_TEXT], event.reason)
         for event in events
-        if isinstance(event, Broken)
+        if isinstance(event, BrokenPiece)
     ]
     sections, rejects = _without_prose(_split(events), source)
     named = with_names(_until_end(sections), source, observer)
@@ -58,29 +58,29 @@ def _split(events: Iterable[Event]) -> list[Section]:
     """Start a section at every opening, at a session's end and where runmqsc counts anew."""
     sections: list[Section] = []
     current = Section("", "", ())
-    found: list[Event] = []
+    pending: list[Event] = []
     number = 0
     for event in events:
         following = _following(current, event, number)
         if following is not None:
-            sections.append(replace(current, events=tuple(found)))
-            current, found, number = following, [], 0
+            sections.append(replace(current, events=tuple(pending)))
+            current, pending, number = following, [], 0
         if isinstance(event, Script):
             number = event.number or number
-        if isinstance(event, Shown) and event.kind == "qmgr" and not current.qmgr:
+        if isinstance(event, DisplayObject) and event.kind == "qmgr" and not current.qmgr:
             current = replace(current, qmgr=event.attributes.get("QMNAME", ""))
-        found.append(event)
-    sections.append(replace(current, events=tuple(found)))
+        pending.append(event)
+    sections.append(replace(current, events=tuple(pending)))
     return [section for section in sections if section.events]
 
 
 def _following(current: Section, event: Event, number: int) -> Section | None:
     """The section that this event starts, if it starts one."""
-    if isinstance(event, Opening):
+    if isinstance(event, SessionStart):
         return Section(event.qmgr, event.origin, (), event.terminator)
     if isinstance(event, Script):
         return Section("", "", ()) if 0 < event.number <= number else None
-    if isinstance(event, Shown):
+    if isinstance(event, DisplayObject):
         return _of_another(current, event)
     if current.origin in RUNS:
         return Section("", "", ()) if _ends(current, event) else None
@@ -89,7 +89,7 @@ def _following(current: Section, event: Event, number: int) -> Section | None:
     return None
 
 
-def _of_another(current: Section, shown: Shown) -> Section | None:
+def _of_another(current: Section, shown: DisplayObject) -> Section | None:
     """The section that DISPLAY QMGR starts where it shows another queue manager."""
     name = shown.attributes.get("QMNAME", current.qmgr) if shown.kind == "qmgr" else current.qmgr
     return Section(name, "shown", ()) if current.qmgr and name != current.qmgr else None
@@ -97,9 +97,9 @@ def _of_another(current: Section, shown: Shown) -> Section | None:
 
 def _ends(run: Section, event: Event) -> bool:
     """True where a run of runmqsc ends: by its closing words, or with its here-document."""
-    if isinstance(event, Other):
+    if isinstance(event, OtherLine):
         return bool(run.terminator) and event.text.strip() == run.terminator
-    return isinstance(event, Ending)
+    return isinstance(event, SessionEnd)
 
 
 def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
@@ -108,27 +108,29 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     echoed = any(isinstance(event, Script) and event.number for event in events)
     if not (echoed or _is_log(sections, events)):
         return sections, unknown_lines(events, source)
-    kept: list[Section] = []
+    cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
         # What a terminal shows as typed comes again as runmqsc's echo.
         typed = _typed(section) if echoed else []
-        kept.append(replace(section, events=_without(section.events, typed)))
+        cleaned.append(replace(section, events=_without(section.events, typed)))
         rejects.extend(_typed_in_prose(section, typed, source))
         if section.origin in ("here", "dump"):
             rejects.extend(unknown_lines(section.events, source))
-    return kept, rejects
+    return cleaned, rejects
 
 
 def _is_log(sections: Iterable[Section], events: Iterable[Event]) -> bool:
     """True where a text shows objects, or runs of runmqsc."""
     runs = any(section.origin in RUNS for section in sections)
-    return runs or any(isinstance(event, Shown) for event in events)
+    return runs or any(isinstance(event, DisplayObject) for event in events)
 
 
 def _typed(section: Section) -> list[Script]:
     """Commands without an echo, in a session or among other text."""
-    prose = not section.origin and any(isinstance(event, Other | Hint) for event in section.events)
+    prose = not section.origin and any(
+        isinstance(event, OtherLine | Hint) for event in section.events
+    )
     if section.origin != "session" and not prose:
         return []
     return [event for event in section.events if isinstance(event, Script) and not event.number]
@@ -151,7 +153,7 @@ def _typed_in_prose(section: Section, typed: Sequence[Script], source: str) -> l
 
 def _until_end(sections: Sequence[Section]) -> list[Section]:
     """Cut off what stands behind an END, up to the next run of runmqsc."""
-    kept: list[Section] = []
+    trimmed: list[Section] = []
     ended = False
     for section in sections:
         ended = ended and section.origin not in RUNS
@@ -163,5 +165,5 @@ def _until_end(sections: Sequence[Section]) -> list[Section]:
                 del events[index:]
                 ended = not event.number
                 break
-        kept.append(replace(section, events=tuple(events)))
-    return kept
+        trimmed.append(replace(section, events=tuple(events)))
+    return trimmed

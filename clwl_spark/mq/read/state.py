@@ -16,13 +16,13 @@ from clwl_spark.mq.read.records import (
     IN_PART,
     SHOWN_TEXT,
     Attributes,
+    CommandFailure,
     Definition,
+    DisplayObject,
     Event,
-    Failure,
     PieceRefusedError,
     Reject,
     Script,
-    Shown,
     TextState,
 )
 
@@ -68,7 +68,7 @@ def gather(
         dump = section.origin == "dump"
         for event in _carried_out(section.events):
             try:
-                if isinstance(event, Shown):
+                if isinstance(event, DisplayObject):
                     _show(state, event)
                 elif action_of(event.text):
                     state.actions.append(event)
@@ -78,12 +78,12 @@ def gather(
                     carry_out(state, event, dump=dump)
             except PieceRefusedError as error:
                 state.rejects.append(refuse(state.source, event, str(error)))
-                if isinstance(event, Shown):
+                if isinstance(event, DisplayObject):
                     state.unread.add(event.kind)
     return list(states.values()), rejects
 
 
-def refuse(source: str, event: Script | Shown, reason: str) -> Reject:
+def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
     """Make the reject of a command or a displayed object."""
     if isinstance(event, Script):
         text = event.text
@@ -94,18 +94,18 @@ def refuse(source: str, event: Script | Shown, reason: str) -> Reject:
     return Reject(source, event.line, text[:SHOWN_TEXT], reason)
 
 
-def _carried_out(events: Iterable[Event]) -> list[Script | Shown]:
+def _carried_out(events: Iterable[Event]) -> list[Script | DisplayObject]:
     """Leave out the commands that MQ answered with an error, or with several."""
-    kept: list[Script | Shown] = []
+    accepted: list[Script | DisplayObject] = []
     last: Event | None = None
     for event in events:
-        if isinstance(event, Script | Shown):
-            kept.append(event)
+        if isinstance(event, Script | DisplayObject):
+            accepted.append(event)
             last = event
-        elif isinstance(event, Failure) and isinstance(last, Script):
-            kept.pop()
+        elif isinstance(event, CommandFailure) and isinstance(last, Script):
+            accepted.pop()
             last = None
-    return kept
+    return accepted
 
 
 _NOT_READ_ON: Final = (
@@ -114,7 +114,7 @@ _NOT_READ_ON: Final = (
 _NOTHING_BEHIND: Final = "a message that shows an object, but no object comes behind it"
 
 
-def _show(state: TextState, shown: Shown) -> None:
+def _show(state: TextState, shown: DisplayObject) -> None:
     """Take a displayed object in: the queue manager's own into its state, others as a view."""
     if shown.unread:
         is_head = shown.unread.startswith("AMQ")
@@ -151,7 +151,7 @@ def _slim(shown: Attributes) -> Attributes:
     return attributes
 
 
-def _refuse_unknown_type(shown: Shown) -> None:
+def _refuse_unknown_type(shown: DisplayObject) -> None:
     """Refuse an object that MQ does not have; those that give no row are left out.
 
     Raises:
@@ -163,7 +163,7 @@ def _refuse_unknown_type(shown: Shown) -> None:
         raise PieceRefusedError(reason)
 
 
-def _note_unknown(state: TextState, shown: Shown) -> None:
+def _note_unknown(state: TextState, shown: DisplayObject) -> None:
     """Refuse the attributes that MQ does not have; the rest of the object is used."""
     unknown = [key for key, value in shown.attributes.items() if value and key not in EVERY_KEYWORD]
     if unknown:
@@ -171,7 +171,7 @@ def _note_unknown(state: TextState, shown: Shown) -> None:
         state.rejects.append(refuse(state.source, shown, reason))
 
 
-def _drop_bad_count(state: TextState, shown: Shown) -> None:
+def _drop_bad_count(state: TextState, shown: DisplayObject) -> None:
     """Refuse a backlog that is no number; the status that it stands beside is used."""
     value = shown.attributes.get(values.BACKLOG, "")
     if not values.is_count(value):
@@ -180,36 +180,36 @@ def _drop_bad_count(state: TextState, shown: Shown) -> None:
         del shown.attributes[values.BACKLOG]
 
 
-def _show_counts(state: TextState, shown: Shown) -> None:
+def _show_counts(state: TextState, shown: DisplayObject) -> None:
     """Take in depth and handles, of the status of a queue or of a local queue itself."""
     if shown.kind not in ("queue", "qstatus") or shown.attributes.get("CLUSQMGR"):
         return
     names = ("QUEUE", "QSTATUS", *values.QUEUE_STATUS.values())
-    found = {x: shown.attributes[x] for x in names if x in shown.attributes}
-    if any(found.get(x) for x in values.QUEUE_STATUS.values()):
-        state.views.append(Shown(shown.line, "qstatus", found))
+    attributes = {x: shown.attributes[x] for x in names if x in shown.attributes}
+    if any(attributes.get(x) for x in values.QUEUE_STATUS.values()):
+        state.views.append(DisplayObject(shown.line, "qstatus", attributes))
 
 
-def _is_handle(shown: Shown) -> bool:
+def _is_handle(shown: DisplayObject) -> bool:
     """True where DISPLAY QSTATUS shows who has a queue open: a block each, and no count."""
     return shown.kind in ("queue", "qstatus") and shown.attributes.get("TYPE") == "HANDLE"
 
 
-def _is_status_of_queue(shown: Shown) -> bool:
+def _is_status_of_queue(shown: DisplayObject) -> bool:
     """True where DISPLAY QSTATUS shows it: some texts have it like a queue, of another TYPE."""
     return shown.kind == "qstatus" or (
         shown.kind == "queue" and shown.attributes.get("TYPE") == "QUEUE"
     )
 
 
-def _is_left_out(shown: Shown) -> bool:
+def _is_left_out(shown: DisplayObject) -> bool:
     """True for the status of a queue, and for channels of clients."""
     if _is_status_of_queue(shown):
         return True
     return shown.attributes.get("CHLTYPE") == "CLNTCONN"
 
 
-def _show_own(state: TextState, shown: Shown) -> None:
+def _show_own(state: TextState, shown: DisplayObject) -> None:
     """Add a displayed definition to what is known of it."""
     attributes, kind = shown.attributes, shown.kind
     name = state.qmgr if kind == "qmgr" else _name(kind, attributes)

@@ -65,15 +65,15 @@ def read_states(text: str, source: str, observer: str | None = None) -> FileRead
     Source: CONTRACT, "What MQ's texts become".
     """
     events = list(with_questions(scan(text)))
-    held = needless(events)
+    unneeded = needless(events)
     try:
         sections, rejects = read_sections(events, source, observer_of(observer, source))
     except IngestError as error:
-        return FileReading(source, (), (), "" if held else str(error), held)
+        return FileReading(source, (), (), "" if unneeded else str(error), unneeded)
     states, nameless = gather(sections, source)
-    acts = {} if held else actions(events)
+    acts = {} if unneeded else actions(events)
     refused = (*rejects, *nameless)
-    return FileReading(source, tuple(states), refused, needless=held, actions=acts)
+    return FileReading(source, tuple(states), refused, needless=unneeded, actions=acts)
 
 
 def observer_of(observer: str | None, source: str) -> str | None:

@@ -8,10 +8,10 @@ from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS
 from clwl_spark.mq.read.mqsc import changes_definitions, is_mqs_command
 from clwl_spark.mq.read.records import (
     SHOWN_TEXT,
-    Broken,
+    BrokenPiece,
     Event,
     Hint,
-    Other,
+    OtherLine,
     PieceRefusedError,
     Reject,
     Script,
@@ -36,22 +36,22 @@ def unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
 
     Source: CONTRACT, "What MQ's texts become", 8.
     """
-    others = [event for event in events if isinstance(event, Other)]
+    others = [event for event in events if isinstance(event, OtherLine)]
     if not any(map(_is_mqs, events)):
         alike = [event for event in others if _why(event.text)] or others
         reason = (
             "not an MQSC command; no format of MQ's: neither script, dump, DISPLAY output nor REST"
         )
         return [_reject(source, event, reason) for event in alike[:1]]
-    found = ((event, _why(event.text)) for event in others)
-    return [_reject(source, event, reason) for event, reason in found if reason]
+    reasons = ((event, _why(event.text)) for event in others)
+    return [_reject(source, event, reason) for event, reason in reasons if reason]
 
 
 def _is_mqs(event: Event) -> bool:
     """True where an event is part of something that MQ reads or prints."""
     if isinstance(event, Script):
         return is_mqs_command(event.text)
-    return not isinstance(event, Other | Broken | Hint)
+    return not isinstance(event, OtherLine | BrokenPiece | Hint)
 
 
 def _why(line: str) -> str:
@@ -66,7 +66,7 @@ def _why(line: str) -> str:
     return ""
 
 
-def _reject(source: str, event: Other | Script, reason: str) -> Reject:
+def _reject(source: str, event: OtherLine | Script, reason: str) -> Reject:
     return Reject(source, event.line, event.text.strip()[:SHOWN_TEXT], reason)
 
 

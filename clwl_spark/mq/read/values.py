@@ -191,7 +191,7 @@ def shared(columns: frozenset[str]) -> frozenset[str]:
     return columns
 
 
-def told(mapping: Mapping[str, str], attributes: Attributes) -> set[str]:
+def stated_columns(mapping: Mapping[str, str], attributes: Attributes) -> set[str]:
     """Columns of which the attributes tell the value, be it blank."""
     return {column for column, keyword in mapping.items() if keyword in attributes}
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.records import Attributes, PieceRefusedError, Row, Shown
+from clwl_spark.mq.read.records import Attributes, DisplayObject, PieceRefusedError, Row
 
 Built = Iterator[tuple[str, dict[str, object]]]
 
@@ -17,7 +17,7 @@ _OF_A_MOMENT: Final = frozenset({"channel_status", "queue_status"})
 """Tables of what is so at one moment: nothing of it is altered, and a blank is not known."""
 
 
-def view_rows(shown: Shown, viewer: str, file: str) -> Iterator[Row]:
+def view_rows(shown: DisplayObject, viewer: str, file: str) -> Iterator[Row]:
     """Give the rows of one displayed object.
 
     Grain: one row per (object, cluster) and table; a CLUSQMGR gives up to three rows.
@@ -30,13 +30,15 @@ def view_rows(shown: Shown, viewer: str, file: str) -> Iterator[Row]:
     changed = values.stamp(shown.attributes, "CLUS", "ALT")
     for table, row in _BUILDERS[shown.kind](shown.attributes, viewer):
         stamp = "" if table in _OF_A_MOMENT else changed
-        told = _told(table, row, shown.attributes)
-        yield Row(table, row, file, shown.line, stamp, partial=True, shown=told)
+        columns = _stated_columns(table, row, shown.attributes)
+        yield Row(table, row, file, shown.line, stamp, partial=True, shown=columns)
 
 
-def _told(table: str, row: Mapping[str, object], attributes: Attributes) -> frozenset[str]:
+def _stated_columns(
+    table: str, row: Mapping[str, object], attributes: Attributes
+) -> frozenset[str]:
     """The columns that a display tells."""
-    columns = {"cluster"} | values.NAMES | values.told(_MAPPINGS[table], attributes)
+    columns = {"cluster"} | values.NAMES | values.stated_columns(_MAPPINGS[table], attributes)
     if table in _OF_A_MOMENT:
         columns -= {column for column, value in row.items() if value is None}
     elif row.get("rname") is not None:

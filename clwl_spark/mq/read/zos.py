@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.read.display import objects
 from clwl_spark.mq.read.pairs import is_open, pairs_of
-from clwl_spark.mq.read.records import Shown
+from clwl_spark.mq.read.records import DisplayObject
 
 MESSAGE: Final = re.compile(r"(.{0,100}?)(?<![A-Z])(CSQ[A-Z0-9]\d{3}[A-Z])\b\s*(.*)")
 """Any message: what stands before it are columns of a log or a listing, or the command prefix."""
@@ -35,13 +35,13 @@ def shows(code: str) -> bool:
 
 def named(line: str) -> str:
     """The queue manager that a message names as the one the following is of, else ''."""
-    found = _NAMING.search(line)
-    return (found[found.lastgroup or 0] or "").rstrip(".'") if found else ""
+    match = _NAMING.search(line)
+    return (match[match.lastgroup or 0] or "").rstrip(".'") if match else ""
 
 
 def read_details(
     lines: Sequence[str], index: int, message: re.Match[str]
-) -> tuple[list[Shown], int]:
+) -> tuple[list[DisplayObject], int]:
     """Read the objects of one message.
 
     Args:
@@ -56,15 +56,15 @@ def read_details(
     """
     system, rest = _split_system(message[1], message[3])
     end = index + 1
-    found = [(index + 1, key, value) for key, value in pairs_of(rest)] if "(" in rest else []
+    attributes = [(index + 1, key, value) for key, value in pairs_of(rest)] if "(" in rest else []
     while end < len(lines) and not _ends(lines[end]):
-        text, following = _whole(lines, end)
+        text, following = _joined_line(lines, end)
         if not text and lines[end].strip():
             break
-        found.extend(_pairs(text, end + 1))
+        attributes.extend(_pairs(text, end + 1))
         end = following
     ended = end < len(lines) and _END.match(lines[end]) is not None
-    return list(objects(found, "", system)), end + ended
+    return list(objects(attributes, "", system)), end + ended
 
 
 def _ends(line: str) -> bool:
@@ -86,7 +86,7 @@ def _split_system(before: str, rest: str) -> tuple[str, str]:
     return (prefix[1] if prefix else ""), rest
 
 
-def _whole(lines: Sequence[str], index: int) -> tuple[str, int]:
+def _joined_line(lines: Sequence[str], index: int) -> tuple[str, int]:
     """The attributes on a line, with the lines that its last value goes on over; '' = none."""
     line = lines[index]
     start = _ATTRIBUTE.search(line)

@@ -5,13 +5,13 @@ OpenTelemetry, semantic conventions for messaging.
 """
 
 from clwl_spark.mq.traffic.cuts import beginnings, whole_size
-from clwl_spark.mq.traffic.read import Recorded, is_recorded, records_of, text_of
+from clwl_spark.mq.traffic.read import TextRecords, is_recorded, records_of, text_of
 from clwl_spark.mq.traffic.records import LocalMoment, Record
 
 __all__ = [
     "LocalMoment",
     "Record",
-    "Recorded",
+    "TextRecords",
     "beginnings",
     "is_recorded",
     "records_of",

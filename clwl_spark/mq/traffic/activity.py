@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 from clwl_spark.mq.traffic.records import Document, RecordRefusedError, is_writable, text
 
 
-class Kind(IntEnum):
+class OperationKind(IntEnum):
     """What an operation does."""
 
     OPEN = 0
@@ -51,9 +51,14 @@ _OTHER_NAMES: Final[Mapping[str, str]] = {
     "applicationpid": "processid",
     "applicationtid": "threadid",
 }
-_KINDS: Final[Mapping[object, Kind]] = {
+_KINDS: Final[Mapping[object, OperationKind]] = {
     name: kind
-    for kind, number in ((Kind.OPEN, 6), (Kind.CLOSE, 7), (Kind.PUT1, 8), (Kind.PUT, 9))
+    for kind, number in (
+        (OperationKind.OPEN, 6),
+        (OperationKind.CLOSE, 7),
+        (OperationKind.PUT1, 8),
+        (OperationKind.PUT, 9),
+    )
     for name in (kind.name.title(), f"MQXF_{kind.name}", f"MQ{kind.name}", number, str(number))
 }
 _OTHERS: Final = re.compile(
@@ -64,7 +69,7 @@ _OTHERS: Final = re.compile(
 _RECEIVERS: Final = frozenset({"CLUSRCVR", "MQCHT_CLUSRCVR", "8"})
 
 
-class Event(NamedTuple):
+class ActivityEvent(NamedTuple):
     """What an event says of all its operations.
 
     Attributes:
@@ -95,7 +100,7 @@ class Operations:
         others: names of the operations that put nothing, and how many there are.
     """
 
-    events: list[Event] = field(default_factory=list)
+    events: list[ActivityEvent] = field(default_factory=list)
     rows: list[tuple[Any, ...]] = field(default_factory=list)
     refused: list[tuple[int, str, str]] = field(default_factory=list)
     others: Counter[str] = field(default_factory=Counter)
@@ -109,7 +114,7 @@ def is_trace(document: Document) -> bool:
     return number == _ACTIVITY_TRACE or (isinstance(data, dict) and "activityTrace" in data)
 
 
-def take_operations(document: Document, line: int, found: Operations) -> None:
+def take_operations(document: Document, line: int, operations: Operations) -> None:
     """Take an event's operations.
 
     Raises:
@@ -119,22 +124,22 @@ def take_operations(document: Document, line: int, found: Operations) -> None:
     trace = data.get("activityTrace", []) if isinstance(data, dict) else None
     if not isinstance(trace, list):
         raise RecordRefusedError("its activityTrace is no list of operations")
-    event = len(found.events)
-    found.events.append(_event(document, data, line))
-    rows, kinds = found.rows, _KINDS
+    event = len(operations.events)
+    operations.events.append(_event(document, data, line))
+    rows, kinds = operations.rows, _KINDS
     for at, operation in enumerate(trace):
         if not isinstance(operation, dict):
-            found.refused.append((line, str(operation)[:80], "it is no operation"))
+            operations.refused.append((line, str(operation)[:80], "it is no operation"))
             continue
         values = _values_of(tuple(operation))
         operation[""] = None
         row = values(operation)
-        name = row[0] if isinstance(row[0], str | int) else text({"": _named(row[0])}, "")
+        name = row[0] if isinstance(row[0], str | int) else text({"": _name_in(row[0])}, "")
         kind = kinds.get(name)
         if kind is not None:
             rows.append((kind, event, at, *row))
         else:
-            _note_other(name, line, found)
+            _note_other(name, line, operations)
 
 
 def plain(name: str) -> str:
@@ -152,38 +157,38 @@ def _values_of(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
     return itemgetter(*(own.get(x, "") for x in FIELDS))
 
 
-def _named(value: object) -> object:
+def _name_in(value: object) -> object:
     """The name in a value that has a name and a number."""
     return value.get("name", value.get("value")) if isinstance(value, dict) else value
 
 
-def _note_other(name: str | int, line: int, found: Operations) -> None:
+def _note_other(name: str | int, line: int, operations: Operations) -> None:
     shown = str(name)
     if _OTHERS.fullmatch(shown):
-        found.others[f"MQ{shown.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1
+        operations.others[f"MQ{shown.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1
     else:
-        found.refused.append((line, shown[:80], "it is no operation that is known"))
+        operations.refused.append((line, shown[:80], "it is no operation that is known"))
 
 
-def _event(document: Document, data: Document, line: int) -> Event:
+def _event(document: Document, data: Document, line: int) -> ActivityEvent:
     """What an event says of all its operations."""
-    told = {plain(x): y for x, y in data.items() if not isinstance(y, list)}
+    fields = {plain(x): y for x, y in data.items() if not isinstance(y, list)}
     source = document.get("eventSource")
-    qmgr = text(told, "qmgr") or text(source if isinstance(source, dict) else {}, "queueMgr")
+    qmgr = text(fields, "qmgr") or text(source if isinstance(source, dict) else {}, "queueMgr")
     if not qmgr:
         raise RecordRefusedError("it has no queueMgrName")
-    connection = text(told, "connectionid").upper()
+    connection = text(fields, "connectionid").upper()
     parts: Iterable[str] = ("startdate", "starttime", "processid", "threadid", "sequencenumber")
-    channel = str(_named(told.get("channeltype")) or "")
-    words = connection or " ".join(str(told.get(x, "")) for x in parts)
+    channel = str(_name_in(fields.get("channeltype")) or "")
+    words = connection or " ".join(str(fields.get(x, "")) for x in parts)
     if not (is_writable(qmgr) and is_writable(words)):
         raise RecordRefusedError("what names its queue manager or connection is no text")
-    return Event(
+    return ActivityEvent(
         line,
         qmgr,
         words,
         bool(connection),
-        _sequence(told.get("sequencenumber")),
+        _sequence(fields.get("sequencenumber")),
         channel.strip().upper() in _RECEIVERS,
     )
 

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from clwl_spark.mq.read.documents import Piece
-from clwl_spark.mq.read.records import SHOWN_TEXT, Broken
+from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
 
 STARTS: Final = re.compile(r"^MonitoringType: MQI Activity Trace", re.MULTILINE)
 STARTS_BYTES: Final = re.compile(STARTS.pattern.encode(), re.MULTILINE)
@@ -32,19 +32,19 @@ _IN_LIST: Final = 4
 
 
 def records_of_amqsact(text: str) -> Iterator[Piece]:
-    """The records of a text, in order, as documents; one that is cut off is a `Broken`."""
+    """The records of a text, in order, as documents; one that is cut off is a `BrokenPiece`."""
     starts = [match.start() for match in STARTS.finditer(text)]
     before = _COUNTED.sub("", text[: starts[0] if starts else None]).strip()
     if before and not before.startswith(_SUBSCRIBING):
         near = before.split("\n", 1)[0][:SHOWN_TEXT]
-        yield Piece(0, "", Broken(0, near, "it is no record of amqsact"))
+        yield Piece(0, "", BrokenPiece(0, near, "it is no record of amqsact"))
     for start, stop in pairwise([*starts, len(text)]):
         end = None
         for end in ENDS.finditer(text, start, stop):  # noqa: B007  (the last one counts)
             pass
         if end is None:
             near = text[start:stop].split("\n", 1)[0][:SHOWN_TEXT]
-            yield Piece(start, "", Broken(0, near, "a record of amqsact that breaks off"))
+            yield Piece(start, "", BrokenPiece(0, near, "a record of amqsact that breaks off"))
         else:
             yield Piece(start, "", _document(text[start : end.start()]))
 
@@ -63,9 +63,9 @@ def _document(record: str) -> dict[str, Any]:
         elif line.startswith("MQI Operation:"):
             into = {}
             trace.append(into)
-        elif (told := _FIELD.fullmatch(line)) and len(told[1]) < _IN_LIST:
-            name = told[2]
-            into.setdefault(name, _value(told[3] or ""))
+        elif (field := _FIELD.fullmatch(line)) and len(field[1]) < _IN_LIST:
+            name = field[2]
+            into.setdefault(name, _value(field[3] or ""))
     data["activityTrace"] = trace
     return {"eventType": {"name": "Activity Trace", "value": 209}, "eventData": data}
 

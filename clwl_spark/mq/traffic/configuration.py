@@ -63,16 +63,16 @@ def configured(reason: int, document: Document, data: Document) -> Iterator[Docu
         return
     kind = text(data, "objectType").upper().replace(" ", "")
     if kind == "QUEUE" and text(data, "queueType").upper() in _QUEUE_TYPES:
-        yield _object(QUEUE, _named(data, "queueName"), change, data)
+        yield _object(QUEUE, _required_text(data, "queueName"), change, data)
     elif kind == "CHANNEL" and _is_receiver(text(data, "channelType")):
-        yield _object(CHANNEL, _named(data, "channelName"), change, data)
+        yield _object(CHANNEL, _required_text(data, "channelName"), change, data)
     elif kind in ("QUEUEMGR", "QUEUEMANAGER"):
         yield _object(QMGR, "", change, data)
 
 
 def _object(kind: str, name: str, change: str, data: Document) -> Document:
-    told = {} if change == DELETED else dict(_attributes(data))
-    return {"object_type": kind, "object_name": name, "change": change, "attributes": told}
+    attributes = {} if change == DELETED else dict(_attributes(data))
+    return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
 
 
 def _attributes(data: Document) -> Iterator[tuple[str, Any]]:
@@ -100,11 +100,11 @@ def _number(field: str, value: int, least: int, most: int) -> int:
     return value
 
 
-def _named(data: Document, field: str) -> str:
-    found = text(data, field)
-    if not found:
+def _required_text(data: Document, field: str) -> str:
+    name = text(data, field)
+    if not name:
         raise RecordRefusedError(f"it has no {field}")
-    return found
+    return name
 
 
 def _is_receiver(words: str) -> bool:

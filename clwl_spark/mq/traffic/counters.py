@@ -34,12 +34,17 @@ class Counter:
 
 
 def reading(
-    of: Counter, at: Moment, value: int, began: Moment | None = None, *, since_last: bool = False
+    counter: Counter,
+    at: Moment,
+    value: int,
+    began: Moment | None = None,
+    *,
+    since_last: bool = False,
 ) -> Record:
     """A row of `counter_readings`.
 
     Args:
-        of: the counter.
+        counter: the counter.
         at: when it was read.
         value: what it showed, messages.
         began: when it was 0; None = not known.
@@ -48,11 +53,11 @@ def reading(
     return Record(
         READINGS,
         {
-            "qmgr": of.qmgr,
-            "object_type": of.object_type,
-            "object_name": of.object_name,
-            "remote_qmgr": of.remote_qmgr,
-            "counter": of.counter,
+            "qmgr": counter.qmgr,
+            "object_type": counter.object_type,
+            "object_name": counter.object_name,
+            "remote_qmgr": counter.remote_qmgr,
+            "counter": counter.counter,
             "at": at,
             "value": value,
             "began": began,

@@ -69,8 +69,8 @@ def _whole_lines(data: Bytes) -> int:
         return last if fields < _fields(names[1]) else len(data)
     for sign, patterns in ((monitoring.SIGN, _REPORTS), (metrics.SIGN, _SCRAPES)):
         if sign.search(head):
-            found = (_last(x, data) for x in patterns)
-            return next((x for x in found if x is not None), last)
+            offsets = (_last(x, data) for x in patterns)
+            return next((x for x in offsets if x is not None), last)
     return len(data)
 
 

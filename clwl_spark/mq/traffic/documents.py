@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from clwl_spark.mq.read.documents import Piece
-from clwl_spark.mq.read.records import SHOWN_TEXT, Broken
+from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
 
 STARTS: Final = re.compile(
     r'\{\s*"(?:event(?:Source|Type|Reason|Creation|Data)|resourceSpans)"\s*:'
@@ -25,7 +25,7 @@ _DECODER: Final = json.JSONDecoder(strict=False)
 
 
 def documents_of(text: str) -> Iterator[Piece]:
-    """The documents of a text, in order; a broken one is a `Broken`."""
+    """The documents of a text, in order; a broken one is a `BrokenPiece`."""
     starts = STARTS if '"activityTrace"' in text else _LINES
     at = _behind_blank(text, 0)
     while at < len(text):
@@ -33,7 +33,7 @@ def documents_of(text: str) -> Iterator[Piece]:
             item, end = _DECODER.raw_decode(text, at)
         except (ValueError, RecursionError):
             near = text[at:].split("\n", 1)[0][:SHOWN_TEXT]
-            yield Piece(at, "", Broken(0, near, "JSON that breaks off here or behind"))
+            yield Piece(at, "", BrokenPiece(0, near, "JSON that breaks off here or behind"))
             following = starts.search(text, at + 1)
             at = following.start() if following else len(text)
             continue

@@ -122,8 +122,8 @@ def _queue_statistics(document: Document, data: Document) -> Rows:
 def _queue_accounting(document: Document, data: Document) -> Rows:
     """Puts of one connection, by queue; of queues that it put nothing to there is no row."""
     queues = _list(data, "queueAccountingData", "qAccountingData")
-    found = _counts(document, data, queues, _puts, ACCOUNTING)
-    return (x for x in found if isinstance(x, RecordRefusedError) or x.values["messages"])
+    counts = _counts(document, data, queues, _puts, ACCOUNTING)
+    return (x for x in counts if isinstance(x, RecordRefusedError) or x.values["messages"])
 
 
 def _counts(
@@ -164,13 +164,13 @@ def _puts(one: Document) -> Document:
 
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
-    for found in configured(_reason(document), document, data):
+    for change in configured(_reason(document), document, data):
         named = {"queueMgrName": text(data, "queueMgrName", "eventQueueMgr")}
         values = {
-            **found,
+            **change,
             "qmgr": _qmgr(document, named),
             "at": _created(document),
-            "attributes": json.dumps(found["attributes"], ensure_ascii=False),
+            "attributes": json.dumps(change["attributes"], ensure_ascii=False),
         }
         yield Record("config_events", values)
 
@@ -187,25 +187,25 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
 
 def _list(data: Document, *names: str) -> list[Document]:
     """The groups of the first of some names that is there; releases spell them differently."""
-    found: object = next((data[x] for x in names if x in data), None)
-    return [x for x in found if isinstance(x, dict)] if isinstance(found, list) else []
+    groups: object = next((data[x] for x in names if x in data), None)
+    return [x for x in groups if isinstance(x, dict)] if isinstance(groups, list) else []
 
 
-def _required(of: Document, *names: str) -> str:
-    found = text(of, *names)
-    if not found:
+def _required(document: Document, *names: str) -> str:
+    field = text(document, *names)
+    if not field:
         raise RecordRefusedError(f"it has no {names[0]}")
-    return found
+    return field
 
 
 def _qmgr(document: Document, data: Document) -> str:
     source = document.get("eventSource")
-    found = text(data, "queueMgrName") or text(
+    name = text(data, "queueMgrName") or text(
         source if isinstance(source, dict) else {}, "queueMgr"
     )
-    if not found:
+    if not name:
         raise RecordRefusedError("it has no queueMgrName")
-    return found
+    return name
 
 
 def _reason(document: Document) -> int:

@@ -26,12 +26,12 @@ class Headings:
         self._lines: list[int] = []
         self._moments: list[Moment] = []
         line = at = 0
-        for found in _HEADING.finditer(text):
-            moment = moment_of(found[1])
+        for match in _HEADING.finditer(text):
+            moment = moment_of(match[1])
             if moment is None:
                 continue
-            line += text.count("\n", at, found.start(1))
-            at = found.start(1)
+            line += text.count("\n", at, match.start(1))
+            at = match.start(1)
             self._lines.append(line + 1)
             self._moments.append(moment)
 
@@ -44,7 +44,7 @@ class Headings:
 def moment_of(words: str) -> Moment | None:
     """The moment that words tell, without a zone where they name none; None = they tell none."""
     try:
-        found = datetime.fromisoformat(words.replace(",", "."))
+        parsed = datetime.fromisoformat(words.replace(",", "."))
     except ValueError:
         return None
-    return found if found.tzinfo else LocalMoment(found)
+    return parsed if parsed.tzinfo else LocalMoment(parsed)

@@ -16,10 +16,10 @@ from clwl_spark.mq.traffic.records import (
     Item,
     Items,
     LocalMoment,
-    Needless,
+    NeedlessRecord,
     Record,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
 )
 
 SIGN: Final = re.compile(r"^(?:# (?:HELP|TYPE) )?ibmmq_\w+", re.MULTILINE)
@@ -38,7 +38,7 @@ _SECONDS: Final = 10**11
 """Timestamps below are seconds since 1970, as OpenMetrics has them, else milliseconds."""
 _SHOWN: Final = 60
 
-OTHERS: Final = Needless("metric, none of a cluster sender's messages or of puts to a queue")
+OTHERS: Final = NeedlessRecord("metric, none of a cluster sender's messages or of puts to a queue")
 
 
 def metric_items(text: str) -> Items:
@@ -73,7 +73,7 @@ def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:
     """What a sample gives."""
     sample = _SAMPLE.fullmatch(words.strip())
     if sample is None:
-        return Unusable(words.partition("{")[0][:_SHOWN], "it is no sample of a metric")
+        return UnusablePiece(words.partition("{")[0][:_SHOWN], "it is no sample of a metric")
     name, labels, value, at = sample.groups()
     try:
         counter = counter_of(name, dict(_LABEL.findall(labels or "")))
@@ -82,10 +82,10 @@ def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:
         moment = _moment(at) if at else heading
         if moment is None:
             why = "no moment is at it or above it: write one as in '# 2026-09-14T08:00:00Z'"
-            return Unusable(f"{name} of {counter.object_name}", why)
+            return UnusablePiece(f"{name} of {counter.object_name}", why)
         return reading_of(counter, moment, whole(value), is_counter=is_counter)
     except RecordRefusedError as error:
-        return Unusable(name, str(error))
+        return UnusablePiece(name, str(error))
 
 
 def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
@@ -98,25 +98,25 @@ def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
     Raises:
         RecordRefusedError: a label is not there.
     """
-    found = _NAME.fullmatch(name)
-    if found is None:
+    match = _NAME.fullmatch(name)
+    if match is None:
         return None
     qmgr = labels.get("qmgr") or labels.get("queue_manager")
-    if found[1] in _CHANNEL:
+    if match[1] in _CHANNEL:
         if labels.get("type", "").upper() not in _CLUSTER_SENDER:
             return None
         remote, job = labels.get("rqmname", ""), labels.get("jobname", "")
-        channel = _named(labels, "channel")
+        channel = _required_label(labels, "channel")
         other = "" if remote in _NONE else remote
         return Counter(qmgr, "CHANNEL", channel, other, f"{name} {job}".strip())
-    queue = _named(labels, "queue", "queue_name")
+    queue = _required_label(labels, "queue", "queue_name")
     return Counter(qmgr, "QUEUE", queue, "", name)
 
 
 def reading_of(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
     """A reading of a metric; a gauge counts since the one before."""
-    found = _NAME.match(counter.counter)
-    since_last = not is_counter and (found is None or found[1] not in _CUMULATIVE)
+    match = _NAME.match(counter.counter)
+    since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
     return reading(counter, at, value, since_last=since_last)
 
 
@@ -135,11 +135,11 @@ def whole(value: object) -> int:
     raise RecordRefusedError(f"{value!r} is no count")
 
 
-def _named(labels: Mapping[str, str], *names: str) -> str:
-    found = next((labels[x] for x in names if labels.get(x)), "")
-    if not found:
+def _required_label(labels: Mapping[str, str], *names: str) -> str:
+    label = next((labels[x] for x in names if labels.get(x)), "")
+    if not label:
         raise RecordRefusedError(f"it has no label {names[0]}")
-    return found
+    return label
 
 
 def _moment(words: str) -> datetime:

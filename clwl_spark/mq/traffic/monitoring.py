@@ -11,9 +11,9 @@ from clwl_spark.mq.traffic.events import event_records
 from clwl_spark.mq.traffic.records import (
     Document,
     Items,
-    Needless,
+    NeedlessRecord,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
 )
 
 SIGN: Final = re.compile(r"^MonitoringType: ", re.MULTILINE)
@@ -55,19 +55,25 @@ def monitoring_items(text: str) -> Items:
     """The rows of amqsmon's records."""
     for line, kind, data in _messages(text):
         if kind not in _TYPES:
-            yield line, Unusable(f"MonitoringType: {kind}", "it is no MonitoringType that is known")
+            yield (
+                line,
+                UnusablePiece(f"MonitoringType: {kind}", "it is no MonitoringType that is known"),
+            )
             continue
         document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
         given = 0
         try:
             for one in event_records(document):
                 given += 1
-                yield line, Unusable(kind, str(one)) if isinstance(one, RecordRefusedError) else one
+                yield (
+                    line,
+                    UnusablePiece(kind, str(one)) if isinstance(one, RecordRefusedError) else one,
+                )
         except RecordRefusedError as error:
             given += 1
-            yield line, Unusable(kind, str(error))
+            yield line, UnusablePiece(kind, str(error))
         if not given:
-            yield line, Needless(kind)
+            yield line, NeedlessRecord(kind)
 
 
 def is_cut(record: str) -> bool:
@@ -81,10 +87,10 @@ def _messages(text: str) -> Iterator[tuple[int, str, Document]]:
     data: Document = {}
     group = data
     for number, line in enumerate(text.split("\n"), 1):
-        found = _LINE.fullmatch(line)
-        if not found:
+        match = _LINE.fullmatch(line)
+        if not match:
             continue
-        name, value = found.groups()
+        name, value = match.groups()
         if name == "MonitoringType":
             if begins:
                 yield begins, kind, data

@@ -37,9 +37,9 @@ def _points(metric: Document, shared: dict[str, Any]) -> Iterator[Record | Recor
         if not isinstance(data, dict):
             continue
         for point in dicts(data.get("dataPoints", [])):
-            told = {key: str(x) for key, x in {**shared, **attributes(point)}.items()}
+            labels = {key: str(x) for key, x in {**shared, **attributes(point)}.items()}
             try:
-                counter = counter_of(name, told)
+                counter = counter_of(name, labels)
                 if counter is not None:
                     yield _point(counter, point, form, data.get("aggregationTemporality"))
             except RecordRefusedError as error:

@@ -16,10 +16,10 @@ from clwl_spark.mq.traffic.headings import Moment
 from clwl_spark.mq.traffic.records import (
     Document,
     Items,
-    Needless,
+    NeedlessRecord,
     Record,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
     local_moment,
     text,
 )
@@ -67,15 +67,15 @@ def probe_records(document: Document) -> Iterator[Record]:
         RecordRefusedError: it shows neither a put nor an error of one.
     """
     summary: Document = document["summary"]
-    asked = dict(_PARAMETER.findall(text(summary, "parameters")))
-    found = [
+    parameters = dict(_PARAMETER.findall(text(summary, "parameters")))
+    operations = [
         _of_json(one)
         for activity in _dicts(document.get("activities"))
         for one in _dicts(activity.get("operations"))
     ]
-    if not any(x.kind in _PUT for x in found):
-        found.insert(0, _asked(asked, summary, document.get("error")))
-    rows = list(_routes(found))
+    if not any(x.kind in _PUT for x in operations):
+        operations.insert(0, _requested_put(parameters, summary, document.get("error")))
+    rows = list(_routes(operations))
     if not rows:
         raise RecordRefusedError("a probe without a put")
     yield from rows
@@ -86,7 +86,7 @@ def probe_items(text_of: str) -> Items:
     operations = list(_of_text(text_of))
     for operation in operations:
         if operation.kind in _PUT and not operation.qmgr:
-            yield operation.line, Unusable("OperationType: Put", "it has no QMgrName")
+            yield operation.line, UnusablePiece("OperationType: Put", "it has no QMgrName")
     usable = [x for x in operations if x.qmgr or x.kind not in _PUT]
     given = 0
     for at, operation in enumerate(usable):
@@ -95,19 +95,19 @@ def probe_items(text_of: str) -> Items:
             given += 1
             yield operation.line, item
     if not given:
-        yield 1, Needless("output of dspmqrte without a put")
+        yield 1, NeedlessRecord("output of dspmqrte without a put")
 
 
-def _routes(found: list[Operation]) -> Iterator[Record]:
-    for at, operation in enumerate(found):
-        record = _route(operation, _behind(found, at))
+def _routes(operations: list[Operation]) -> Iterator[Record]:
+    for at, operation in enumerate(operations):
+        record = _route(operation, _behind(operations, at))
         if record is not None:
             yield record
 
 
-def _behind(found: list[Operation], at: int) -> Iterator[Operation]:
+def _behind(operations: list[Operation], at: int) -> Iterator[Operation]:
     """The operations behind one, as far as they are asked for."""
-    return (found[x] for x in range(at + 1, len(found)))
+    return (operations[x] for x in range(at + 1, len(operations)))
 
 
 def _route(operation: Operation, later: Iterator[Operation]) -> Record | None:
@@ -124,7 +124,7 @@ def _route(operation: Operation, later: Iterator[Operation]) -> Record | None:
         "message_id": operation.message_id,
         "reason": reason,
         "dest_qmgr": None if reason else operation.remote_qmgr or operation.qmgr,
-        **(_onward(operation, later) if _is_remote(operation) else _kept(operation)),
+        **(_onward(operation, later) if _is_remote(operation) else _local_way(operation)),
     }
     return Record("observed_routes", put, KIND)
 
@@ -133,7 +133,7 @@ def _is_remote(operation: Operation) -> bool:
     return bool(operation.remote_qmgr) and operation.remote_qmgr != operation.qmgr
 
 
-def _kept(operation: Operation) -> Document:
+def _local_way(operation: Operation) -> Document:
     """The way of a put to a queue of its queue manager's own."""
     return {"resolved_object": operation.resolved or None, "channel": None, "xmitq": None}
 
@@ -169,8 +169,8 @@ def _reason(feedback: str) -> int | None:
 
 
 def _of_json(one: Document) -> Operation:
-    told = one.get("details")
-    details: Document = told if isinstance(told, dict) else {}
+    raw_details = one.get("details")
+    details: Document = raw_details if isinstance(raw_details, dict) else {}
     milliseconds = one.get("epochMilliSec")
     is_topic = text(details, "objectType") == "topic"
     return Operation(
@@ -187,15 +187,15 @@ def _of_json(one: Document) -> Operation:
     )
 
 
-def _asked(asked: dict[str, str], summary: Document, error: object) -> Operation:
+def _requested_put(parameters: dict[str, str], summary: Document, error: object) -> Operation:
     """The put that the command asked for, where no operation shows it."""
     failed = error if isinstance(error, dict) else {}
     hops = summary.get("channelCount", 0)
     final = text(summary, "finalQueueManager")
     return Operation(
         kind="PUT" if final or failed else "",
-        qmgr=asked.get("m", ""),
-        queue=asked.get("q", ""),
+        qmgr=parameters.get("m", ""),
+        queue=parameters.get("q", ""),
         remote_qmgr=final if isinstance(hops, int) and hops <= 1 else "",
         feedback=str(failed.get("mqrc", "")),
     )
@@ -208,8 +208,8 @@ def _since_1970(milliseconds: object) -> datetime:
         raise RecordRefusedError(f"epochMilliSec {milliseconds!r} is no moment") from error
 
 
-def _dicts(found: object) -> list[Document]:
-    return [x for x in found if isinstance(x, dict)] if isinstance(found, list) else []
+def _dicts(elements: object) -> list[Document]:
+    return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
 
 
 _MEMBERS: Final = {
@@ -227,28 +227,28 @@ _MEMBERS: Final = {
 
 def _of_text(shown: str) -> Iterator[Operation]:
     """The operations that dspmqrte shows; a field stands for itself on a line."""
-    begins, told = 0, dict[str, str]()
+    begins, fields = 0, dict[str, str]()
     for line, words in enumerate(shown.split("\n"), 1):
-        found = _FIELD.fullmatch(words)
-        if not found:
+        match = _FIELD.fullmatch(words)
+        if not match:
             continue
-        name, value = found[1], (found[2] if found[2] is not None else found[3]).strip()
+        name, value = match[1], (match[2] if match[2] is not None else match[3]).strip()
         if name == "OperationType":
             if begins:
-                yield _of_fields(told, begins)
-            begins, told = line, {}
-        told[name] = value
+                yield _of_fields(fields, begins)
+            begins, fields = line, {}
+        fields[name] = value
     if begins:
-        yield _of_fields(told, begins)
+        yield _of_fields(fields, begins)
 
 
-def _of_fields(told: dict[str, str], line: int) -> Operation:
-    members = {_MEMBERS[name]: value for name, value in told.items() if name in _MEMBERS}
+def _of_fields(fields: dict[str, str], line: int) -> Operation:
+    members = {_MEMBERS[name]: value for name, value in fields.items() if name in _MEMBERS}
     return Operation(
-        kind=told["OperationType"].upper(),
+        kind=fields["OperationType"].upper(),
         line=line,
-        message_id=_identifier(told.get("MsgId", "")),
-        at=_moment(told.get("OperationDate", ""), told.get("OperationTime", "")),
+        message_id=_identifier(fields.get("MsgId", "")),
+        at=_moment(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
         **members,
     )
 

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.read.documents import LineNumbers, Piece
 from clwl_spark.mq.read.encoding import decode
-from clwl_spark.mq.read.records import SHOWN_TEXT, Broken
+from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
 from clwl_spark.mq.traffic import amqsact, metrics, monitoring, otlp_metrics, probes, smf, statuses
 from clwl_spark.mq.traffic.activity import Operations, is_trace, take_operations
 from clwl_spark.mq.traffic.documents import documents_of
@@ -17,7 +17,7 @@ from clwl_spark.mq.traffic.records import (
     Items,
     Record,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
 )
 from clwl_spark.mq.traffic.spans import is_of_spans, span_records
 
@@ -44,7 +44,7 @@ class Refusal(NamedTuple):
     reason: str
 
 
-class Recorded(NamedTuple):
+class TextRecords(NamedTuple):
     """What a text holds.
 
     Attributes:
@@ -78,7 +78,7 @@ def text_of(data: bytes, start: int = 0) -> str:
     return rest
 
 
-def records_of(text: str, first_line: int = 1, of_file: str = "") -> Recorded:
+def records_of(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
     """Read the output of one of MQ's tools, or JSON documents, one a line or over many.
 
     Args:
@@ -101,56 +101,56 @@ def _reader(head: str) -> Callable[[str], Items] | None:
     return next((read for sign, read in _TEXTS if sign.search(head)), None)
 
 
-def _items(items: Items, first_line: int) -> Recorded:
+def _items(items: Items, first_line: int) -> TextRecords:
     """The items of a text by what they are."""
-    found = Recorded([], [], Counter(), Operations())
+    recorded = TextRecords([], [], Counter(), Operations())
     for own, item in items:
         line = first_line - 1 + own
         if isinstance(item, Record):
-            found.records.append((line, item))
-        elif isinstance(item, Unusable):
-            found.refused.append(Refusal(line, item.text[:SHOWN_TEXT], item.reason))
+            recorded.records.append((line, item))
+        elif isinstance(item, UnusablePiece):
+            recorded.refused.append(Refusal(line, item.text[:SHOWN_TEXT], item.reason))
         else:
-            found.needless[item.kind] += 1
-    return found
+            recorded.needless[item.kind] += 1
+    return recorded
 
 
-def _documents(pieces: Iterator[Piece], text: str, first_line: int) -> Recorded:
+def _documents(pieces: Iterator[Piece], text: str, first_line: int) -> TextRecords:
     """What the documents of a text give."""
-    found = Recorded([], [], Counter(), Operations())
+    recorded = TextRecords([], [], Counter(), Operations())
     lines = LineNumbers(text)
     for piece in pieces:
         line = first_line - 1 + lines.at(piece.offset)
         item = piece.item
-        if isinstance(item, Broken):
-            found.refused.append(Refusal(line, item.text, item.reason))
+        if isinstance(item, BrokenPiece):
+            recorded.refused.append(Refusal(line, item.text, item.reason))
         elif isinstance(item, dict):
-            _take(item, line, found)
+            _take(item, line, recorded)
         else:
-            found.refused.append(Refusal(line, str(item)[:SHOWN_TEXT], "it is no record of MQ"))
-    found.refused.extend(Refusal(*x) for x in found.operations.refused)
-    return found
+            recorded.refused.append(Refusal(line, str(item)[:SHOWN_TEXT], "it is no record of MQ"))
+    recorded.refused.extend(Refusal(*x) for x in recorded.operations.refused)
+    return recorded
 
 
-def _take(document: Document, line: int, found: Recorded) -> None:
+def _take(document: Document, line: int, recorded: TextRecords) -> None:
     """Take a document's records."""
     if is_event(document) and is_trace(document):
         try:
-            take_operations(document, line, found.operations)
+            take_operations(document, line, recorded.operations)
         except RecordRefusedError as error:
-            found.refused.append(Refusal(line, _kind(document), str(error)))
+            recorded.refused.append(Refusal(line, _kind(document), str(error)))
         return
-    count = len(found.records) + len(found.refused)
+    count = len(recorded.records) + len(recorded.refused)
     try:
         for one in _records(document):
             if isinstance(one, RecordRefusedError):
-                found.refused.append(Refusal(line, _kind(document), str(one)))
+                recorded.refused.append(Refusal(line, _kind(document), str(one)))
             else:
-                found.records.append((line, one))
+                recorded.records.append((line, one))
     except RecordRefusedError as error:
-        found.refused.append(Refusal(line, _kind(document), str(error)))
-    if count == len(found.records) + len(found.refused):
-        found.needless[_kind(document)] += 1
+        recorded.refused.append(Refusal(line, _kind(document), str(error)))
+    if count == len(recorded.records) + len(recorded.refused):
+        recorded.needless[_kind(document)] += 1
 
 
 def _records(document: Document) -> Iterator[Record | RecordRefusedError]:

@@ -33,7 +33,7 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class Unusable:
+class UnusablePiece:
     """A piece of a text that cannot be used: what it says, and why."""
 
     text: str
@@ -41,13 +41,13 @@ class Unusable:
 
 
 @dataclass(frozen=True, slots=True)
-class Needless:
+class NeedlessRecord:
     """A record that gives no row: what it is."""
 
     kind: str
 
 
-Item = Record | Unusable | Needless
+Item = Record | UnusablePiece | NeedlessRecord
 Items = Iterator[tuple[int, Item]]
 """What a text holds: line, item."""
 
@@ -65,10 +65,10 @@ class LocalMoment:
     near: datetime | None = None
 
 
-def text(of: Document, *names: str) -> str:
+def text(document: Document, *names: str) -> str:
     """The first of some texts that is there, without blanks at its end; '' = none."""
     for name in names:
-        value = of.get(name)
+        value = document.get(name)
         if isinstance(value, str) and value.strip():
             return value.rstrip()
     return ""

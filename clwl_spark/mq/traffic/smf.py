@@ -17,10 +17,10 @@ from clwl_spark.mq.traffic.records import (
     Item,
     Items,
     LocalMoment,
-    Needless,
+    NeedlessRecord,
     Record,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
     count,
     local_moment,
 )
@@ -46,7 +46,7 @@ def smf_records(document: Document) -> Iterator[Record]:
     Raises:
         RecordRefusedError: something that the row needs is not there.
     """
-    cells = {_plain(key): _text(x) for key, x in document.items()}
+    cells = {_field_key(key): _text(x) for key, x in document.items()}
     item = _row(cells, str(document["structure"]))
     if isinstance(item, Record):
         yield item
@@ -59,7 +59,7 @@ def smf_items(text: str) -> Items:
     """
     lines = csv.reader(io.StringIO(text, newline=""))
     head = next((x for x in lines if any(map(str.strip, x))), [])
-    names = [_plain(x) for x in head]
+    names = [_field_key(x) for x in head]
     structure = next((x for x, its in _SIGNS.items() if its in names), "another structure")
     begins = lines.line_num + 1
     while True:
@@ -68,7 +68,7 @@ def smf_items(text: str) -> Items:
         except StopIteration:
             return
         except csv.Error as error:
-            yield begins, Unusable("", f"it is no line of CSV ({error})")
+            yield begins, UnusablePiece("", f"it is no line of CSV ({error})")
             begins = lines.line_num + 1
             continue
         line, begins = begins, lines.line_num + 1
@@ -76,7 +76,7 @@ def smf_items(text: str) -> Items:
             continue
         if len(row) != len(names):
             why = f"it has {len(row)} fields, not {len(names)}"
-            yield line, Unusable(",".join(row)[:_SHOWN], why)
+            yield line, UnusablePiece(",".join(row)[:_SHOWN], why)
         else:
             cells = dict(zip(names, map(_text, row), strict=True))
             yield line, _item(cells, structure)
@@ -91,36 +91,36 @@ def _item(cells: Cells, structure: str) -> Item:
         return _row(cells, structure)
     except RecordRefusedError as error:
         name = cells.get("openname") or cells.get("chlname", "")
-        return Unusable(f"{structure} {name}", str(error))
+        return UnusablePiece(f"{structure} {name}", str(error))
 
 
-def _row(cells: Cells, structure: str) -> Record | Needless:
+def _row(cells: Cells, structure: str) -> Record | NeedlessRecord:
     if structure == "WQ":
         return _puts(cells)
     if structure == "QCST":
         return _sent(cells)
-    return Needless(f"SMF 116 {structure}")
+    return NeedlessRecord(f"SMF 116 {structure}")
 
 
-def _puts(cells: Cells) -> Record | Needless:
+def _puts(cells: Cells) -> Record | NeedlessRecord:
     """Puts of a task to the queue that it opened, from open to close."""
     messages = count(cells.get("putcount")) + count(cells.get("put1count"))
     if not messages:
-        return Needless("SMF 116 WQ without a put")
+        return NeedlessRecord("SMF 116 WQ without a put")
     begin, end = _interval(cells, ("open", "opendate", "opentime"), ("closedate", "closetime"))
-    return _counted(cells, "QUEUE", _name(cells, "openname"), (begin, end), messages)
+    return _count_record(cells, "QUEUE", _name(cells, "openname"), (begin, end), messages)
 
 
-def _sent(cells: Cells) -> Record | Needless:
+def _sent(cells: Cells) -> Record | NeedlessRecord:
     """Messages of a session of a cluster sender, from start to stop."""
-    if _plain(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
-        return Needless("SMF 116 QCST of a channel that is no cluster sender")
+    if _field_key(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
+        return NeedlessRecord("SMF 116 QCST of a channel that is no cluster sender")
     begin, end = _interval(cells, ("start", "startdate", "starttime"), ("stopdate", "stoptime"))
     messages = count(cells.get("msgallcount"))
-    return _counted(cells, "CHANNEL", _name(cells, "chlname"), (begin, end), messages)
+    return _count_record(cells, "CHANNEL", _name(cells, "chlname"), (begin, end), messages)
 
 
-def _counted(
+def _count_record(
     cells: Cells, kind: str, name: str, interval: tuple[LocalMoment, LocalMoment], messages: int
 ) -> Record:
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
@@ -146,13 +146,13 @@ def _interval(
         raise RecordRefusedError(
             f"it has no end: since when it counts is told only where {begin[0]} and end are"
         )
-    found = (
+    interval = (
         local_moment(cells.get(begin[1], ""), cells.get(begin[2], "")),
         local_moment(cells[end[0]], cells.get(end[1], "")),
     )
-    if found[1].when < found[0].when:
+    if interval[1].when < interval[0].when:
         raise RecordRefusedError("it ends before it begins")
-    return found
+    return interval
 
 
 def _name(cells: Cells, field: str) -> str:
@@ -161,7 +161,7 @@ def _name(cells: Cells, field: str) -> str:
     return cells[field]
 
 
-def _plain(name: str) -> str:
+def _field_key(name: str) -> str:
     """A field's name as CSV and JSON have it alike: `Open (DATE)`, `openDate`."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
 

@@ -34,28 +34,28 @@ def span_records(document: Document) -> Iterator[Record | RecordRefusedError]:
 
 
 def _put(span: Document, qmgr: object) -> Iterator[Record]:
-    told = attributes(span)
-    if _text(told.get("messaging.operation.name")) not in _PUTS:
+    fields = attributes(span)
+    if _text(fields.get("messaging.operation.name")) not in _PUTS:
         return
-    name = _text(told.get("messaging.destination.name"))
+    name = _text(fields.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:
         raise RecordRefusedError("a put without service.name or messaging.destination.name")
-    xmitq = _text(told.get(f"{_MQ}destination.transmission_queue"))
+    xmitq = _text(fields.get(f"{_MQ}destination.transmission_queue"))
     # On a transmission queue the message is wrapped in one that has an identifier of its own.
-    wrapped = told.get(f"{_MQ}message.original_message_id") if xmitq else None
+    wrapped = fields.get(f"{_MQ}message.original_message_id") if xmitq else None
     put = {
         "qmgr": qmgr,
-        "object_type": "TOPIC" if told.get("messaging.destination.type") == "topic" else "QUEUE",
+        "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
         "object_qmgr": "",
         "put_time": _moment(span),
-        "message_id": _identifier(wrapped or told.get("messaging.message.id")),
+        "message_id": _identifier(wrapped or fields.get("messaging.message.id")),
     }
-    reason = _reason(told.get(f"{_MQ}application.reason_code"))
+    reason = _reason(fields.get(f"{_MQ}application.reason_code"))
     if reason == 0:
-        length = told.get("messaging.message.body.size")
+        length = fields.get("messaging.message.body.size")
         more = {
-            "persistent": told.get(f"{_MQ}message.persistent"),
+            "persistent": fields.get(f"{_MQ}message.persistent"),
             "msg_length": length if isinstance(length, int) else None,
         }
         yield Record("messages", {**put, **more})
@@ -64,30 +64,32 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
         {
             **put,
             "reason": reason,
-            "resolved_object": _text(told.get(f"{_MQ}destination.resolved_name")),
-            "dest_qmgr": _text(told.get(f"{_MQ}destination.resolved_qmgr_name")),
+            "resolved_object": _text(fields.get(f"{_MQ}destination.resolved_name")),
+            "dest_qmgr": _text(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
             "xmitq": xmitq,
         },
     )
 
 
-def dicts(found: object) -> list[Document]:
+def dicts(elements: object) -> list[Document]:
     """The objects of a list."""
-    return [x for x in found if isinstance(x, dict)] if isinstance(found, list) else []
+    return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
 
 
-def attributes(of: object) -> dict[str, Any]:
+def attributes(owner: object) -> dict[str, Any]:
     """Attributes by key; each value has one member, whose name is its type."""
-    found: dict[str, Any] = {}
-    for pair in dicts(of.get("attributes", []) if isinstance(of, dict) else []):
+    by_key: dict[str, Any] = {}
+    for pair in dicts(owner.get("attributes", []) if isinstance(owner, dict) else []):
         value = pair.get("value")
         if isinstance(value, dict) and len(value) == 1:
             ((kind, content),) = value.items()
-            found[str(pair.get("key"))] = _whole(content) if kind == "intValue" else content
-    return found
+            by_key[str(pair.get("key"))] = (
+                _int_if_possible(content) if kind == "intValue" else content
+            )
+    return by_key
 
 
-def _whole(content: object) -> object:
+def _int_if_possible(content: object) -> object:
     try:
         return int(str(content))
     except ValueError:

@@ -6,16 +6,16 @@ Source: IBM MQ documentation, "DISPLAY CHSTATUS": MSGS counts from CHSTADA and C
 import re
 from typing import Final
 
-from clwl_spark.mq.read.records import Attributes, Hint, Opening, Shown
+from clwl_spark.mq.read.records import Attributes, DisplayObject, Hint, SessionStart
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.traffic.counters import Counter, reading
 from clwl_spark.mq.traffic.headings import Headings, Moment
 from clwl_spark.mq.traffic.records import (
     Item,
     Items,
-    Needless,
+    NeedlessRecord,
     RecordRefusedError,
-    Unusable,
+    UnusablePiece,
     count,
     local_moment,
 )
@@ -29,26 +29,26 @@ def status_items(text: str) -> Items:
     headings = Headings(text)
     qmgr: str | None = None
     for event in scan(text):
-        if isinstance(event, Opening | Hint):
+        if isinstance(event, SessionStart | Hint):
             qmgr = event.qmgr
-        elif isinstance(event, Shown) and event.kind == "status":
+        elif isinstance(event, DisplayObject) and event.kind == "status":
             yield event.line, _item(event.attributes, qmgr, headings.before(event.line))
 
 
 def _item(shown: Attributes, qmgr: str | None, at: Moment | None) -> Item:
     channel = shown.get("CHANNEL") or shown.get("CHSTATUS", "")
     if shown.get("CHLTYPE") != "CLUSSDR":
-        return Needless("CHSTATUS of a channel that is no CLUSSDR")
+        return NeedlessRecord("CHSTATUS of a channel that is no CLUSSDR")
     if "MSGS" not in shown:
-        return Needless("CHSTATUS without MSGS")
+        return NeedlessRecord("CHSTATUS without MSGS")
     if at is None:
         why = "no moment is above it: write one as in '* 2026-09-14T08:00:00Z'"
-        return Unusable(f"CHSTATUS({channel})", why)
+        return UnusablePiece(f"CHSTATUS({channel})", why)
     counter = Counter(qmgr, "CHANNEL", channel, shown.get("RQMNAME", ""), _COUNTER)
     try:
         return reading(counter, at, count(shown["MSGS"]), _began(shown))
     except RecordRefusedError as error:
-        return Unusable(f"CHSTATUS({channel})", str(error))
+        return UnusablePiece(f"CHSTATUS({channel})", str(error))
 
 
 def _began(shown: Attributes) -> Moment | None:

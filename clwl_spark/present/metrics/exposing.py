@@ -12,7 +12,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from clwl_spark.present.metrics.reading import Figure, Figures, Labels, Sample
+from clwl_spark.present.metrics.reading import Figures, Labels, LakeMetric, Sample
 from clwl_spark.tables.moments import micros
 
 _CUMULATIVE: Final = 2
@@ -44,21 +44,21 @@ def registry_of(read: Callable[[], Figures]) -> CollectorRegistry:
     return registry
 
 
-def prometheus_text(found: Figures) -> str:
+def prometheus_text(figures: Figures) -> str:
     """Figures in Prometheus' text format."""
-    return generate_latest(registry_of(lambda: found)).decode("utf-8")
+    return generate_latest(registry_of(lambda: figures)).decode("utf-8")
 
 
-def otlp(found: Figures, lake: str) -> Document:
+def otlp(figures: Figures, lake: str) -> Document:
     """Figures as an ExportMetricsServiceRequest in JSON.
 
     Args:
-        found: the figures.
+        figures: the figures.
         lake: where they were read; the resource's attribute `clwl.lake`.
     """
     resource = {"service.name": "clwl", "clwl.lake": lake}
     scope = {"name": "clwl_spark", "version": version("clwl-spark")}
-    metrics = [_metric(x, found) for x in found.figures]
+    metrics = [_metric(x, figures) for x in figures.figures]
     return {
         "resourceMetrics": [
             {
@@ -69,18 +69,18 @@ def otlp(found: Figures, lake: str) -> Document:
     }
 
 
-def _family(figure: Figure) -> Metric:
-    made = CounterMetricFamily if figure.grows else GaugeMetricFamily
+def _family(figure: LakeMetric) -> Metric:
+    family_class = CounterMetricFamily if figure.grows else GaugeMetricFamily
     names = list(figure.samples[0].labels)
-    family = made(figure.name, figure.words, labels=names)
+    family = family_class(figure.name, figure.words, labels=names)
     for sample in figure.samples:
         family.add_metric([sample.labels[x] for x in names], sample.value)
     return family
 
 
-def _metric(figure: Figure, found: Figures) -> Document:
+def _metric(figure: LakeMetric, figures: Figures) -> Document:
     """A figure as a Metric: a sum where it grows, else a gauge."""
-    points = [_point(x, figure, found) for x in figure.samples]
+    points = [_point(x, figure, figures) for x in figure.samples]
     data: Document = {"gauge": {"dataPoints": points}}
     if figure.grows:
         total = {"aggregationTemporality": _CUMULATIVE, "isMonotonic": True}
@@ -89,14 +89,14 @@ def _metric(figure: Figure, found: Figures) -> Document:
     return {"name": figure.name, "description": figure.words, "unit": unit, **data}
 
 
-def _point(sample: Sample, figure: Figure, found: Figures) -> Document:
+def _point(sample: Sample, figure: LakeMetric, figures: Figures) -> Document:
     point = {
-        "timeUnixNano": _nanos(found.at),
+        "timeUnixNano": _nanos(figures.at),
         "asDouble": sample.value,
         "attributes": _attributes(sample.labels),
     }
-    if figure.grows and found.since is not None:
-        point["startTimeUnixNano"] = _nanos(found.since)
+    if figure.grows and figures.since is not None:
+        point["startTimeUnixNano"] = _nanos(figures.since)
     return point
 
 

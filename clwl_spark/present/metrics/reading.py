@@ -46,7 +46,7 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
-class Figure:
+class LakeMetric:
     """A figure of a lake.
 
     Attributes:
@@ -76,7 +76,7 @@ class Figures:
 
     at: datetime
     since: datetime | None
-    figures: tuple[Figure, ...]
+    figures: tuple[LakeMetric, ...]
 
 
 def read_figures(lake: Lake) -> Figures:
@@ -85,14 +85,16 @@ def read_figures(lake: Lake) -> Figures:
     Args:
         lake: its session is used as it is; nothing is written.
     """
-    found = run_parallel(lake.spark, lambda part: part(lake), [_runs, _backlog, _snapshots, _gates])
-    figures = tuple(x for part in found for x in part if x.samples)
+    groups = run_parallel(
+        lake.spark, lambda part: part(lake), [_runs, _backlog, _snapshots, _gates]
+    )
+    figures = tuple(x for part in groups for x in part if x.samples)
     ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
     first = None if since is None else moment_at(since)
     return Figures(datetime.now(UTC), first, figures)
 
 
-def _runs(lake: Lake) -> list[Figure]:
+def _runs(lake: Lake) -> list[LakeMetric]:
     """What routing did, in all and at last."""
     done = lake.read_or_empty(RUNS.name).where(F.col(c.STATUS) == DONE)
     counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
@@ -123,12 +125,12 @@ def _runs(lake: Lake) -> list[Figure]:
     ]  # fmt: skip
 
 
-def _last_run(row: Mapping[str, Any] | None) -> list[Figure]:
+def _last_run(row: Mapping[str, Any] | None) -> list[LakeMetric]:
     """The newest run."""
     if row is None:
         return []
     named = {"engine": row.get("engine") or "spark"}
-    told = {
+    gauges = {
         "clwl_last_run_started_timestamp_seconds": (_epoch(row["started_at"]), "When it began."),
         "clwl_last_run_finished_timestamp_seconds": (
             _epoch(row["finished_at"]), "When it ended; absent while it runs, or if it was killed.",
@@ -145,13 +147,13 @@ def _last_run(row: Mapping[str, Any] | None) -> list[Figure]:
         _gauge("clwl_run_unfinished", "1 = the newest run goes on, or was killed.", [is_running]),
         *(
             _gauge(name, f"Of the newest run. {words}", [Sample(float(value), named)], _unit(name))
-            for name, (value, words) in told.items()
+            for name, (value, words) in gauges.items()
             if value is not None
         ),
     ]
 
 
-def _backlog(lake: Lake) -> list[Figure]:
+def _backlog(lake: Lake) -> list[LakeMetric]:
     """Messages that the next run would take; no sample where that cannot be told."""
     if not lake.exists(MESSAGES.name):
         return []
@@ -184,7 +186,7 @@ def _pending_by_history(lake: Lake) -> int | None:
     return None if None in counts else sum(filter(None, counts))
 
 
-def _snapshots(lake: Lake) -> list[Figure]:
+def _snapshots(lake: Lake) -> list[LakeMetric]:
     """How many snapshots there are, and since when the newest is in force."""
     catalog = snapshot_catalog(lake)
     counts = Counter(x.status or "UNKNOWN" for x in catalog.ordered)
@@ -199,7 +201,7 @@ def _snapshots(lake: Lake) -> list[Figure]:
     ]  # fmt: skip
 
 
-def _gates(lake: Lake) -> list[Figure]:
+def _gates(lake: Lake) -> list[LakeMetric]:
     """What the newest validation of each scope found."""
     results = lake.read_or_empty(GATE_RESULTS.name)
     newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
@@ -222,12 +224,12 @@ def _gates(lake: Lake) -> list[Figure]:
     ]  # fmt: skip
 
 
-def _counter(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> Figure:
-    return Figure(name, words, unit, grows=True, samples=tuple(samples))
+def _counter(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
+    return LakeMetric(name, words, unit, grows=True, samples=tuple(samples))
 
 
-def _gauge(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> Figure:
-    return Figure(name, words, unit, grows=False, samples=tuple(samples))
+def _gauge(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
+    return LakeMetric(name, words, unit, grows=False, samples=tuple(samples))
 
 
 def _unit(name: str) -> str:

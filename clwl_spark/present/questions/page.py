@@ -6,7 +6,7 @@ from html import escape
 from typing import Final
 
 from clwl_spark.present.questions.rendering import cell
-from clwl_spark.present.questions.running import Answer
+from clwl_spark.present.questions.running import QueryResult
 from clwl_spark.present.questions.texts import View
 
 _STYLE: Final = """
@@ -41,7 +41,7 @@ td.text { white-space: normal; min-width: 18rem; }
 """
 
 
-def page(lake: str, answers: Sequence[Answer], views: Iterable[View], at: datetime) -> str:
+def page(lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: datetime) -> str:
     """The whole page: each question with its result and SQL, then the views.
 
     Args:
@@ -64,18 +64,18 @@ def page(lake: str, answers: Sequence[Answer], views: Iterable[View], at: dateti
     )
 
 
-def _answered(answer: Answer) -> str:
+def _answered(answer: QueryResult) -> str:
     """A question, its result, and its SQL."""
-    asked = answer.question
+    question = answer.question
     return (
-        f'<section id="{escape(asked.name)}"><h2>{escape(asked.question)}</h2>'
-        f'<p class="dim">{escape(asked.answers)}</p>{_result(answer)}'
-        f"<details><summary>SQL of <code>clwl ask {escape(asked.name)}</code></summary>"
-        f"<pre>{escape(asked.sql)}</pre></details></section>"
+        f'<section id="{escape(question.name)}"><h2>{escape(question.question)}</h2>'
+        f'<p class="dim">{escape(question.answers)}</p>{_result(answer)}'
+        f"<details><summary>SQL of <code>clwl ask {escape(question.name)}</code></summary>"
+        f"<pre>{escape(question.sql)}</pre></details></section>"
     )
 
 
-def _result(answer: Answer) -> str:
+def _result(answer: QueryResult) -> str:
     if not answer.rows:
         return "<p>None.</p>"
     more = f'<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from clwl_spark.present.printable import printable
-from clwl_spark.present.questions.running import Answer
+from clwl_spark.present.questions.running import QueryResult
 from clwl_spark.present.questions.texts import Question, View, tables_of, views_of
 from clwl_spark.tables.moments import moment_text
 
@@ -30,7 +30,7 @@ def cell(column: str, value: object) -> str:
     return printable(str(value))
 
 
-def answer_document(answer: Answer) -> dict[str, Any]:
+def answer_document(answer: QueryResult) -> dict[str, Any]:
     """An answer for --json; shares are fractions, moments ISO 8601."""
     return {
         "name": answer.question.name,
@@ -38,7 +38,7 @@ def answer_document(answer: Answer) -> dict[str, Any]:
         "answers": answer.question.answers,
         "columns": list(answer.columns),
         "rows": [
-            {name: _plain(x) for name, x in zip(answer.columns, row, strict=True)}
+            {name: _jsonable(x) for name, x in zip(answer.columns, row, strict=True)}
             for row in answer.rows
         ],
         "more": answer.more,
@@ -78,5 +78,5 @@ def views_document(views: Mapping[str, View]) -> dict[str, Any]:
     }
 
 
-def _plain(value: object) -> object:
+def _jsonable(value: object) -> object:
     return moment_text(value) if isinstance(value, datetime) else value

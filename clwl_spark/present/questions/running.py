@@ -32,7 +32,7 @@ class FolderLakeError(UsageError):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class QueryResult:
     """What a question came to.
 
     Attributes:
@@ -77,7 +77,7 @@ def prepared(lake: Lake, questions: Iterable[Question]) -> Iterator[NamedFrames]
         yield named
 
 
-def ask(named: NamedFrames, question: Question, limit: int) -> Answer:
+def ask(named: NamedFrames, question: Question, limit: int) -> QueryResult:
     """Ask one question.
 
     Args:
@@ -90,7 +90,7 @@ def ask(named: NamedFrames, question: Question, limit: int) -> Answer:
     types = zip(table.column_names, map(str, table.schema.types), strict=True)
     numbers = frozenset(name for name, kind in types if kind.startswith(("int", "double")))
     columns = tuple(table.column_names)
-    return Answer(question, columns, numbers, tuple(rows[:limit]), len(rows) > limit)
+    return QueryResult(question, columns, numbers, tuple(rows[:limit]), len(rows) > limit)
 
 
 def create_views(lake: Lake) -> list[str]:

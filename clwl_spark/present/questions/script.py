@@ -35,9 +35,9 @@ def question_script(question: Question, lake: str = "") -> str:
     """
     head = _remark(f"{question.question} {question.answers}")
     views = views_of(question.sql)
-    return "\n".join([*head, *_sources(tables_of(question.sql), lake), *map(_made, views)]) + (
-        f"\n{question.sql};\n"
-    )
+    return "\n".join(
+        [*head, *_sources(tables_of(question.sql), lake), *map(_create_view_sql, views)]
+    ) + (f"\n{question.sql};\n")
 
 
 def views_script(lake: str = "") -> str:
@@ -45,7 +45,7 @@ def views_script(lake: str = "") -> str:
     views = all_views().values()
     head = _remark("The views that questions are asked of.")
     tables = tables_of(*(view.sql for view in views))
-    return "\n".join([*head, *_sources(tables, lake), *map(_made, views)])
+    return "\n".join([*head, *_sources(tables, lake), *map(_create_view_sql, views)])
 
 
 def empty_table(table: Table) -> str:
@@ -67,7 +67,7 @@ def _sources(tables: Iterable[str], lake: str) -> list[str]:
 def _partial(tables: Iterable[str], lake: str) -> list[str]:
     """What to know where the lake has snapshots that are stored as changes of the one before."""
     content = {x.name for x in SNAPSHOT_CONTENT}
-    may_have = is_uri(lake) or _is_there(lake, SNAPSHOT_CHANGES.name)
+    may_have = is_uri(lake) or _table_exists(lake, SNAPSHOT_CHANGES.name)
     if not content.intersection(tables) or not may_have:
         return []
     has = "If this lake has a timeline" if is_uri(lake) else "This lake has a timeline"
@@ -77,24 +77,24 @@ def _partial(tables: Iterable[str], lake: str) -> list[str]:
     )
 
 
-def _is_there(lake: str, table: str) -> bool:
+def _table_exists(lake: str, table: str) -> bool:
     return (Path(lake) / table / "_delta_log").is_dir()
 
 
 def _scan(lake: str, table: str) -> str:
     """A query of a table of the lake; one that a folder lacks is empty."""
     root = Path(lake)
-    if root.is_dir() and not _is_there(lake, table):
+    if root.is_dir() and not _table_exists(lake, table):
         return empty_table(TABLES[table])
     place = f"{root.absolute() if root.is_dir() else lake.rstrip('/')}/{table}"
     quoted = place.replace("'", "''")
     return f"SELECT * FROM delta_scan('{quoted}')"  # noqa: S608  (the path is quoted)
 
 
-def _made(view: View) -> str:
+def _create_view_sql(view: View) -> str:
     """The statement that makes a view."""
-    told = "\n".join(_remark(f"{view.title}. A row is {view.row}."))
-    return f"{told}\nCREATE OR REPLACE TEMP VIEW {view.name} AS\n{view.sql};\n"
+    comment = "\n".join(_remark(f"{view.title}. A row is {view.row}."))
+    return f"{comment}\nCREATE OR REPLACE TEMP VIEW {view.name} AS\n{view.sql};\n"
 
 
 def _remark(text: str) -> list[str]:

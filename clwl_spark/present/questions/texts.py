@@ -140,7 +140,7 @@ def read_view(name: str, content: str) -> View:
     }
     if not columns:
         raise QuestionFileError(f"{name}.sql", "'column NAME' is missing")
-    title, row = _of(text, name, "title", "row")
+    title, row = _header_values(text, name, "title", "row")
     return View(name, title, row, columns, text.sql)
 
 
@@ -151,7 +151,7 @@ def read_question(name: str, content: str) -> Question:
         QuestionFileError: the header lacks the question, or what to read from the answer.
     """
     text = read_text(content, f"{name}.sql")
-    question, answers = _of(text, name, "question", "answers")
+    question, answers = _header_values(text, name, "question", "answers")
     return Question(name, question, answers, text.sql)
 
 
@@ -186,10 +186,10 @@ def views_of(sql: str) -> list[View]:
     """The views that a query needs, directly or by way of others, in an order to create them."""
     views = all_views()
     needed: set[str] = set()
-    found = _among(sql, views)
-    while found:
-        needed |= found
-        found = {x for name in found for x in _among(views[name].sql, views)} - needed
+    frontier = _among(sql, views)
+    while frontier:
+        needed |= frontier
+        frontier = {x for name in frontier for x in _among(views[name].sql, views)} - needed
     return [view for name, view in views.items() if name in needed]
 
 
@@ -205,7 +205,7 @@ def _among(sql: str, names: Iterable[str]) -> set[str]:
     return set(_SOURCE.findall(_COMMENT_OR_TEXT.sub("", sql))) & set(names)
 
 
-def _of(text: Text, name: str, *keys: str) -> list[str]:
+def _header_values(text: Text, name: str, *keys: str) -> list[str]:
     """The values of keys that a header has to have, without others of its kind."""
     missing = [key for key in keys if key not in text.words]
     if missing:

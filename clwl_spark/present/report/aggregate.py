@@ -99,7 +99,7 @@ def aggregated(lake: Lake) -> Aggregate:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    summed = _asked(lake, _SUMS)
+    summed = _query_outcomes(lake, _SUMS)
     ((first, last, count),) = summed.agg(
         F.unix_micros(F.min(FIRST)), F.unix_micros(F.max(_LAST)), F.count(F.lit(1))
     ).collect()
@@ -141,15 +141,15 @@ def _outcomes(lake: Lake) -> DataFrame:
 
 def _over_time(lake: Lake, width: int) -> dict[tuple[int, str], int]:
     """Outcomes that have a destination and a put_time, by bucket and destination."""
-    counts = _asked(lake, _COUNTS, width=width).collect()
+    counts = _query_outcomes(lake, _COUNTS, width=width).collect()
     return {(row[_BUCKET], row[c.DEST_QMGR]): row[COUNT] for row in counts}
 
 
-def _asked(lake: Lake, question: str, **words: int) -> DataFrame:
+def _query_outcomes(lake: Lake, question: str, **words: int) -> DataFrame:
     """The answer to a question about outcomes, worked out.
 
     Raises:
         MissingLakeError, NothingRoutedError: as `aggregated`.
     """
-    asked = question.format(rows="{rows}", **words)
-    return checkpoint(lake.spark.sql(asked, rows=_outcomes(lake)))
+    sql = question.format(rows="{rows}", **words)
+    return checkpoint(lake.spark.sql(sql, rows=_outcomes(lake)))

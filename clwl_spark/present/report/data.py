@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.present.report.findings import ChannelStory, Deviation, Failures, Move
+from clwl_spark.present.report.findings import ChannelStory, Deviation, Failures, TrafficShift
 from clwl_spark.present.report.publications import Publication
 from clwl_spark.studies.conform.model import Conformity
 
@@ -65,7 +65,7 @@ class Head:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class MapNode:
     """A queue manager, or a name that a transmission queue leads to.
 
     Attributes:
@@ -116,7 +116,7 @@ class ClusterMap:
         edges_in_all: channels, to and from those that are left out too.
     """
 
-    nodes: tuple[Node, ...] = ()
+    nodes: tuple[MapNode, ...] = ()
     edges: tuple[Edge, ...] = ()
     nodes_in_all: int = 0
     edges_in_all: int = 0
@@ -176,7 +176,7 @@ class Funnel:
 
 
 @dataclass(frozen=True, slots=True)
-class Timeline:
+class FlowSeries:
     """Messages per destination and time.
 
     Attributes:
@@ -219,11 +219,11 @@ class ReportData:
     pairs: int = 0
     paired: int = 0
     deviations: tuple[Deviation, ...] = ()
-    moves: tuple[Move, ...] = ()
+    moves: tuple[TrafficShift, ...] = ()
     idle: tuple[ChannelStory, ...] = ()
     avoided: tuple[ChannelStory, ...] = ()
     funnel: Funnel = field(default_factory=Funnel)
-    timeline: Timeline = field(default_factory=Timeline)
+    timeline: FlowSeries = field(default_factory=FlowSeries)
     failures: Failures = field(default_factory=Failures)
     held: tuple[ChannelStory, ...] = ()
     conformity: Conformity | None = None

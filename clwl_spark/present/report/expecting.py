@@ -39,6 +39,6 @@ def expected_ways(lake: Lake, aggregate: Aggregate) -> DataFrame:
     )
     outcomes = F.col(COUNT) / F.col("choices") * F.col(SHARE)
     arrives = (F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull()
-    found = ends.where(arrives & (F.col(SHARE) > 0)).groupBy(*_PAIR, c.DEST_QMGR, taken_channel())
+    by_way = ends.where(arrives & (F.col(SHARE) > 0)).groupBy(*_PAIR, c.DEST_QMGR, taken_channel())
     whole = F.sum(EXPECTED).over(Window.partitionBy(*_PAIR))
-    return found.agg(F.sum(outcomes).alias(EXPECTED)).withColumn(EXPECTED, F.col(EXPECTED) / whole)
+    return by_way.agg(F.sum(outcomes).alias(EXPECTED)).withColumn(EXPECTED, F.col(EXPECTED) / whole)

@@ -38,7 +38,7 @@ class Deviation:
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class TrafficShift:
     """An object whose messages took other ways from one snapshot to the next.
 
     Attributes:
@@ -96,7 +96,7 @@ class ChannelStory:
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class FailedPuts:
     """Puts to one object that ended with a reason.
 
     Attributes:
@@ -132,7 +132,7 @@ class Failures:
             most first.
     """
 
-    rows: tuple[Failure, ...] = ()
+    rows: tuple[FailedPuts, ...] = ()
     others: int = 0
     rejected: Mapping[str, int] = field(default_factory=dict)
     out_of_order: Mapping[str, int] = field(default_factory=dict)

@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
-from clwl_spark.present.report.data import Edge, Funnel, Node
+from clwl_spark.present.report.data import Edge, Funnel, MapNode
 from clwl_spark.present.report.findings import ChannelStory
 from clwl_spark.rules.recently_used import keep_most_recently_used
 from clwl_spark.snapshots.views import with_limit
@@ -51,7 +51,7 @@ _ROUNDED: Final = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Ladder:
+class LadderTraffic:
     """Candidates and channels with the messages that they concern; all is worked out.
 
     Attributes:
@@ -69,84 +69,86 @@ class Ladder:
     channels: DataFrame
 
 
-def ladder(lake: Lake, aggregate: Aggregate) -> Ladder:
+def ladder(lake: Lake, aggregate: Aggregate) -> LadderTraffic:
     """Join plans and candidates with the outcomes' counts."""
     weights = aggregate.keep(_weights(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
     judged = aggregate.keep(candidates.join(weights, c.PLAN_ID))
     remote = aggregate.rows.where(F.col(c.DEST_QMGR).isNotNull() & ~F.col(c.IS_LOCAL))
     carried = remote.groupBy(*_LINK).agg(F.sum(COUNT).alias(_CARRIED))
-    told = _stories(judged, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
+    stories = _stories(judged, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
     # Not a join: both come from the same sums, and a channel may be null.
-    both = told.unionByName(carried, allowMissingColumns=True)
-    met = both.groupBy(*_LINK).agg(*(F.max(x).alias(x) for x in told.columns if x not in _LINK))
-    return Ladder(weights, judged, _with_rule_15(lake, judged), checkpoint(met))
+    both = stories.unionByName(carried, allowMissingColumns=True)
+    channels = both.groupBy(*_LINK).agg(
+        *(F.max(x).alias(x) for x in stories.columns if x not in _LINK)
+    )
+    return LadderTraffic(weights, judged, _with_rule_15(lake, judged), checkpoint(channels))
 
 
-def messages_routed(found: Ladder) -> int:
+def messages_routed(routing: LadderTraffic) -> int:
     """Messages behind the outcomes: a publication with several copies counts once."""
     messages: float
-    ((messages,),) = found.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
+    ((messages,),) = routing.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return round(messages)
 
 
-def funnel(found: Ladder) -> Funnel:
+def funnel(routing: LadderTraffic) -> Funnel:
     """Candidates, each counted once per message that has it, and the rules that eliminated them."""
     rule = F.coalesce(c.ELIMINATED_BY, F.lit(ROUTE)).alias(_RULE)
-    counts = found.shown.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
+    counts = routing.shown.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
     candidates = sum(by_rule.values())
     by_rule.pop(ROUTE, None)
-    plans = found.judged.select(c.PLAN_ID, _MESSAGES).distinct()
+    plans = routing.judged.select(c.PLAN_ID, _MESSAGES).distinct()
     ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return Funnel(candidates, by_rule, round(messages))
 
 
-def edges_among(found: Ladder, nodes: tuple[Node, ...]) -> tuple[tuple[Edge, ...], int]:
+def edges_among(routing: LadderTraffic, nodes: tuple[MapNode, ...]) -> tuple[tuple[Edge, ...], int]:
     """The busiest channels between some queue managers, and how many channels there are."""
     names = [node.qmgr for node in nodes]
     inside = F.col(c.QMGR).isin(names) & F.col(c.DEST_QMGR).isin(names)
     rows = (
-        found.channels.where(inside)
+        routing.channels.where(inside)
         .orderBy(F.desc(_CARRIED), *_LINK)
         .limit(MAP_EDGES)
         .select(*_LINK, c.STATUS, _CARRIED)
         .collect()
     )
-    return tuple(Edge(*row) for row in rows), found.channels.count()
+    return tuple(Edge(*row) for row in rows), routing.channels.count()
 
 
-def idle_channels(found: Ladder) -> tuple[ChannelStory, ...]:
+def idle_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:
     """Channels that were routes of messages and carried none."""
     idle = (F.col(_CARRIED) == 0) & (F.col(_ROUTE_FOR) > 0)
     return _stories_of(
-        found.channels.where(idle), _ROUTE_FOR, _ROUTE_OBJECT, F.lit(None).cast("int")
+        routing.channels.where(idle), _ROUTE_FOR, _ROUTE_OBJECT, F.lit(None).cast("int")
     )
 
 
-def avoided_channels(found: Ladder) -> tuple[ChannelStory, ...]:
+def avoided_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:
     """Channels that their state, or that of what they lead to, kept messages from."""
     avoided = F.col(_AVOIDED) > 0
     return _stories_of(
-        found.channels.where(avoided), _AVOIDED, _AVOIDED_OBJECT, F.col(_AVOIDED_RULE)
+        routing.channels.where(avoided), _AVOIDED, _AVOIDED_OBJECT, F.col(_AVOIDED_RULE)
     )
 
 
 def holding_channels(
-    lake: Lake, aggregate: Aggregate, found: Ladder
+    lake: Lake, aggregate: Aggregate, routing: LadderTraffic
 ) -> tuple[tuple[ChannelStory, ...], int]:
     """Channels that were down when messages were put to them, and how many messages wait so."""
     name = F.struct(*_ASKED, c.SNAPSHOT_ID)
-    went = aggregate.rows.join(ways_that_wait(lake, aggregate.rows), list(WAY))
+    waiting = aggregate.rows.join(ways_that_wait(lake, aggregate.rows), list(WAY))
     most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
-    of_object = went.groupBy(*_LINK, *_ASKED).agg(F.sum(COUNT).alias(_MESSAGES), most)
+    of_object = waiting.groupBy(*_LINK, *_ASKED).agg(F.sum(COUNT).alias(_MESSAGES), most)
     rows = checkpoint(
         of_object.groupBy(*_LINK)
         .agg(
             greatest_by(name, _MESSAGES).alias(_ROUTE_OBJECT),
             F.sum(_MESSAGES).alias(_HELD),
         )
-        .join(found.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
+        .join(routing.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
     )
     ((messages,),) = rows.agg(F.coalesce(F.sum(_HELD), F.lit(0))).collect()
     return _stories_of(rows, _HELD, _ROUTE_OBJECT, F.lit(None).cast("int")), messages
@@ -199,7 +201,7 @@ def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
     """Per channel: its latest status, the messages it was a route of, and those it was kept from.
 
     Args:
-        judged: as `Ladder` has them.
+        judged: as `LadderTraffic` has them.
         remote: sums of the outcomes that leave; what is bound takes a channel that is no route.
 
     Grain: from one row per candidate to one per sender, destination and channel.
@@ -235,20 +237,20 @@ def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
     return of_object.groupBy(*_LINK).agg(
         F.max_by(c.STATUS, _SINCE).alias(c.STATUS),
         F.sum(_ROUTE_FOR).alias(_ROUTE_FOR),
-        _of_most(_ROUTE_FOR, _asked(_ROUTE_OBJECT)).alias(_ROUTE_OBJECT),
+        _of_most(_ROUTE_FOR, _example_object(_ROUTE_OBJECT)).alias(_ROUTE_OBJECT),
         F.sum(_AVOIDED).alias(_AVOIDED),
-        _of_most(_AVOIDED, _asked(_AVOIDED_OBJECT)).alias(_AVOIDED_OBJECT),
+        _of_most(_AVOIDED, _example_object(_AVOIDED_OBJECT)).alias(_AVOIDED_OBJECT),
         _of_most(_AVOIDED, F.col(_AVOIDED_OBJECT)[_RULE]).alias(_AVOIDED_RULE),
     )
 
 
 def _example(condition: Column) -> Column:
     """Snapshot and rule of the plan of an object that has most messages; of equal ones the last."""
-    said = F.struct(c.SNAPSHOT_ID, _RULE)
-    return greatest_by(said, F.round(_MESSAGES, _ROUNDED), where=condition)
+    example = F.struct(c.SNAPSHOT_ID, _RULE)
+    return greatest_by(example, F.round(_MESSAGES, _ROUNDED), where=condition)
 
 
-def _asked(example: str) -> Column:
+def _example_object(example: str) -> Column:
     """An object, and the snapshot of its example."""
     return F.struct(*_ASKED, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
 

@@ -33,7 +33,7 @@ _NAMED_SNAPSHOTS: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class PageSection:
     """One section of the page.
 
     Attributes:
@@ -55,15 +55,15 @@ class Part:
 
 def page(data: ReportData) -> str:
     """The whole page."""
-    found = surprises(data)
+    findings = surprises(data)
     return _PAGES.get_template("report.html").render(
         data=data,
         title=f"Where the messages of {named(_last_part(data.head.lake))} went",
-        sentence=sentence(data, found),
+        sentence=sentence(data, findings),
         tiles=_tiles(data.head),
         facts=_facts(data.head),
-        surprises=found[:MOST],
-        more=_more(found[MOST:]),
+        surprises=findings[:MOST],
+        more=_more(findings[MOST:]),
         parts=_parts(data),
         count=count,
         named=named,
@@ -71,23 +71,23 @@ def page(data: ReportData) -> str:
     )
 
 
-def sentence(data: ReportData, found: list[Surprise]) -> str:
+def sentence(data: ReportData, findings: list[Surprise]) -> str:
     """What the report comes to."""
     head = data.head
     arrived = head.outcomes - head.failed
-    told = (
+    text = (
         f"{counted(head.messages, 'message')} gave {counted(head.outcomes, 'outcome')}: "
         f"{percent(arrived / max(head.outcomes, 1))} have a destination"
     )
     ends = [f"{count(head.failed)} failed"] if head.failed else []
     ends += [f"{counted(head.rejected, 'message')} could not be routed"] if head.rejected else []
-    told += f", {joined(ends)}" if ends else ", none failed"
+    text += f", {joined(ends)}" if ends else ", none failed"
     waiting = counted(head.waiting, "message") if head.waiting else "no message"
-    told += f"; {waiting} {'were' if head.waiting > 1 else 'was'} put to a channel that was down"
-    if not found:
-        return f"{told}; nothing was out of the ordinary."
-    most = found[0]
-    return f"{told}; what concerns most messages is {most.about}, {count(most.messages)} of them."
+    text += f"; {waiting} {'were' if head.waiting > 1 else 'was'} put to a channel that was down"
+    if not findings:
+        return f"{text}; nothing was out of the ordinary."
+    most = findings[0]
+    return f"{text}; what concerns most messages is {most.about}, {count(most.messages)} of them."
 
 
 def _last_part(lake: str) -> str:
@@ -133,7 +133,7 @@ def _more(rest: list[Surprise]) -> str:
     )
 
 
-def _parts(data: ReportData) -> list[Part]:
+def _parts(data: ReportData) -> list[PageSection]:
     """The sections with charts, in the page's order."""
     head, shared = data.head, sum(x.messages for x in data.shares)
     lead = ""
@@ -146,14 +146,14 @@ def _parts(data: ReportData) -> list[Part]:
     if any(share.expected is not None for one in data.shares for share in one.shares):
         lead += " Solid bars are what happened, hollow ones and figures in brackets were expected."
     return [
-        Part("map", "Cluster map", "", (cluster_figure(data.cluster),)),
-        Part(
+        PageSection("map", "Cluster map", "", (cluster_figure(data.cluster),)),
+        PageSection(
             "shares", "Shares", lead.strip(), tuple(share_figures(data.shares)),
             "No message has a destination.",
         ),
-        Part("rules", "Rules", "", (funnel_figure(data.funnel, head.algorithm),)),
-        Part("flows", "Flows over time", "", (flows(head, data.timeline),)),
-        Part(
+        PageSection("rules", "Rules", "", (funnel_figure(data.funnel, head.algorithm),)),
+        PageSection("flows", "Flows over time", "", (flows(head, data.timeline),)),
+        PageSection(
             "failures", "Failures", "", tuple(failure_figures(head, data.failures)),
             "Nothing failed, and nothing was rejected.",
         ),
@@ -162,24 +162,26 @@ def _parts(data: ReportData) -> list[Part]:
     ]  # fmt: skip
 
 
-def _followed(found: tuple[Publication, ...]) -> list[Part]:
+def _followed(publications: tuple[Publication, ...]) -> list[PageSection]:
     """The section on publications; none where there are none."""
-    if not found:
+    if not publications:
         return []
     lead = (
         "Where the busiest publications went, through topic hosts, to the subscriptions that get "
         "them. What a topic host sends on goes to every queue manager that subscribes."
     )
-    return [Part("publications", "Publications", lead, tuple(publication_figures(found)))]
-
-
-def _seen(found: Conformity | None) -> list[Part]:
-    """The section on records of where messages went; none where there are no records."""
-    if found is None:
-        return []
-    told = summary(found)
-    html = Markup(parts_seen(found, 3))  # noqa: S704  (all names are escaped there)
     return [
-        Part("conformity", "Predictions and what was seen", f"{told[0].upper()}{told[1:]}.", (),
-             html=html)
+        PageSection("publications", "Publications", lead, tuple(publication_figures(publications)))
+    ]
+
+
+def _seen(conformity: Conformity | None) -> list[PageSection]:
+    """The section on records of where messages went; none where there are no records."""
+    if conformity is None:
+        return []
+    lead = summary(conformity)
+    html = Markup(parts_seen(conformity, 3))  # noqa: S704  (all names are escaped there)
+    return [
+        PageSection("conformity", "Predictions and what was seen", lead[0].upper() + lead[1:] + ".",
+                    (), html=html)
     ]  # fmt: skip

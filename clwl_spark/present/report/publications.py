@@ -71,7 +71,7 @@ class Publication:
 
 
 @dataclass
-class _Published:
+class _TopicOutcomes:
     """The outcomes of one publisher, topic string and snapshot: (destination, channel, count)."""
 
     key: tuple[str, str, str]
@@ -97,18 +97,18 @@ def publications(lake: Lake, aggregate: Aggregate, ladder: Ladder) -> tuple[Publ
         aggregate: the outcomes' sums.
         ladder: the rules by which topic hosts send on.
     """
-    by_snapshot = defaultdict[str, list[_Published]](list)
+    by_snapshot = defaultdict[str, list[_TopicOutcomes]](list)
     for one in _busiest(aggregate):
         by_snapshot[one.key[0]].append(one)
-    found = [
-        told
-        for snapshot_id, asked in list(by_snapshot.items())[:TOP_SNAPSHOTS]
-        for told in _followed(lake, snapshot_id, asked, aggregate, ladder)
+    followed = [
+        publication
+        for snapshot_id, published in list(by_snapshot.items())[:TOP_SNAPSHOTS]
+        for publication in _followed(lake, snapshot_id, published, aggregate, ladder)
     ]
-    return tuple(sorted(found, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
+    return tuple(sorted(followed, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
 
-def _busiest(aggregate: Aggregate) -> list[_Published]:
+def _busiest(aggregate: Aggregate) -> list[_TopicOutcomes]:
     """Those with most outcomes, the most first."""
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(
@@ -121,39 +121,45 @@ def _busiest(aggregate: Aggregate) -> list[_Published]:
     top = arrived.groupBy(*key).agg(total).orderBy(F.desc(COUNT), *key).limit(TOP_TOPICS)
     ways = arrived.join(F.broadcast(top.drop(COUNT)), list(key))
     rows = ways.groupBy(*key, c.DEST_QMGR, c.CHANNEL).agg(total).collect()
-    found: dict[tuple[str, str, str], _Published] = {}
+    by_key: dict[tuple[str, str, str], _TopicOutcomes] = {}
     for row in sorted(rows, key=lambda x: (x[c.DEST_QMGR], x[c.CHANNEL] or _LOCAL)):
         at = (row[c.SNAPSHOT_ID], row[c.QMGR], row[c.OBJECT_NAME])
         way = (row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT])
-        found.setdefault(at, _Published(at)).ways.append(way)
-    return sorted(found.values(), key=lambda x: (-x.outcomes, x.key))
+        by_key.setdefault(at, _TopicOutcomes(at)).ways.append(way)
+    return sorted(by_key.values(), key=lambda x: (-x.outcomes, x.key))
 
 
 def _followed(
-    lake: Lake, snapshot_id: str, asked: Sequence[_Published], aggregate: Aggregate, ladder: Ladder
+    lake: Lake,
+    snapshot_id: str,
+    published: Sequence[_TopicOutcomes],
+    aggregate: Aggregate,
+    ladder: Ladder,
 ) -> list[Publication]:
     """The publications of one snapshot, with what topic hosts send on."""
     network = network_of(lake, snapshot_id, {}, aggregate.keep)
-    first = {hop.place: hop for hop in hops_at([x.place for x in asked], network, ladder)}
-    hosts = {_at_host(x, dest): None for x in asked for dest in _hosts(x, first[x.place], network)}
+    first = {hop.place: hop for hop in hops_at([x.place for x in published], network, ladder)}
+    hosts = {
+        _at_host(x, dest): None for x in published for dest in _hosts(x, first[x.place], network)
+    }
     onward = {hop.place: hop for hop in hops_at(list(hosts), network, ladder)} if hosts else {}
-    told = [(x, _copies(x, onward)) for x in asked]
+    with_copies = [(x, _copies(x, onward)) for x in published]
     arrivals = {
         _arrival(x, qmgr)
-        for x, copies in told
+        for x, copies in with_copies
         for qmgr in (x.key[1], *(y.dest_qmgr for y in copies))
     }
     given = subscriptions_at(arrivals, network.topology, aggregate.keep)
-    return [_with_subscriptions(x, copies, given) for x, copies in told]
+    return [_with_subscriptions(x, copies, given) for x, copies in with_copies]
 
 
-def _arrival(one: _Published, qmgr: str) -> Arrival:
+def _arrival(one: _TopicOutcomes, qmgr: str) -> Arrival:
     """A publication of these at a queue manager."""
     snapshot_id, publisher, topic = one.key
     return Arrival(snapshot_id, qmgr, topic, qmgr == publisher)
 
 
-def _hosts(one: _Published, hop: Hop, network: Network) -> list[str]:
+def _hosts(one: _TopicOutcomes, hop: Hop, network: Network) -> list[str]:
     """The topic hosts that its publications go to, as far as their definitions are known."""
     if hop.plan[c.CLROUTE] != ClusterRoute.TOPICHOST:
         return []
@@ -161,13 +167,13 @@ def _hosts(one: _Published, hop: Hop, network: Network) -> list[str]:
     return [x for x in dests if x != one.place.qmgr and x in network.defined]
 
 
-def _at_host(one: _Published, host: str) -> Place:
+def _at_host(one: _TopicOutcomes, host: str) -> Place:
     """The put at a topic host of what came from the publisher."""
     topic = ObjectType.TOPIC.value
     return Place(host, one.place.object_name, one.place.qmgr, Via.CLUSTER.value, topic)
 
 
-def _copies(one: _Published, onward: dict[Place, Hop]) -> tuple[Copies, ...]:
+def _copies(one: _TopicOutcomes, onward: dict[Place, Hop]) -> tuple[Copies, ...]:
     """Where the outcomes go, and then what the topic hosts among their destinations send on."""
     came = Counter[str]()
     copies = []
@@ -189,12 +195,12 @@ def _sent_on(hop: Hop, count: int) -> list[Copies]:
 
 
 def _with_subscriptions(
-    one: _Published, copies: Sequence[Copies], given: Mapping[Arrival, Sequence[Subscription]]
+    one: _TopicOutcomes, copies: Sequence[Copies], given: Mapping[Arrival, Sequence[Subscription]]
 ) -> Publication:
     """The publication, with who gets it where; what is served where it was put is told apart."""
     snapshot_id, qmgr, topic = one.key
     at = {x: tuple(given.get(_arrival(one, x), ())) for x in (qmgr, *(y.dest_qmgr for y in copies))}
-    told = tuple(
+    delivered = tuple(
         replace(x, subscriptions=at[x.dest_qmgr]) if x.dest_qmgr != qmgr else x for x in copies
     )
-    return Publication(qmgr, topic, snapshot_id, one.outcomes, told, at[qmgr])
+    return Publication(qmgr, topic, snapshot_id, one.outcomes, delivered, at[qmgr])

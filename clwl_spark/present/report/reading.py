@@ -63,13 +63,13 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
         lambda: {"publications": publications(lake, aggregate, ladder)},  # the longest
-        lambda: _counted(lake, aggregate),
-        lambda: _weighed(lake, aggregate),
-        lambda: _gone(lake, aggregate),
+        lambda: _count_fields(lake, aggregate),
+        lambda: _plan_fields(lake, aggregate),
+        lambda: _share_fields(lake, aggregate),
         lambda: {"conformity": _recorded(lake, options)},
     ]
-    found = run_parallel(lake.spark, lambda part: part(), parts)
-    said = {name: value for part in found for name, value in part.items()}
+    sections = run_parallel(lake.spark, lambda part: part(), parts)
+    fields = {name: value for part in sections for name, value in part.items()}
     head = Head(
         lake=lake.root,
         own_opens=own_opens(lake),
@@ -77,10 +77,10 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
         place=f"{lake.option} {quote(lake.root)}",
         first=aggregate.first,
         last=aggregate.last,
-        messages=said["routed"] + said["rejected"],
-        **{name: said[name] for name in _OF_HEAD},
+        messages=fields["routed"] + fields["rejected"],
+        **{name: fields[name] for name in _OF_HEAD},
     )
-    shown = {name: said[name] for name in said if name not in (*_OF_HEAD, "routed")}
+    shown = {name: fields[name] for name in fields if name not in (*_OF_HEAD, "routed")}
     return ReportData(head, **shown)
 
 
@@ -97,7 +97,7 @@ def _recorded(lake: Lake, options: RouteOptions) -> Conformity | None:
     return conform(lake, ALL, LOOKED_INTO, options.binding_ttl)
 
 
-def _counted(lake: Lake, aggregate: Aggregate) -> Row:
+def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
     """What the sums say by themselves."""
     outcomes, failed = outcome_counts(aggregate)
     used, missing = snapshots_used(lake, aggregate), failures(lake, aggregate, failed)
@@ -112,26 +112,31 @@ def _counted(lake: Lake, aggregate: Aggregate) -> Row:
     }
 
 
-def _weighed(lake: Lake, aggregate: Aggregate) -> Row:
+def _plan_fields(lake: Lake, aggregate: Aggregate) -> Row:
     """What the plans say of the messages."""
     plans = steps.ladder(lake, aggregate)
     nodes, nodes_in_all = busiest_nodes(lake, aggregate, MAP_NODES)
     edges, edges_in_all = steps.edges_among(plans, nodes)
-    held, waiting = steps.holding_channels(lake, aggregate, plans)
+    holding, waiting = steps.holding_channels(lake, aggregate, plans)
     return {
         "routed": steps.messages_routed(plans),
         "algorithm": semantics_of(lake).algorithm,
         "cluster": ClusterMap(nodes, edges, nodes_in_all, edges_in_all),
         "idle": steps.idle_channels(plans),
         "avoided": steps.avoided_channels(plans),
-        "held": held,
+        "held": holding,
         "waiting": waiting,
         "funnel": steps.funnel(plans),
     }
 
 
-def _gone(lake: Lake, aggregate: Aggregate) -> Row:
+def _share_fields(lake: Lake, aggregate: Aggregate) -> Row:
     """Which way the messages went, against what is expected."""
-    found = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
-    busiest, pairs, paired = busiest_objects(found)
-    return {"shares": busiest, "pairs": pairs, "paired": paired, "deviations": deviations(found)}
+    way_shares = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
+    busiest, pairs, paired = busiest_objects(way_shares)
+    return {
+        "shares": busiest,
+        "pairs": pairs,
+        "paired": paired,
+        "deviations": deviations(way_shares),
+    }

@@ -9,13 +9,13 @@ from typing import Any, Final, TypeVar
 from clwl_spark.mq.algorithm.ladder import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, RejectError
 from clwl_spark.present.report.data import ReportData
-from clwl_spark.present.report.findings import ChannelStory, Deviation, Failure, Move
+from clwl_spark.present.report.findings import ChannelStory, Deviation, FailedPuts, TrafficShift
 from clwl_spark.present.report.words import count, counted, named, percent, reason, request, way
 
 MOST: Final = 15
 
 
-class Kind(StrEnum):
+class SurpriseKind(StrEnum):
     """What sort of surprise it is."""
 
     FAILS = "FAILS"
@@ -28,7 +28,7 @@ class Kind(StrEnum):
     LATE = "LATE"
 
 
-_Found = TypeVar("_Found", ChannelStory, Failure)
+_Found = TypeVar("_Found", ChannelStory, FailedPuts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class Surprise:
         ask: a command that says more; blank = none does.
     """
 
-    kind: Kind
+    kind: SurpriseKind
     about: str
     messages: int
     sentence: str
@@ -56,9 +56,9 @@ class Surprise:
 
 def surprises(data: ReportData) -> list[Surprise]:
     """All of them, those first that concern most messages."""
-    found = sorted(_all(data), key=lambda x: (-x.messages, x.kind, x.about, x.sentence))
+    ranked = sorted(_all(data), key=lambda x: (-x.messages, x.kind, x.about, x.sentence))
     place = data.head.place
-    return [replace(x, ask=f"{x.ask} {place}") if x.ask and place else x for x in found]
+    return [replace(x, ask=f"{x.ask} {place}") if x.ask and place else x for x in ranked]
 
 
 def _all(data: ReportData) -> Iterator[Surprise]:
@@ -73,26 +73,26 @@ def _all(data: ReportData) -> Iterator[Surprise]:
     yield from (_idle(_looked_up(x, newest)) for x in data.idle)
 
 
-def _looked_up(found: _Found, newest: str) -> _Found:
+def _looked_up(finding: _Found, newest: str) -> _Found:
     """Without the snapshot where a command looks at it anyhow."""
-    return replace(found, snapshot_id="") if found.snapshot_id == newest else found
+    return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
-def _failing(found: Failure) -> Surprise:
-    name = request(found.object_name, found.object_qmgr)
+def _failing(failure: FailedPuts) -> Surprise:
+    name = request(failure.object_name, failure.object_qmgr)
     which = (
-        f"All {counted(found.messages, 'message')}"
-        if found.messages == found.asked > 1
+        f"All {counted(failure.messages, 'message')}"
+        if failure.messages == failure.asked > 1
         else "The one message"
-        if found.asked == 1
-        else f"{count(found.messages)} of {counted(found.asked, 'message')}"
+        if failure.asked == 1
+        else f"{count(failure.messages)} of {counted(failure.asked, 'message')}"
     )
     return Surprise(
-        Kind.FAILS,
+        SurpriseKind.FAILS,
         name,
-        found.messages,
-        f"{which} put on {named(found.qmgr)} to {name} ended with {reason(found.reason)}.",
-        _explain(found, found.object_qmgr, found.snapshot_id),
+        failure.messages,
+        f"{which} put on {named(failure.qmgr)} to {name} ended with {reason(failure.reason)}.",
+        _explain(failure, failure.object_qmgr, failure.snapshot_id),
     )
 
 
@@ -118,17 +118,20 @@ def why_rejected(error: str) -> str:
 
 
 def _rejected(error: str, messages: int) -> Surprise:
-    told = why_rejected(error)
+    why = why_rejected(error)
     what = "came again" if error == RejectError.DUPLICATE else "could not be routed at all"
     sentence = f"{counted(messages, 'message')} {what}, {named(error)}"
     return Surprise(
-        Kind.REJECTED, named(error), messages, f"{sentence}: {told}." if told else f"{sentence}."
+        SurpriseKind.REJECTED,
+        named(error),
+        messages,
+        f"{sentence}: {why}." if why else f"{sentence}.",
     )
 
 
 def _late(qmgr: str, messages: int) -> Surprise:
     return Surprise(
-        Kind.LATE,
+        SurpriseKind.LATE,
         named(qmgr),
         messages,
         f"{counted(messages, 'outcome')} of {named(qmgr)} came out of order: routing had already "
@@ -136,92 +139,94 @@ def _late(qmgr: str, messages: int) -> Surprise:
     )
 
 
-def _deviating(found: Deviation) -> Surprise:
-    name = named(found.object_name)
+def _deviating(deviation: Deviation) -> Surprise:
+    name = named(deviation.object_name)
     return Surprise(
-        Kind.DEVIATES,
+        SurpriseKind.DEVIATES,
         name,
-        found.misplaced,
-        f"{way(found.dest_qmgr, found.channel)} got {percent(found.share)} of what "
-        f"{named(found.qmgr)} put to {name}, {percent(found.expected)} was expected: "
-        f"{count(found.misplaced)} of {counted(found.messages, 'message')} went otherwise.",
-        _explain(found),
+        deviation.misplaced,
+        f"{way(deviation.dest_qmgr, deviation.channel)} got {percent(deviation.share)} of what "
+        f"{named(deviation.qmgr)} put to {name}, {percent(deviation.expected)} was expected: "
+        f"{count(deviation.misplaced)} of {counted(deviation.messages, 'message')} went otherwise.",
+        _explain(deviation),
     )
 
 
-def _moved(found: Move) -> Surprise:
-    name = named(found.object_name)
+def _moved(move: TrafficShift) -> Surprise:
+    name = named(move.object_name)
     return Surprise(
-        Kind.MOVED,
+        SurpriseKind.MOVED,
         name,
-        found.moved,
-        f"With snapshot {named(found.snapshot_id)}, {count(found.moved)} of "
-        f"{counted(found.messages, 'message')} that {named(found.qmgr)} put to {name} went "
-        f"otherwise than before: {way(found.dest_qmgr, found.channel)} got {percent(found.after)}"
-        f", before {percent(found.before)}.",
-        _explain(found, snapshot_id=found.snapshot_id),
+        move.moved,
+        f"With snapshot {named(move.snapshot_id)}, {count(move.moved)} of "
+        f"{counted(move.messages, 'message')} that {named(move.qmgr)} put to {name} went "
+        f"otherwise than before: {way(move.dest_qmgr, move.channel)} got {percent(move.after)}"
+        f", before {percent(move.before)}.",
+        _explain(move, snapshot_id=move.snapshot_id),
     )
 
 
-def _waiting(found: ChannelStory) -> Surprise:
-    channel = named(found.channel)
+def _waiting(story: ChannelStory) -> Surprise:
+    channel = named(story.channel)
     return Surprise(
-        Kind.HELD,
+        SurpriseKind.HELD,
         channel,
-        found.messages,
-        f"{counted(found.messages, 'message')} put on {named(found.qmgr)} wait for {channel} to "
-        f"{named(found.dest_qmgr)}, which was down when they were put; most of them to "
-        f"{_asked(found)}.",
-        _explain(found, found.object_qmgr, found.snapshot_id),
+        story.messages,
+        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} wait for {channel} to "
+        f"{named(story.dest_qmgr)}, which was down when they were put; most of them to "
+        f"{_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
     )
 
 
-def _kept_from(found: ChannelStory) -> Surprise:
-    channel, dest = named(found.channel), named(found.dest_qmgr)
+def _kept_from(story: ChannelStory) -> Surprise:
+    channel, dest = named(story.channel), named(story.dest_qmgr)
     because = {
         PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
         RESUMED: f"{dest} is suspended (rule 7)",
     }.get(
-        found.rule or 0,
-        f"{channel} is {named(found.status)} and another channel is better (rule {found.rule})",
+        story.rule or 0,
+        f"{channel} is {named(story.status)} and another channel is better (rule {story.rule})",
     )
     return Surprise(
-        Kind.AVOIDED,
+        SurpriseKind.AVOIDED,
         channel,
-        found.messages,
-        f"{counted(found.messages, 'message')} put on {named(found.qmgr)} could not take "
-        f"{channel} to {dest}: {because}; most of them to {_asked(found)}.",
-        _explain(found, found.object_qmgr, found.snapshot_id),
+        story.messages,
+        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} could not take "
+        f"{channel} to {dest}: {because}; most of them to {_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
     )
 
 
-def _idle(found: ChannelStory) -> Surprise:
+def _idle(story: ChannelStory) -> Surprise:
     return Surprise(
-        Kind.IDLE,
-        named(found.channel),
-        found.messages,
-        f"{named(found.channel)} to {named(found.dest_qmgr)} carried nothing from "
-        f"{named(found.qmgr)}, though it was a route of "
-        f"{counted(found.messages, 'message')}; most of them to {_asked(found)}.",
-        _explain(found, found.object_qmgr, found.snapshot_id),
+        SurpriseKind.IDLE,
+        named(story.channel),
+        story.messages,
+        f"{named(story.channel)} to {named(story.dest_qmgr)} carried nothing from "
+        f"{named(story.qmgr)}, though it was a route of "
+        f"{counted(story.messages, 'message')}; most of them to {_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
     )
 
 
-def _asked(found: ChannelStory) -> str:
-    return request(found.object_name, found.object_qmgr)
+def _request_text(story: ChannelStory) -> str:
+    return request(story.object_name, story.object_qmgr)
 
 
 def _explain(
-    found: Deviation | Move | ChannelStory | Failure, object_qmgr: str = "", snapshot_id: str = ""
+    finding: Deviation | TrafficShift | ChannelStory | FailedPuts,
+    object_qmgr: str = "",
+    snapshot_id: str = "",
 ) -> str:
     """The command that explains such a put; blank where a name cannot be copied as it is shown."""
-    names = (found.qmgr, found.object_name, object_qmgr, snapshot_id)
+    names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
     if any(name and named(name, len(name)) != name for name in names):
         return ""
-    words = ["clwl explain --from", quote(found.qmgr), "--object", quote(found.object_name)]
+    words = ["clwl explain --from", quote(finding.qmgr), "--object", quote(finding.object_name)]
     if object_qmgr.strip():
         words += ["--object-qmgr", quote(object_qmgr)]
-    if found.object_type == ObjectType.TOPIC:
+    if finding.object_type == ObjectType.TOPIC:
         words += ["--object-type TOPIC"]
     if snapshot_id:
         words += ["--snapshot", quote(snapshot_id)]

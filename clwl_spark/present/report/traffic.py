@@ -8,8 +8,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, FIRST, OUT_OF_ORDER, Aggregate, moment_of
-from clwl_spark.present.report.data import Node, SnapshotUse, Timeline
-from clwl_spark.present.report.findings import Failure, Failures
+from clwl_spark.present.report.data import FlowSeries, MapNode, SnapshotUse
+from clwl_spark.present.report.findings import FailedPuts, Failures
 from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.tables import CLUSTER_CHANNELS, REJECTED_MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -49,7 +49,7 @@ def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
     return outcomes, failed
 
 
-def busiest_nodes(lake: Lake, aggregate: Aggregate, most: int) -> tuple[tuple[Node, ...], int]:
+def busiest_nodes(lake: Lake, aggregate: Aggregate, most: int) -> tuple[tuple[MapNode, ...], int]:
     """The queue managers with most messages, and how many queue managers there are.
 
     Those of the snapshots' clusters that have nothing to do with any message come last.
@@ -82,11 +82,11 @@ def busiest_nodes(lake: Lake, aggregate: Aggregate, most: int) -> tuple[tuple[No
     )
     total = F.col(_SENT) + F.col(_RECEIVED) + F.col(_KEPT)
     rows = nodes.orderBy(total.desc(), c.QMGR).limit(most).collect()
-    found = tuple(Node(x[c.QMGR], x[_SENT], x[_RECEIVED], x[_KEPT]) for x in rows)
-    return found, len(found) if len(found) < most else nodes.count()
+    busiest = tuple(MapNode(x[c.QMGR], x[_SENT], x[_RECEIVED], x[_KEPT]) for x in rows)
+    return busiest, len(busiest) if len(busiest) < most else nodes.count()
 
 
-def timeline(aggregate: Aggregate) -> Timeline:
+def timeline(aggregate: Aggregate) -> FlowSeries:
     """Messages per bucket and destination; the busiest destinations are told apart."""
     in_all: Counter[str] = Counter()
     for (_, dest), count in aggregate.over_time.items():
@@ -95,7 +95,7 @@ def timeline(aggregate: Aggregate) -> Timeline:
     counts: Counter[tuple[int, str | None]] = Counter()
     for (bucket, dest), count in aggregate.over_time.items():
         counts[bucket, dest if dest in busiest else None] += count
-    return Timeline(aggregate.width, tuple(busiest), dict(counts))
+    return FlowSeries(aggregate.width, tuple(busiest), dict(counts))
 
 
 def failures(lake: Lake, aggregate: Aggregate, failed: int) -> Failures:
@@ -103,23 +103,23 @@ def failures(lake: Lake, aggregate: Aggregate, failed: int) -> Failures:
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(F.sum(COUNT).alias(COUNT), most)
-    asked = F.sum(COUNT).over(Window.partitionBy(*request))
+    all_puts = F.sum(COUNT).over(Window.partitionBy(*request))
     rows = (
-        by_reason.withColumn(_ALL, asked)
+        by_reason.withColumn(_ALL, all_puts)
         .where(F.col(c.REASON) != 0)
         .orderBy(F.desc(COUNT), *request, c.REASON)
         .limit(TOP_FAILURES)
         .collect()
     )
-    found = tuple(
-        Failure(
+    top_failures = tuple(
+        FailedPuts(
             row[c.QMGR], row[c.OBJECT_NAME], row[c.OBJECT_QMGR], row[c.REASON], row[COUNT],
             row[_ALL], row[c.OBJECT_TYPE], row[c.SNAPSHOT_ID] or "",
         )
         for row in rows
     )  # fmt: skip
-    others = failed - sum(x.messages for x in found)
-    return Failures(found, others, _rejected(lake), _out_of_order(aggregate))
+    others = failed - sum(x.messages for x in top_failures)
+    return Failures(top_failures, others, _rejected(lake), _out_of_order(aggregate))
 
 
 def _rejected(lake: Lake) -> dict[str, int]:

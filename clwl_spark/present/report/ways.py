@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
 from clwl_spark.present.report.data import ObjectShares, Share, SnapshotUse
-from clwl_spark.present.report.findings import Deviation, Move
+from clwl_spark.present.report.findings import Deviation, TrafficShift
 from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
@@ -65,19 +65,21 @@ def shares(aggregate: Aggregate, expected: DataFrame) -> DataFrame:
     )
 
 
-def busiest_objects(found: DataFrame) -> tuple[tuple[ObjectShares, ...], int, int]:
+def busiest_objects(way_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], int, int]:
     """The busiest pairs of sender and object; how many there are, and their messages in all.
 
     Args:
-        found: as `shares` gives them.
+        way_shares: as `shares` gives them.
     """
-    totals = found.groupBy(*_PAIR).agg(F.first(_TOTAL).alias(_TOTAL), F.count("*").alias(_WAYS))
+    totals = way_shares.groupBy(*_PAIR).agg(
+        F.first(_TOTAL).alias(_TOTAL), F.count("*").alias(_WAYS)
+    )
     ((pairs, paired),) = totals.agg(F.count("*"), F.coalesce(F.sum(_TOTAL), F.lit(0))).collect()
     busiest = totals.orderBy(F.desc(_TOTAL), *_PAIR).limit(TOP_OBJECTS)
     weight = F.greatest(F.col(COUNT) / F.col(_TOTAL), F.coalesce(_EXPECTED, F.lit(0.0)))
     order = Window.partitionBy(*_PAIR).orderBy(weight.desc(), c.DEST_QMGR, c.CHANNEL)
     rows = (
-        found.withColumn(_PLACE, F.row_number().over(order))
+        way_shares.withColumn(_PLACE, F.row_number().over(order))
         .where(F.col(_PLACE) <= DESTINATIONS)
         .join(F.broadcast(busiest.drop(_TOTAL)), [*_PAIR])
         .orderBy(F.desc(_TOTAL), *_PAIR, _PLACE)
@@ -87,15 +89,15 @@ def busiest_objects(found: DataFrame) -> tuple[tuple[ObjectShares, ...], int, in
     return tuple(_object_shares(pair, *by_pair[pair], rows) for pair in by_pair), pairs, paired
 
 
-def deviations(found: DataFrame) -> tuple[Deviation, ...]:
+def deviations(way_shares: DataFrame) -> tuple[Deviation, ...]:
     """Pairs of sender and object whose shares are far from the expected ones.
 
     Args:
-        found: as `shares` gives them.
+        way_shares: as `shares` gives them.
     """
     off = F.col(_SHARE) - F.col(_EXPECTED)
     rows = (
-        found.where(F.col(_EXPECTED).isNotNull() & (F.col(_TOTAL) >= FEW))
+        way_shares.where(F.col(_EXPECTED).isNotNull() & (F.col(_TOTAL) >= FEW))
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
         .groupBy(*_PAIR)
         .agg(
@@ -118,7 +120,7 @@ def deviations(found: DataFrame) -> tuple[Deviation, ...]:
     )  # fmt: skip
 
 
-def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[Move, ...]:
+def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShift, ...]:
     """Pairs of sender and object whose messages went otherwise than under the snapshot before.
 
     Args:
@@ -145,7 +147,7 @@ def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[Move, ...]
         .collect()
     )
     return tuple(
-        Move(
+        TrafficShift(
             used[row[_AT]].snapshot_id, row[c.QMGR], row[c.OBJECT_NAME], row[_TOTAL],
             round(row[_OFF] * row[_TOTAL]), **row[_WORST].asDict(), object_type=row[c.OBJECT_TYPE],
         )
@@ -194,8 +196,8 @@ def _object_shares(
 ) -> ObjectShares:
     """The rows of one pair."""
     own = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
-    told = tuple(Share(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[_EXPECTED]) for x in own)
-    return ObjectShares(*pair, total, told, total - sum(x.messages for x in told), ways)
+    listed = tuple(Share(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[_EXPECTED]) for x in own)
+    return ObjectShares(*pair, total, listed, total - sum(x.messages for x in listed), ways)
 
 
 def _farthest(before: str, after: str, by: Column) -> Column:

@@ -88,10 +88,10 @@ _UNITS: Final = (
 
 def told_apart(names: Sequence[str | None], most: int) -> list[str]:
     """Names cut to so many characters, and numbered where that leaves two of them alike."""
-    met: Counter[str] = Counter()
-    told = []
+    counts: Counter[str] = Counter()
+    labels = []
     for name in names:
         short = named(name, most)
-        met[short] += 1
-        told.append(short if met[short] == 1 else f"{short} ({met[short]})")
-    return told
+        counts[short] += 1
+        labels.append(short if counts[short] == 1 else f"{short} ({counts[short]})")
+    return labels

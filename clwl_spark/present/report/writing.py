@@ -34,6 +34,6 @@ def refuse_file(out: Path) -> None:
     Raises:
         UsageError: it is a file, or below one.
     """
-    there = next(x for x in (out, *out.absolute().parents) if x.exists())
-    if not there.is_dir():
-        raise UsageError(f"{out}: {there} is a file; give a folder to write to")
+    existing = next(x for x in (out, *out.absolute().parents) if x.exists())
+    if not existing.is_dir():
+        raise UsageError(f"{out}: {existing} is a file; give a folder to write to")

@@ -68,15 +68,15 @@ _REJECTED: Final = ", ".join(
 )
 
 
-def _asked(
+def _task_requests(
     folder: str, pins: Sequence[Pin], batches: Iterator[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
     """The distinct requests of a task's splits."""
     requests = Requests.under(pins)
-    found = requests.of(requests_of(found_splits(batches, folder), requests))
-    met = sorted(found, key=lambda x: x.in_order)
-    columns = [pa.array(x, pa.string()) for x in zip(*met, strict=True)]
-    if met:
+    distinct = requests.of(requests_of(found_splits(batches, folder), requests))
+    ordered = sorted(distinct, key=lambda x: x.in_order)
+    columns = [pa.array(x, pa.string()) for x in zip(*ordered, strict=True)]
+    if ordered:
         yield pa.record_batch(columns, schema=_REQUESTS_ARROW)
 
 
@@ -90,23 +90,23 @@ def _pack_splits(
 ) -> Iterator[pa.RecordBatch]:
     """The messages of a task's splits, in blocks; a split's rejected ones come after the others."""
     requests = Requests.under(pins)
-    met: set[str] = set()
+    seen: set[str] = set()
     for split in found_splits(batches, folder):
         set_aside: list[pa.Table] = []
         for table in gathered(keys_of(split, requests, carried), buckets):
             routable, rejected = apart(table)
-            blocks = message_blocks(routable, buckets, met, [SPLIT_ROW, *carried], split.name)
+            blocks = message_blocks(routable, buckets, seen, [SPLIT_ROW, *carried], split.name)
             yield from block_rows([*blocks], rows_per_byte)
             if rejected.num_rows:
                 set_aside.append(rejected.select([SPLIT_ROW, REJECT]))
         if set_aside:
             why = pa.concat_tables(set_aside)
-            found = rejected_rows(split, why[SPLIT_ROW].to_numpy(), why[REJECT])
-            parts = (found.slice(x, BLOCK_ROWS) for x in range(0, found.num_rows, BLOCK_ROWS))
+            rejects = rejected_rows(split, why[SPLIT_ROW].to_numpy(), why[REJECT])
+            parts = (rejects.slice(x, BLOCK_ROWS) for x in range(0, rejects.num_rows, BLOCK_ROWS))
             yield from block_rows([reject_block("", x) for x in parts], rows_per_byte)
 
 
-def _passed(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
+def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
     """Columns of some messages of a split: as their blocks carry them, else from the file."""
     if {*names} <= {*payload.column_names}:
         return payload.select([*names])
@@ -114,7 +114,7 @@ def _passed(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
     return split_rows(Split.named(split), MESSAGES.arrow(names), rows)
 
 
-def _written(folder: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+def _write_outcomes(folder: str, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """A file of outcomes for each split of a task."""
     return write_files(batches, folder)
 
@@ -133,8 +133,8 @@ def _unpack_rows(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
             else:
                 yield from table.to_batches()
     for name, rows in duplicates.items():
-        found = duplicate_rows(Split.named(name), pa.concat_tables(rows)[SPLIT_ROW])
-        yield from found.to_batches(max_chunksize=BLOCK_ROWS)
+        rejects = duplicate_rows(Split.named(name), pa.concat_tables(rows)[SPLIT_ROW])
+        yield from rejects.to_batches(max_chunksize=BLOCK_ROWS)
 
 
 def _set_aside(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
@@ -142,7 +142,7 @@ def _set_aside(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
     return from_ipc(payload).select([SPLIT_ROW]).take(pa.array(rows))
 
 
-BY_SPLIT: Final = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed, _set_aside)
+BY_SPLIT: Final = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed_columns, _set_aside)
 """Blocks that say which rows of which split they have."""
 
 
@@ -169,7 +169,7 @@ class ArrowEngine:
     @property
     def form(self) -> BlockForm:
         """As SparkEngine."""
-        return replace(BY_SPLIT, passed=_for_executors(_passed))
+        return replace(BY_SPLIT, passed=_for_executors(_passed_columns))
 
     def asking(self, messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:  # noqa: ARG002
         """As SparkEngine: where each message is."""
@@ -178,8 +178,8 @@ class ArrowEngine:
     def requests(self, asking: DataFrame, pins: Sequence[Pin]) -> DataFrame:
         """As SparkEngine; a row per split goes to Python, not one per message."""
         splits = counted_splits(asking).coalesce(self.partitions)
-        met = splits.mapInArrow(_for_executors(_asked, self.messages, pins), REQUEST_TYPES)
-        return met.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST)
+        rows = splits.mapInArrow(_for_executors(_task_requests, self.messages, pins), REQUEST_TYPES)
+        return rows.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST)
 
     def blocks(
         self,
@@ -205,7 +205,7 @@ class ArrowEngine:
         files = (
             by_number(blocks.join(F.broadcast(at), SPLIT), _AT, len(numbers))
             .select(SPLIT, DATA, ANSWERS, PAYLOAD)
-            .mapInArrow(_for_executors(_written, self.outcomes), FILE_SCHEMA)
+            .mapInArrow(_for_executors(_write_outcomes, self.outcomes), FILE_SCHEMA)
             .collect()
         )
         written = [DataFile(x[NAME], x[SIZE], json.loads(x[STATISTICS])) for x in files]

@@ -17,11 +17,11 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import ClwlError, LakeStateError, SplitError
-from clwl_spark.mq.algorithm.semantics import ANY, Wanted
+from clwl_spark.mq.algorithm.semantics import ANY, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.choose import AUTO, Engine
 from clwl_spark.routing.engines.counts import counted
-from clwl_spark.routing.engines.stream import FIGURES, Bounds, routed_blocks, state_settings
+from clwl_spark.routing.engines.stream import FIGURES, BucketOptions, routed_blocks, state_settings
 from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT, from_ipc
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.new_messages import needs_keys, new_messages
@@ -79,7 +79,7 @@ class RouteOptions:
         operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
     """
 
-    wanted: Wanted = ANY
+    wanted: SemanticsOptions = ANY
     binding_ttl: timedelta = timedelta(hours=24)
     duplicates: Duplicates = Duplicates.KEEP
     exit_function: str = ""
@@ -152,7 +152,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
     query = _Query(lake, run, options, provider, DuplicateNotes(lake, run), time.time())
     for _ in range(PLANNING_ATTEMPTS):
         try:
-            told = query.start()
+            stream_stats = query.start()
         except PlansMissingError:
             provider.plan_missing()
         except DuplicatesAskedError:
@@ -162,7 +162,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
         except LaterBatchError:
             return summary_of(lake, run)
         else:
-            write_stream(lake, run, told)
+            write_stream(lake, run, stream_stats)
             return summary_of(lake, run)
     raise LakeStateError(
         "messages ask for plans that cannot be made: were messages deleted while they were "
@@ -193,7 +193,7 @@ class _Query:
     def start(self) -> dict[str, int]:
         """Route the batch, and write it; what Spark says of the stream (`figures_of`)."""
         lake, run, engine = self.lake, self.run, self.provider.engine
-        bounds = Bounds(
+        bounds = BucketOptions(
             binding_rules(self.options, run),
             self.options.worker_memory_mib,
             run.rejects_duplicates,
@@ -202,7 +202,7 @@ class _Query:
         messages = new_messages(lake, run)
         known = self.duplicates
         blocks = routed_blocks(messages, self._facts(), run, bounds, engine, known.set_aside)
-        batch = _Batch(lake, run, engine, self.provider.missing, known.note, self.started)
+        batch = _MicroBatch(lake, run, engine, self.provider.missing, known.note, self.started)
         settings = {
             _PARTITIONS: str(self.options.state_partitions),
             **state_settings(lake.spark, run.operator),
@@ -237,7 +237,7 @@ def _with_memory(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
 
 
 @dataclass(frozen=True, slots=True)
-class _Batch:
+class _MicroBatch:
     """The micro-batch of a run; with Spark Connect, in a process of the server's.
 
     Attributes:
@@ -265,23 +265,23 @@ class _Batch:
         self._check(batch_id)
         run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
         self._refuse_other_rows(run)
-        with persisted(blocks) as kept:
+        with persisted(blocks) as cached:
             lacking = F.when(F.col(KIND).isin(KIND_MISSING, KIND_ASKED), F.col(DATA)).alias(DATA)
-            said = kept.select(KIND, MESSAGES, FIGURES, SPLIT, lacking).collect()
-            missing, asked = (
-                [bytes(x[DATA]) for x in said if x[KIND] == kind]
+            rows = cached.select(KIND, MESSAGES, FIGURES, SPLIT, lacking).collect()
+            missing, suspects = (
+                [bytes(x[DATA]) for x in rows if x[KIND] == kind]
                 for kind in (KIND_MISSING, KIND_ASKED)
             )
             self._refuse_missing([x for data in missing for x in missing_plan_ids(data)])
-            self._refuse_unknown(asked)
-            summary = _summary(self.run, said)
+            self._refuse_unknown(suspects)
+            summary = _summary(self.run, rows)
             if self.run.written not in (None, summary.messages):
                 raise self._behind(batch_id)
-            splits = {row[SPLIT] for row in said if row[KIND] == KIND_OUTCOMES}
-            channels = sum(figures(x[FIGURES])[CHANNELS] for x in said if x[KIND] == KIND_HISTORY)
+            splits = {row[SPLIT] for row in rows if row[KIND] == KIND_OUTCOMES}
+            channels = sum(figures(x[FIGURES])[CHANNELS] for x in rows if x[KIND] == KIND_HISTORY)
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
-            self._write_tables(kept, summary, splits, channels)
+            self._write_tables(cached, summary, splits, channels)
         seconds = round(time.time() - self.started, 3)
         finish(self.lake, run, replace(summary, seconds=seconds, engine=self.engine.name))
 
@@ -327,9 +327,9 @@ class _Batch:
             self.missing.write(frame_from_rows(self.lake.spark, rows, self.missing.schema))
             raise PlansMissingError(f"{len(plan_ids)} plans are missing")
 
-    def _refuse_unknown(self, asked: Sequence[bytes]) -> None:
-        if asked:
-            keys = pa.concat_tables([from_ipc(x) for x in asked])
+    def _refuse_unknown(self, suspects: Sequence[bytes]) -> None:
+        if suspects:
+            keys = pa.concat_tables([from_ipc(x) for x in suspects])
             self.asked.write(frame_from_arrow(self.lake.spark, keys))
             raise DuplicatesAskedError(f"{keys.num_rows} messages may be duplicates")
 
@@ -337,10 +337,12 @@ class _Batch:
         self, blocks: DataFrame, summary: RunSummary, splits: set[str], channels: int
     ) -> None:
         once = self.run.once(OUTCOMES.name)
-        self.engine.write_outcomes(self.lake, _of(blocks, KIND_OUTCOMES), splits, once)
+        self.engine.write_outcomes(self.lake, _of_kind(blocks, KIND_OUTCOMES), splits, once)
         if summary.rejected:
             at = F.lit(self.run.started_at)
-            rejected = self.engine.rejected(_of(blocks, KIND_REJECTS)).withColumn(c.REJECTED_AT, at)
+            rejected = self.engine.rejected(_of_kind(blocks, KIND_REJECTS)).withColumn(
+                c.REJECTED_AT, at
+            )
             once = self.run.once(REJECTED_MESSAGES.name)
             self.lake.append(REJECTED_MESSAGES.name, rejected, once, summary.rejected)
         self.lake.merge(BALANCE_HISTORY.name, self._history(blocks, channels))
@@ -351,32 +353,32 @@ class _Batch:
 
         delta-rs merges them far sooner than Spark.
         """
-        history = _of(blocks, KIND_HISTORY).select(DATA)
+        history = _of_kind(blocks, KIND_HISTORY).select(DATA)
         if channels > ROWS_HERE:
             return history.mapInArrow(unpack_history, BALANCE_HISTORY.schema)
         wanted = self.lake.arrow_schema(BALANCE_HISTORY.name)
         rows = unpack_history(iter(history.toArrow().to_batches()))
-        found = [pa.table(x).cast(wanted) for x in rows]
-        return pa.concat_tables([wanted.empty_table(), *found])
+        tables = [pa.table(x).cast(wanted) for x in rows]
+        return pa.concat_tables([wanted.empty_table(), *tables])
 
     def _remember(self, blocks: DataFrame, channels: int) -> None:
         """Write the memories; in memory unless there are very many channels in them."""
-        states = _of(blocks, KIND_MEMORY).select(DATA)
+        states = _of_kind(blocks, KIND_MEMORY).select(DATA)
         if channels <= ROWS_HERE:
-            found = [unpack_memories(x) for x in states.toArrow()[DATA].to_pylist()]
-            write_memories(self.lake, self.run, {x: y for one in found for x, y in one.items()})
+            memories = [unpack_memories(x) for x in states.toArrow()[DATA].to_pylist()]
+            write_memories(self.lake, self.run, {x: y for one in memories for x, y in one.items()})
             return
         rows = states.mapInArrow(partial(memory_batches, self.run.batch_id), ROUTER_MEMORY.schema)
         self.lake.merge(ROUTER_MEMORY.name, rows)
 
 
-def _of(blocks: DataFrame, kind: str) -> DataFrame:
+def _of_kind(blocks: DataFrame, kind: str) -> DataFrame:
     return blocks.where(F.col(KIND) == kind)
 
 
-def _summary(run: Run, said: Sequence[Any]) -> RunSummary:
+def _summary(run: Run, rows: Sequence[Any]) -> RunSummary:
     """Add up what the blocks say of themselves."""
-    summary = counted(run, [row[FIGURES] for row in said])
-    rejected = sum(row[MESSAGES] for row in said if row[KIND] == KIND_REJECTS)
-    messages = sum(row[MESSAGES] for row in said)
+    summary = counted(run, [row[FIGURES] for row in rows])
+    rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
+    messages = sum(row[MESSAGES] for row in rows)
     return replace(summary, messages=messages, rejected=rejected)

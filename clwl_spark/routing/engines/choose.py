@@ -81,8 +81,8 @@ def _rows_of_files(lake: Lake, run: Run) -> list[int]:
         return []
     if taken == NOTHING:
         return [x for _, x in active_files(folder, upto.version) or ()]
-    found = new_files(folder, taken, upto.version)
-    return [] if found is None else [x for _, x in found.appended]
+    added = new_files(folder, taken, upto.version)
+    return [] if added is None else [x for _, x in added.appended]
 
 
 def engine_for(lake: Lake, wanted: str, partitions: int, run: Run | None = None) -> Engine:

@@ -13,12 +13,12 @@ def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
     totals: Counter[str] = Counter()
     peak = 0.0
     for text in figures_of_blocks:
-        found = figures(text)
-        reasons.update(found.get("by_reason", {}))
-        totals["outcomes"] += found.get("outcomes", 0)
-        totals["out_of_order"] += found.get("out_of_order", 0)
-        totals["own_opens"] += found.get("own_opens", 0)
-        peak = max(peak, found.get("peak_mib", 0.0))
+        counts = figures(text)
+        reasons.update(counts.get("by_reason", {}))
+        totals["outcomes"] += counts.get("outcomes", 0)
+        totals["out_of_order"] += counts.get("out_of_order", 0)
+        totals["own_opens"] += counts.get("own_opens", 0)
+        peak = max(peak, counts.get("peak_mib", 0.0))
     return RunSummary(
         run.run_id,
         outcomes=totals["outcomes"],

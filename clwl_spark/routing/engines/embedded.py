@@ -31,11 +31,11 @@ from clwl_spark.routing.engines.portions import bucket_tasks, grouped, spread
 from clwl_spark.routing.engines.small_files import put_together
 from clwl_spark.routing.engines.tasks import (
     BucketTask,
-    Packed,
+    BytesFile,
+    PackResult,
     PackTask,
-    Routed,
+    RouteResult,
     RouteTask,
-    Stored,
     WriteTask,
     pack,
     route,
@@ -44,12 +44,12 @@ from clwl_spark.routing.engines.tasks import (
 from clwl_spark.routing.engines.workers import Workers
 from clwl_spark.routing.intake.blocks import carried_for
 from clwl_spark.routing.intake.duplicates import by_qmgr
-from clwl_spark.routing.intake.pending_messages import Pending, pending_messages
+from clwl_spark.routing.intake.pending_messages import PendingMessages, pending_messages
 from clwl_spark.routing.intake.routed_before import routed_before
 from clwl_spark.routing.ledger.run_record import Run, RunSummary
 from clwl_spark.routing.ledger.runs import claim, finish, write_again
 from clwl_spark.routing.plans.facts_cache import FactsCache
-from clwl_spark.routing.plans.gather import InUse, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gathered_here
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.state.memory_table import memories_before, write_memories
 from clwl_spark.storage.places import absolute
@@ -78,7 +78,7 @@ class EmbeddedEngine:
     name: ClassVar[str] = "embedded"
 
     def route(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, tell: OnProgress
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
     ) -> RunSummary:
         """Route what no batch has taken, as the run's batch.
 
@@ -87,7 +87,7 @@ class EmbeddedEngine:
             run: that has begun; it is written down here.
             options: how to route.
             ladder: the rules.
-            tell: is told (stage, done, of).
+            on_progress: is told (stage, done, of).
 
         Raises:
             LakeStateError: files or memory are not what they have to be; another run is faster.
@@ -103,10 +103,10 @@ class EmbeddedEngine:
         else:
             claim(lake, run)
         pending = put_together(pending, self.workers)
-        return _Batch(self, lake, run, options, started).route(pending, ladder, tell)
+        return _EmbeddedBatch(self, lake, run, options, started).route(pending, ladder, on_progress)
 
     def route_again(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, tell: OnProgress
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
     ) -> "RoutedAgain":
         """Route a batch that is done from the memory before it, and write nothing but its plans.
 
@@ -115,18 +115,18 @@ class EmbeddedEngine:
             run: of the batch, as its row of `runs` says.
             options: how it was routed.
             ladder: the rules.
-            tell: is told (stage, done, of).
+            on_progress: is told (stage, done, of).
 
         Raises:
             LakeStateError: which messages were routed, or the memory, is not known any more.
             WorkerLostError: a worker was ended from outside.
         """
         pending = put_together(self._pending(lake, run), self.workers)
-        batch = _Batch(self, lake, run, options, time.time())
-        packed, routed = batch.routed(pending, ladder, tell)
+        batch = _EmbeddedBatch(self, lake, run, options, time.time())
+        packed, routed = batch.routed(pending, ladder, on_progress)
         return RoutedAgain(batch, pending, packed, routed)
 
-    def _pending(self, lake: Lake, run: Run) -> Pending:
+    def _pending(self, lake: Lake, run: Run) -> PendingMessages:
         pending = pending_messages(lake, run, self.workers.folder)
         if pending is None:
             raise LakeStateError(
@@ -140,10 +140,10 @@ class EmbeddedEngine:
 class RoutedAgain:
     """A batch that was routed a second time, of which nothing is written yet."""
 
-    _batch: "_Batch"
-    _pending: Pending
-    _packed: Sequence[Packed]
-    _routed: Sequence[Routed]
+    _batch: "_EmbeddedBatch"
+    _pending: PendingMessages
+    _packed: Sequence[PackResult]
+    _routed: Sequence[RouteResult]
 
     @property
     def summary(self) -> RunSummary:
@@ -167,16 +167,18 @@ class RoutedAgain:
 
 
 @dataclass(frozen=True, slots=True)
-class _Batch:
+class _EmbeddedBatch:
     engine: EmbeddedEngine
     lake: Lake
     run: Run
     options: RouteOptions
     started: float
 
-    def route(self, pending: Pending, ladder: Ladder, tell: OnProgress) -> RunSummary:
+    def route(
+        self, pending: PendingMessages, ladder: Ladder, on_progress: OnProgress
+    ) -> RunSummary:
         """Pack, plan, route and write; then the tables, one after the other."""
-        packed, routed = self.routed(pending, ladder, tell)
+        packed, routed = self.routed(pending, ladder, on_progress)
         self.write_messages(pending, packed, routed)
         self.remember(routed)
         summary = self.summary(packed, routed)
@@ -184,10 +186,10 @@ class _Batch:
         return summary
 
     def routed(
-        self, pending: Pending, ladder: Ladder, tell: OnProgress
-    ) -> tuple[list[Packed], list[Routed]]:
+        self, pending: PendingMessages, ladder: Ladder, on_progress: OnProgress
+    ) -> tuple[list[PackResult], list[RouteResult]]:
         """Pack, plan and route; of the lake's tables only those of plans are written."""
-        tell("planning", 0, 1)
+        on_progress("planning", 0, 1)
         memories = memories_before(self.lake, self.run)
         maker = PlanMaker(self.lake, self.run.pins, ladder)
         if self.run.resumed:
@@ -199,11 +201,11 @@ class _Batch:
         maker.make_in_parts(distinct_requests(packed))
         packed += self.engine.workers.do(pack, tasks, here=here)
         facts = self._facts(distinct_requests(packed), maker)
-        tell("routing", 0, 1)
+        on_progress("routing", 0, 1)
         return packed, self._route(packed, facts, memories, pending.rows)
 
     def write_messages(
-        self, pending: Pending, packed: Sequence[Packed], routed: Sequence[Routed]
+        self, pending: PendingMessages, packed: Sequence[PackResult], routed: Sequence[RouteResult]
     ) -> None:
         """Write outcomes and rejected messages, once."""
         files = self._write(pending, routed)
@@ -213,7 +215,7 @@ class _Batch:
             rows = rejected_of(packed, routed, self.run.started_at, self._file("rejected"))
             self.lake.append(REJECTED_MESSAGES.name, rows, self.run.once(REJECTED_MESSAGES.name))
 
-    def remember(self, routed: Sequence[Routed]) -> None:
+    def remember(self, routed: Sequence[RouteResult]) -> None:
         """Write the history and the memories."""
         history = [x for one in routed for x in one.history]
         wanted = self.lake.arrow_schema(BALANCE_HISTORY.name)
@@ -228,7 +230,7 @@ class _Batch:
         """How many buckets there are: one where so few rows are routed within this process."""
         return 1 if self._is_small(rows) else self.run.buckets
 
-    def _pack_tasks(self, pending: Pending) -> list[PackTask]:
+    def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
         """What puts the messages into blocks."""
         run = self.run
         how = (uuid.uuid4().hex, run.pins, self._buckets(pending.rows), self.lake.left_out)
@@ -245,42 +247,44 @@ class _Batch:
     def _facts(self, requests: Mapping[int, Request], maker: PlanMaker) -> dict[str, str]:
         """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
-        kept: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
-        if kept is None:
+        facts: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
+        if facts is None:
             maker.make_in_parts(requests)
             snapshots = [x.snapshot_id for x in run.pins]
             used = frozenset(requests) | facts_cache.plan_ids(run)
-            in_use = InUse(snapshots, used, run.semantics.by_factor, maker.lines)
-            made = gathered_here(lake, in_use, most=None)
-            if made is None:
+            in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.lines)
+            gathered = gathered_here(lake, in_use, most=None)
+            if gathered is None:
                 raise LakeStateError("the plans cannot be read here: give --engine spark")
-            facts_cache.keep(lake, run, made)
-            kept = made.facts
-        return dict(zip(kept[c.QMGR].to_pylist(), kept[FACTS].to_pylist(), strict=True))
+            facts_cache.keep(lake, run, gathered)
+            facts = gathered.facts
+        return dict(zip(facts[c.QMGR].to_pylist(), facts[FACTS].to_pylist(), strict=True))
 
     def _route(
         self,
-        packed: Sequence[Packed],
+        packed: Sequence[PackResult],
         facts: Mapping[str, str],
         memories: Mapping[str, bytes],
         rows: int,
-    ) -> list[Routed]:
+    ) -> list[RouteResult]:
         """Route buckets; those that ask for duplicates once more, when it is known of them."""
         buckets = bucket_tasks(self.run, self._buckets(rows), packed, facts, memories)
         routed = self._route_buckets(buckets, rows, "route")
         asking = {bucket for one in routed for bucket in one.asked}
         if not asking:
             return routed
-        asked = pa.concat_tables(x for one in routed for found in one.asked.values() for x in found)
-        told = by_qmgr(asked, routed_before(self.lake, self.run, asked))
+        keys = pa.concat_tables(x for one in routed for parts in one.asked.values() for x in parts)
+        earlier = by_qmgr(keys, routed_before(self.lake, self.run, keys))
         again = [
-            replace(x, told={y: told[y] for y in x.facts if y in told})
+            replace(x, told={y: earlier[y] for y in x.facts if y in earlier})
             for x in buckets
             if x.bucket in asking
         ]
         return [*routed, *self._route_buckets(again, rows, "again")]
 
-    def _route_buckets(self, buckets: Sequence[BucketTask], rows: int, name: str) -> list[Routed]:
+    def _route_buckets(
+        self, buckets: Sequence[BucketTask], rows: int, name: str
+    ) -> list[RouteResult]:
         binding = binding_rules(self.options, self.run)
         how, exit_ = (
             (self.run.pins, binding, self.options.worker_memory_mib),
@@ -293,15 +297,15 @@ class _Batch:
         ]
         return [*self.engine.workers.do(route, tasks, here=self._is_small(rows))]
 
-    def _write(self, pending: Pending, routed: Iterable[Routed]) -> list[DataFile]:
+    def _write(self, pending: PendingMessages, routed: Iterable[RouteResult]) -> list[DataFile]:
         """Files of outcomes, not yet of the table; none where the table has them already."""
         if self.lake.has_transaction(OUTCOMES.name, self.run.once(OUTCOMES.name)):
             return []
-        blocks: dict[str, list[Stored]] = defaultdict(list)
+        blocks: dict[str, list[BytesFile]] = defaultdict(list)
         for one in routed:
-            for split, found in one.blocks.items():
-                blocks[split] += found
-        there = [x for x in pending.splits if x.name in blocks]
+            for split, stored in one.blocks.items():
+                blocks[split] += stored
+        routed_splits = [x for x in pending.splits if x.name in blocks]
         folder = absolute(self.lake.path(OUTCOMES.name))
         tasks = [
             WriteTask(
@@ -309,16 +313,16 @@ class _Batch:
                 folder,
                 f"part-{at:05}-{self.run.run_id}.snappy.parquet",
             )
-            for at, splits in enumerate(grouped(there, _TASK_ROWS))
+            for at, splits in enumerate(grouped(routed_splits, _TASK_ROWS))
         ]
         return [*self.engine.workers.do(write, tasks, here=self._is_small(pending.rows))]
 
-    def summary(self, packed: Sequence[Packed], routed: Sequence[Routed]) -> RunSummary:
+    def summary(self, packed: Sequence[PackResult], routed: Sequence[RouteResult]) -> RunSummary:
         """What the batch comes to, as far as it is known by now."""
         peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
         unfit = sum(x.messages for one in packed for x in one.rejected)
         duplicates = (x for one in routed for x in one.duplicates.values())
-        rejected = unfit + sum(x.num_rows for found in duplicates for x in found)
+        rejected = unfit + sum(x.num_rows for tables in duplicates for x in tables)
         messages = sum(x.messages for one in packed for x in one.blocks)
         summary = counted(self.run, [x for one in routed for x in one.figures])
         return replace(

@@ -36,7 +36,7 @@ HERE_ROWS: Final = 2_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class Workload:
     """What is known of a lake's messages before anything of an engine is loaded.
 
     Attributes:
@@ -53,26 +53,26 @@ class Waiting:
         return self.messages > HERE_ROWS
 
 
-def waiting_messages(settings: Settings) -> Waiting:
+def waiting_messages(settings: Settings) -> Workload:
     """What waits in a lake; nothing is known of one that is left to Spark.
 
     Args:
         settings: say where the lake is, and `embedded_messages`.
     """
     if is_left_to_spark(settings):
-        return Waiting()
+        return Workload()
     messages, outcomes, runs = (joined(settings.lake, x.name) for x in _ASKED)
     if is_absent(messages):
-        return Waiting()
+        return Workload()
     last = greatest_rows(runs, "batch_id")
     row = last.to_pylist()[0] if last is not None and last.num_rows else None
     if row is not None and row.get(_KNOWN_BY[row["status"]]) is None:
-        return Waiting(IN_CHECKPOINT)
+        return Workload(IN_CHECKPOINT)
     count = count_waiting(messages, runs)
     if count > settings.embedded_messages:
         most = f"embedded_messages = {settings.embedded_messages:,}"
-        return Waiting(f"{count:,} messages are to be routed, more than {most}", count)
-    return Waiting(unfit_here(messages, outcomes), count)
+        return Workload(f"{count:,} messages are to be routed, more than {most}", count)
+    return Workload(unfit_here(messages, outcomes), count)
 
 
 def count_waiting(messages: str, runs: str) -> int:

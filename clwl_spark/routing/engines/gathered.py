@@ -10,8 +10,8 @@ from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.routing.engines.tasks import (
-    Packed,
-    Routed,
+    PackResult,
+    RouteResult,
 )
 from clwl_spark.routing.intake.blocks import BLOCK_ROWS, PAYLOAD, from_ipc
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, duplicate_rows
@@ -21,13 +21,13 @@ from clwl_spark.tables import REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
 
-def memories_of(routed: Iterable[Routed]) -> dict[str, bytes]:
+def memories_of(routed: Iterable[RouteResult]) -> dict[str, bytes]:
     """What the queue managers that routed remember after it, by their names."""
     return {qmgr: memory for one in routed for qmgr, memory in one.memories.items()}
 
 
 def rejected_of(
-    packed: Iterable[Packed], routed: Iterable[Routed], at: datetime, file: str
+    packed: Iterable[PackResult], routed: Iterable[RouteResult], at: datetime, file: str
 ) -> Dataset:
     """Rows of `rejected_messages`, in a temporary file: they may be all of a batch."""
     wanted = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
@@ -40,21 +40,21 @@ def rejected_of(
     return dataset(file, format="ipc")
 
 
-def _duplicates_of(routed: Iterable[Routed]) -> Iterator[pa.Table]:
+def _duplicates_of(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
     """(duplicates,) The messages that are set aside because they were routed before, by split."""
     rows: dict[str, list[pa.Table]] = defaultdict(list)
     for one in routed:
-        for split, found in one.duplicates.items():
-            rows[split] += found
-    for split, found in sorted(rows.items()):
-        yield duplicate_rows(Split.named(split), pa.concat_tables(found)[SPLIT_ROW])
+        for split, tables in one.duplicates.items():
+            rows[split] += tables
+    for split, tables in sorted(rows.items()):
+        yield duplicate_rows(Split.named(split), pa.concat_tables(tables)[SPLIT_ROW])
 
 
-def distinct_requests(packed: Iterable[Packed]) -> dict[int, Request]:
+def distinct_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
     """The distinct requests by plan_id.
 
     Raises:
         LakeStateError: two of them have one id.
     """
-    found = by_plan_id(x for one in packed for x in one.requests)
-    return dict(sorted(found.items()))
+    requests = by_plan_id(x for one in packed for x in one.requests)
+    return dict(sorted(requests.items()))

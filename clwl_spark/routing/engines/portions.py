@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from clwl_spark.routing.engines.tasks import (
     BucketTask,
-    Packed,
+    PackResult,
     WaitingBlock,
 )
 from clwl_spark.routing.intake.blocks import bucket_of
@@ -16,13 +16,13 @@ from clwl_spark.routing.ledger.run_record import Run
 def grouped(splits: Iterable[Split], rows: int) -> Iterator[tuple[Split, ...]]:
     """Splits that follow one another, put together up to so many rows, or alone."""
     group: list[Split] = []
-    held = 0
+    group_rows = 0
     for split in splits:
-        if group and held + split.rows > rows:
+        if group and group_rows + split.rows > rows:
             yield tuple(group)
-            group, held = [], 0
+            group, group_rows = [], 0
         group.append(split)
-        held += split.rows
+        group_rows += split.rows
     if group:
         yield tuple(group)
 
@@ -42,7 +42,7 @@ def spread(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, 
 def bucket_tasks(
     run: Run,
     buckets: int,
-    packed: Sequence[Packed],
+    packed: Sequence[PackResult],
     facts: Mapping[str, str],
     memories: Mapping[str, bytes],
 ) -> list[BucketTask]:
@@ -64,10 +64,10 @@ def bucket_tasks(
     return [
         BucketTask(
             bucket,
-            tuple(found),
+            tuple(waiting),
             {x: facts[x] for x in qmgrs[bucket]},
             {x: memories[x] for x in qmgrs[bucket] if x in memories},
             {} if run.rejects_duplicates else None,
         )
-        for bucket, found in blocks.items()
+        for bucket, waiting in blocks.items()
     ]

@@ -18,7 +18,7 @@ from clwl_spark.routing.engines.fitness import HERE_ROWS
 from clwl_spark.routing.engines.portions import grouped
 from clwl_spark.routing.engines.workers import Workers
 from clwl_spark.routing.intake.blocks import GATHERED_ROWS
-from clwl_spark.routing.intake.pending_messages import Pending
+from clwl_spark.routing.intake.pending_messages import PendingMessages
 from clwl_spark.routing.intake.splits import Split, as_written, without_views
 from clwl_spark.tables import MESSAGES
 
@@ -27,7 +27,7 @@ _FEWEST: Final = 8
 _COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
 
 
-def put_together(pending: Pending, workers: Workers) -> Pending:
+def put_together(pending: PendingMessages, workers: Workers) -> PendingMessages:
     """The same messages in the same order, until the next call."""
     groups = [*grouped(pending.splits, GATHERED_ROWS)]
     if all(len(x) < _FEWEST for x in groups):

@@ -73,8 +73,8 @@ class SparkEngine:
             carried: columns that the choice asks for beside the keys.
         """
         packed = partial(_packed, run.buckets, rows_per_byte)
-        found = for_blocks(messages, run.pins, set_aside, carried)
-        return found.mapInArrow(packed, BLOCK_SCHEMA)
+        rows = for_blocks(messages, run.pins, set_aside, carried)
+        return rows.mapInArrow(packed, BLOCK_SCHEMA)
 
     def write_outcomes(
         self,

@@ -69,7 +69,7 @@ StateFunction = Callable[
 
 
 @dataclass(frozen=True, slots=True)
-class Bounds:
+class BucketOptions:
     """How buckets route.
 
     Attributes:
@@ -89,7 +89,7 @@ def routed_blocks(
     messages: DataFrame,
     facts: DataFrame,
     run: Run,
-    bounds: Bounds,
+    bounds: BucketOptions,
     engine: Engine,
     set_aside: DataFrame | None = None,
 ) -> DataFrame:
@@ -115,8 +115,8 @@ def routed_blocks(
     carried = carried_for(bounds.message_exit, rejects_duplicates=bounds.rejects_duplicates)
     blocks = engine.blocks(messages, run, taken, set_aside, carried)
     with_facts = blocks.join(F.broadcast(facts), c.QMGR, "left")
-    told = [TOLD] if bounds.rejects_duplicates else []
-    columns = (BUCKET, c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, SPLIT, FACTS, MEMORY, *told)
+    dedup = [TOLD] if bounds.rejects_duplicates else []
+    columns = (BUCKET, c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, SPLIT, FACTS, MEMORY, *dedup)
     grouped = with_facts.select(*columns).groupBy(BUCKET)
     function = route_bucket(run.pins, bounds, engine.form, sent)
     return _with_state(grouped, function, run.operator).where(F.col(KIND).isNotNull())
@@ -165,13 +165,13 @@ class StateProcessor(StatefulProcessor):
         timerValues: TimerValues,  # noqa: ARG002, N803
     ) -> Iterator[pd.DataFrame]:
         """Route what a bucket is given."""
-        return self._function(key, rows, cast(GroupState, _State(self._value)))
+        return self._function(key, rows, cast(GroupState, _GroupState(self._value)))
 
     def close(self) -> None:
         """Nothing is held but the value."""
 
 
-class _State:
+class _GroupState:
     """The value of a group, by the words of `GroupState`."""
 
     def __init__(self, value: ValueState) -> None:
@@ -190,7 +190,7 @@ class _State:
 
 
 def route_bucket(
-    pins: Sequence[Pin], bounds: Bounds, form: BlockForm, rows_per_byte: float = 0.0
+    pins: Sequence[Pin], bounds: BucketOptions, form: BlockForm, rows_per_byte: float = 0.0
 ) -> StateFunction:
     """Make the state function of one run; its state is the memories of a bucket.
 
@@ -205,23 +205,23 @@ def route_bucket(
         bucket = Bucket(
             memories, pins, bounds.binding, bounds.memory_mib, form, bounds.message_exit
         )
-        said = _Said(rows_per_byte)
-        known = _Known(memories, told={} if bounds.rejects_duplicates else None)
+        outbox = _OutputBuffer(rows_per_byte)
+        known = _BucketInput(memories, told={} if bounds.rejects_duplicates else None)
         for row in _rows_of(frames):
             if row.kind == KIND_REJECTS:
                 rejected = RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
-                yield from said.add(rejected)
+                yield from outbox.add(rejected)
             elif row.kind == KIND_MESSAGES:
                 bucket.add(row.keys, row.payload, row.split)
             elif row.kind == KIND_FACTS and row.facts:
                 known.take(row)
         for block in bucket.route(known.facts, known.told):
-            yield from said.add(block)
+            yield from outbox.add(block)
         if bucket.routed:
             state.update(to_state(memories))
             _, after = to_state({x: memories[x] for x in sorted(bucket.routed)})
-            yield from said.add(RoutedBlock(KIND_MEMORY, data=after))
-        yield from said.rest()
+            yield from outbox.add(RoutedBlock(KIND_MEMORY, data=after))
+        yield from outbox.rest()
 
     return route
 
@@ -233,12 +233,12 @@ def _rows_of(frames: Iterable[pd.DataFrame]) -> Iterator[Any]:
 
 
 @dataclass(slots=True)
-class _Known:
+class _BucketInput:
     """What comes with the facts of a bucket's queue managers.
 
     Attributes:
         memories: by queue manager; those that the state lacks are added.
-        told: by queue manager (`duplicates.Duplicates`); None = duplicates are kept.
+        told: by queue manager (`duplicates.DuplicateFilter`); None = duplicates are kept.
         facts: documents by queue manager.
     """
 
@@ -255,7 +255,7 @@ class _Known:
             self.told[row.qmgr] = row.told
 
 
-class _Said:
+class _OutputBuffer:
     """Routed blocks of a bucket on their way to Java, some at a time.
 
     A frame costs a third of a millisecond whatever is in it.

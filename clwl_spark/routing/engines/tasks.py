@@ -56,7 +56,7 @@ from clwl_spark.tables import columns as c
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class BytesFile:
     """Bytes of several names, one behind the other in a file.
 
     Attributes:
@@ -83,7 +83,7 @@ class WaitingBlock:
     bucket: str
     split: str
     messages: int
-    stored: Stored
+    stored: BytesFile
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,7 @@ class PackTask:
 
 
 @dataclass(slots=True)
-class Packed:
+class PackResult:
     """What a `PackTask` found.
 
     Attributes:
@@ -127,7 +127,7 @@ class Packed:
 
 
 @dataclass(slots=True)
-class _Met:
+class _PackCache:
     """What this process has met in a packing.
 
     Attributes:
@@ -150,22 +150,22 @@ class _Met:
 
 
 @lru_cache(maxsize=1)
-def _met_in(_packing: str, pins: tuple[Pin, ...]) -> _Met:
-    return _Met(Requests.under(pins))
+def _requests_seen(_packing: str, pins: tuple[Pin, ...]) -> _PackCache:
+    return _PackCache(Requests.under(pins))
 
 
-def pack(task: PackTask) -> Packed:
+def pack(task: PackTask) -> PackResult:
     """Put the messages of splits into blocks."""
-    packed = Packed()
-    known = _met_in(task.packing, task.pins)
-    met: set[str] = set()
+    packed = PackResult()
+    known = _requests_seen(task.packing, task.pins)
+    seen_qmgrs: set[str] = set()
     payload = [SPLIT_ROW, *task.carried]
     with Path(task.file).open("wb") as file:
         for split in task.splits:
             for table in gathered(_keys(split, known.requests, task), task.buckets):
                 routable, rejected = apart(table)
                 packed.requests += known.new(pc.unique(routable[c.PLAN_ID]).to_numpy())
-                rows = message_blocks(routable, task.buckets, met, payload, split.name)
+                rows = message_blocks(routable, task.buckets, seen_qmgrs, payload, split.name)
                 packed.blocks += (
                     _waiting(x, file, task.file) for x in rows if x[KIND] == KIND_MESSAGES
                 )
@@ -194,8 +194,8 @@ def _keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table
             yield table
 
 
-def _store(file: BufferedWriter, name: str, parts: Mapping[str, Any]) -> Stored:
-    stored = Stored(name, file.tell(), tuple((x, len(y)) for x, y in parts.items()))
+def _store(file: BufferedWriter, name: str, parts: Mapping[str, Any]) -> BytesFile:
+    stored = BytesFile(name, file.tell(), tuple((x, len(y)) for x, y in parts.items()))
     file.writelines(parts.values())
     return stored
 
@@ -209,7 +209,7 @@ class BucketTask:
         blocks: of its messages.
         facts: documents of `planning.facts`, by queue manager with messages.
         memories: of its queue managers before the batch (`history.to_bytes`).
-        told: what `duplicates.Duplicates` is told; None = duplicates are kept.
+        told: what `duplicates.DuplicateFilter` is told; None = duplicates are kept.
     """
 
     bucket: str
@@ -246,7 +246,7 @@ class RouteTask:
 
 
 @dataclass(slots=True)
-class Routed:
+class RouteResult:
     """What a `RouteTask` came to.
 
     Attributes:
@@ -260,7 +260,7 @@ class Routed:
         peak_mib: of the process.
     """
 
-    blocks: dict[str, list[Stored]] = field(default_factory=dict)
+    blocks: dict[str, list[BytesFile]] = field(default_factory=dict)
     figures: list[str] = field(default_factory=list)
     history: list[pa.Table] = field(default_factory=list)
     memories: dict[str, bytes] = field(default_factory=dict)
@@ -268,23 +268,23 @@ class Routed:
     asked: dict[str, list[pa.Table]] = field(default_factory=dict)
     peak_mib: float = 0.0
 
-    def add(self, other: "Routed") -> None:
+    def add(self, other: "RouteResult") -> None:
         """Take over what another bucket came to."""
         for mine, its in ((self.blocks, other.blocks), (self.duplicates, other.duplicates)):
-            for split, found in its.items():
-                mine.setdefault(split, []).extend(found)
+            for split, parts in its.items():
+                mine.setdefault(split, []).extend(parts)
         self.figures += other.figures
         self.history += other.history
         self.memories |= other.memories
 
 
-def route(task: RouteTask) -> Routed:
+def route(task: RouteTask) -> RouteResult:
     """Route buckets, each in the order of its queue managers' put_seq.
 
     Raises:
         LakeStateError: a plan is not there.
     """
-    routed = Routed()
+    routed = RouteResult()
     with Path(task.file).open("wb") as file:
         for bucket in task.buckets:
             _route_bucket(bucket, task, routed, file)
@@ -292,40 +292,42 @@ def route(task: RouteTask) -> Routed:
     return routed
 
 
-def _route_bucket(one: BucketTask, task: RouteTask, routed: Routed, file: BufferedWriter) -> None:
+def _route_bucket(
+    one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
+) -> None:
     memories = dict(one.memories)
     how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
     bucket = Bucket(memories, task.pins, *how)
     for waiting in one.blocks:
         parts = waiting.stored.read()
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
-    found = Routed()
-    asked: list[pa.Table] = []
+    of_bucket = RouteResult()
+    suspects: list[pa.Table] = []
     for block in bucket.route(one.facts, one.told):
         if block.kind == KIND_MISSING:
             ids = missing_plan_ids(block.data)
             raise LakeStateError(f"{len(ids)} plans are missing, of them {ids[:3]}: report it")
         if block.kind == KIND_ASKED:
-            asked.append(from_ipc(block.data))
+            suspects.append(from_ipc(block.data))
         else:
-            _take(block, found, file, task.file)
-    if asked:
-        routed.asked[one.bucket] = asked
+            _take(block, of_bucket, file, task.file)
+    if suspects:
+        routed.asked[one.bucket] = suspects
         return
-    found.memories = {x: memories[x] for x in bucket.routed}
-    routed.add(found)
+    of_bucket.memories = {x: memories[x] for x in bucket.routed}
+    routed.add(of_bucket)
 
 
-def _take(block: RoutedBlock, found: Routed, file: BufferedWriter, name: str) -> None:
+def _take(block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str) -> None:
     """Take what is said of a block, or of a bucket's history."""
     if block.kind == KIND_OUTCOMES:
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
-        found.blocks.setdefault(block.split, []).append(_store(file, name, parts))
-        found.figures.append(block.figures)
+        routed.blocks.setdefault(block.split, []).append(_store(file, name, parts))
+        routed.figures.append(block.figures)
     elif block.kind == KIND_REJECTS:
-        found.duplicates.setdefault(block.split, []).append(from_ipc(block.payload))
+        routed.duplicates.setdefault(block.split, []).append(from_ipc(block.payload))
     elif block.kind == KIND_HISTORY:
-        found.history.append(from_ipc(block.data))
+        routed.history.append(from_ipc(block.data))
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,15 +340,15 @@ class WriteTask:
         name: of the file.
     """
 
-    splits: tuple[tuple[str, tuple[Stored, ...]], ...]
+    splits: tuple[tuple[str, tuple[BytesFile, ...]], ...]
     folder: str
     name: str
 
 
 def write(task: WriteTask) -> DataFile:
     """Write outcomes in the order of their splits, into a file that is not yet of the table."""
-    parts: Iterable[tuple[Split, Sequence[Stored]]] = (
+    parts: Iterable[tuple[Split, Sequence[BytesFile]]] = (
         (Split.named(name), blocks) for name, blocks in task.splits
     )
-    found = ((split, answered(split, [x.read() for x in blocks])) for split, blocks in parts)
-    return write_file(found, task.folder, task.name)
+    answers = ((split, answered(split, [x.read() for x in blocks])) for split, blocks in parts)
+    return write_file(answers, task.folder, task.name)

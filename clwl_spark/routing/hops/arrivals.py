@@ -40,7 +40,7 @@ _PER_BATCH: Final = 1 << 40
 
 
 @dataclass(frozen=True, slots=True)
-class Knowledge:
+class HopLookups:
     """What outcomes are joined with.
 
     Attributes:
@@ -71,7 +71,7 @@ def with_other_ends(plans: DataFrame, defined: DataFrame, links: DataFrame) -> D
     meant = known.select(
         c.SNAPSHOT_ID, F.col(c.QMGR).alias(c.RESOLVED_QMGR), F.lit(True).alias("by_qmgr")
     )
-    told = F.broadcast(links)
+    xmitq_links = F.broadcast(links)
     reached = known.select(
         c.SNAPSHOT_ID, F.col(c.QMGR).alias(c.REMOTE_QMGR), F.lit(True).alias("by_link")
     )
@@ -82,7 +82,7 @@ def with_other_ends(plans: DataFrame, defined: DataFrame, links: DataFrame) -> D
     ends_there = (F.col(c.KIND) == PlanKind.XMITQ.value) & (F.col(c.REASON) == 0)
     return (
         plans.select(*(x for x in ROUTE_PLANS.names if x != c.RESOLUTION_PATH))
-        .join(told, [c.QMGR, c.XMITQ], "left")
+        .join(xmitq_links, [c.QMGR, c.XMITQ], "left")
         .join(reached, [c.SNAPSHOT_ID, c.REMOTE_QMGR], "left")
         .join(named, [c.SNAPSHOT_ID, c.XMITQ], "left")
         .join(meant, [c.SNAPSHOT_ID, c.RESOLVED_QMGR], "left")
@@ -96,7 +96,7 @@ def with_other_ends(plans: DataFrame, defined: DataFrame, links: DataFrame) -> D
     )
 
 
-def followed(outcomes: DataFrame, hop: int, know: Knowledge, *, is_last: bool) -> DataFrame:
+def followed(outcomes: DataFrame, hop: int, know: HopLookups, *, is_last: bool) -> DataFrame:
     """Each outcome of a hop with how its way ends, or where it goes on.
 
     Args:
@@ -155,7 +155,7 @@ def arrivals(rows: DataFrame, batch: HopBatch, groups: DataFrame | None) -> Data
     Args:
         rows: `followed`.
         batch: of the hop's outcomes; later batches come later.
-        groups: as in `Knowledge`.
+        groups: as in `HopLookups`.
 
     Grain: one row per row that goes on, columns of `messages`.
     """

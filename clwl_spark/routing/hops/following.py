@@ -22,7 +22,7 @@ from clwl_spark.mq.vocabulary import DefBind
 from clwl_spark.routing.hops.arrivals import (
     NEXT_QMGR,
     OWN_ID,
-    Knowledge,
+    HopLookups,
     arrivals,
     followed,
     own_id,
@@ -64,7 +64,7 @@ _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
 
 
 @dataclass(frozen=True, slots=True)
-class Following:
+class HopFollower:
     """What follows one hop's outcomes.
 
     Attributes:
@@ -176,7 +176,7 @@ class Following:
                 after.append(MESSAGES.name, going, batch.once(MESSAGES.name))
             self.lake.append(HOPS.name, rows.select(*HOPS.names), batch.once(HOPS.name))
 
-    def _knowledge(self, outcomes: DataFrame) -> Knowledge:
+    def _knowledge(self, outcomes: DataFrame) -> HopLookups:
         """What the outcomes are joined with, and nothing older; small, so worked out once."""
         first = [F.min(x).alias(x) for x in _BOUNDS]
         timed = outcomes.withColumn(c.PUT_TIME, F.unix_micros(c.PUT_TIME))
@@ -191,9 +191,9 @@ class Following:
         ids = [x[0] for x in firsts if x[0] is not None]
         defined = checkpoint(defined_qmgrs(read_topology(self.lake, ids)))
         links = self.lake.read(XMITQ_LINKS.name)
-        found = broadcast_if_small(with_other_ends(plans, defined, links), checkpoint)
+        plan_ends = broadcast_if_small(with_other_ends(plans, defined, links), checkpoint)
         since = {x: min((y[x] for y in firsts if y[x] is not None), default=0) for x in _BOUNDS}
-        return Knowledge(found, defined, self._groups(since))
+        return HopLookups(plan_ends, defined, self._groups(since))
 
     def _groups(self, since: AtLeast) -> DataFrame | None:
         """The groups that the messages of a batch are in, where a queue has DEFBIND(GROUP)."""

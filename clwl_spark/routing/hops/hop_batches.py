@@ -24,7 +24,7 @@ from clwl_spark.delta.protocol import Transaction
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.hops.lakes import hop_of
-from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Taken
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, IntakeMark
 from clwl_spark.routing.ledger.runs import routed_elsewhere
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.storage.files import first_missing
@@ -60,8 +60,8 @@ class HopBatch:
     hop: int
     batch_id: int
     query_id: str
-    before: Taken | None = None
-    upto: Taken | None = None
+    before: IntakeMark | None = None
+    upto: IntakeMark | None = None
 
     def once(self, table: str) -> Transaction:
         """What makes the batch's append to a table be done once."""
@@ -70,7 +70,7 @@ class HopBatch:
     @property
     def cells(self) -> tuple[Any, ...]:
         """The row of `hop_batches`."""
-        end = self.upto or Taken()
+        end = self.upto or IntakeMark()
         before, version = (x.version if x else None for x in (self.before, self.upto))
         return self.hop, self.batch_id, self.query_id, end.table_id or None, before, version
 
@@ -114,7 +114,7 @@ def _of_row(row: Mapping[str, Any]) -> HopBatch:
     batch = HopBatch(row[HOP], row[BATCH_ID], row[QUERY_ID])
     if version is None:
         return batch
-    return replace(batch, before=Taken(table_id, before), upto=Taken(table_id, version))
+    return replace(batch, before=IntakeMark(table_id, before), upto=IntakeMark(table_id, version))
 
 
 def followed_until(lake: Lake, hop: int) -> int | None:
@@ -141,10 +141,10 @@ def next_batch(here: Lake, hop: int, last: HopBatch | None) -> HopBatch:
     Raises:
         LakeStateError: the outcomes are not those that were followed before.
     """
-    now = _now(here)
+    now = _all_outcomes(here)
     if last is None:
-        return HopBatch(hop, 0, uuid.uuid4().hex, Taken(now.table_id), now)
-    before = last.upto or Taken()
+        return HopBatch(hop, 0, uuid.uuid4().hex, IntakeMark(now.table_id), now)
+    before = last.upto or IntakeMark()
     if before.table_id != now.table_id or before.version > now.version:
         raise LakeStateError(
             f"table {here.name_of(OUTCOMES.name)} of lake {here.root} is at version "
@@ -154,15 +154,15 @@ def next_batch(here: Lake, hop: int, last: HopBatch | None) -> HopBatch:
     return HopBatch(hop, last.batch_id + 1, last.query_id, before, now)
 
 
-def _now(here: Lake) -> Taken:
+def _all_outcomes(here: Lake) -> IntakeMark:
     """All outcomes that a hop has."""
-    found = versions_of(here, [OUTCOMES.name])
-    if not found or found[0] is None:
+    versions = versions_of(here, [OUTCOMES.name])
+    if not versions or versions[0] is None:
         raise LakeStateError(
             f"the log of table {here.name_of(OUTCOMES.name)} of lake {here.root} cannot be read: "
             "restore the table"
         )
-    return Taken(*found[0])
+    return IntakeMark(*versions[0])
 
 
 def has_more(here: Lake, batch: HopBatch) -> bool:
@@ -202,7 +202,7 @@ def forget_versions(lake: Lake, here: Lake) -> None:
     """
     last = last_batch(lake, hop_of(here)) if lake.exists(HOP_BATCHES.name) else None
     if last is not None and last.upto is not None and is_done(lake, last):
-        unknown = Taken(_now(here).table_id, UNKNOWN)
+        unknown = IntakeMark(_all_outcomes(here).table_id, UNKNOWN)
         batch = HopBatch(last.hop, last.batch_id + 1, last.query_id, unknown, unknown)
         claim(lake, batch, newest_claim(lake))
 
@@ -234,7 +234,7 @@ def from_checkpoint(lake: Lake, batch: HopBatch) -> tuple[HopBatch, bool]:
     is_its = offsets.query_id() == batch.query_id
     if not is_its or upto is None or before is None or offsets.is_done(at + 1):
         raise other_checkpoint(lake, batch.hop, at)
-    whole = replace(batch, before=Taken(upto[0], before[1]), upto=Taken(*upto))
+    whole = replace(batch, before=IntakeMark(upto[0], before[1]), upto=IntakeMark(*upto))
     return whole, offsets.is_done(at)
 
 
@@ -265,9 +265,9 @@ def outcomes_of(lake: Lake, here: Lake, batch: HopBatch) -> DataFrame | None:
         return None
     folder = here.path(OUTCOMES.name)
     if batch.before.version not in (NOTHING, UNKNOWN):
-        found = new_files(folder, batch.before.version, batch.upto.version)
-        if found is not None and not first_missing([x for x, _ in found.appended]):
-            return _of_files(here, found.appended)
+        added = new_files(folder, batch.before.version, batch.upto.version)
+        if added is not None and not first_missing([x for x, _ in added.appended]):
+            return _of_files(here, added.appended)
     rows = _as_of(here, batch.upto.version)
     is_first = batch.before.version == NOTHING
     return rows if rows is None or is_first else _not_followed(lake, rows, batch.hop)

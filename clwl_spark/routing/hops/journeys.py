@@ -18,7 +18,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.engines.batch import RouteOptions, of_lake
-from clwl_spark.routing.hops.following import Following
+from clwl_spark.routing.hops.following import HopFollower
 from clwl_spark.routing.hops.lakes import lake_at, later_hops
 from clwl_spark.routing.ledger.runs import DONE, newest_run, next_run
 from clwl_spark.routing.ledger.source_offsets import all_taken
@@ -76,23 +76,23 @@ def follow_messages(
         UsageError: no such number of hops.
     """
     check_hops(most_hops)
-    tell = progress or (lambda _stage, _done, _of: None)
+    on_progress = progress or (lambda _stage, _done, _of: None)
     lake.create([HOPS, HOP_BATCHES, XMITQ_LINKS])
     if not is_repeated or any(map(_has_more_messages, islice(later_hops(lake), most_hops - 1))):
         _take_up_again(lake, most_hops)
     options = replace(of_lake(options, lake), duplicates=Duplicates.KEEP, is_onward=True)
     for hop in range(1, most_hops + 1):
-        tell("hops", hop - 1, most_hops)
+        on_progress("hops", hop - 1, most_hops)
         here = lake_at(lake, hop)
         if hop > 1 and _has_more_messages(here):
             _need_a_snapshot(lake, hop)
             route(here, options)
         if not here.exists(OUTCOMES.name):
             break
-        Following(lake, here, hop, is_last=hop == most_hops).run()
+        HopFollower(lake, here, hop, is_last=hop == most_hops).run()
         if not lake_at(lake, hop + 1).exists(MESSAGES.name):
             break
-    tell("hops", most_hops, most_hops)
+    on_progress("hops", most_hops, most_hops)
 
 
 def hop_figures(lake: Lake) -> list[dict[str, Any]]:

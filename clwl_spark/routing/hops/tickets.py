@@ -29,8 +29,8 @@ def place_hash(qmgr: str, object_name: str, object_qmgr: str) -> Column:
 
 def has_been_at(trail: Column, place: Column, count: int) -> Column:
     """Whether a place's hash is in a trail of so many places."""
-    there = (_part(trail, F.lit(at * _HASH + 1), F.lit(_HASH)) == place for at in range(count))
-    return reduce(Column.__or__, there, F.lit(False))
+    matches = (_part(trail, F.lit(at * _HASH + 1), F.lit(_HASH)) == place for at in range(count))
+    return reduce(Column.__or__, matches, F.lit(False))
 
 
 def ticket(qmgr: Column, put_seq: Column, message_id: Column, trail: Column) -> Column:

@@ -142,10 +142,10 @@ def pack(
     Grain: one row per message in, one row per (GATHERED_ROWS, bucket, routable or rejected) out,
     and the block's `empty_rows`. Within a block messages are in the order of put_seq.
     """
-    met: set[str] = set()
+    seen_qmgrs: set[str] = set()
     for table in gathered((pa.Table.from_batches([batch]) for batch in batches), buckets):
         routable, rejected = apart(table)
-        blocks = [*message_blocks(routable, buckets, met, _carried(routable))]
+        blocks = [*message_blocks(routable, buckets, seen_qmgrs, _carried(routable))]
         if rejected.num_rows:
             qmgr = rejected[c.QMGR][0].as_py() or ""
             blocks.append(reject_block(bucket_of(qmgr, buckets), rejected.select([REJECT])))
@@ -231,14 +231,14 @@ def from_ipc(data: bytes) -> pa.Table:
 
 
 def message_blocks(
-    table: pa.Table, buckets: int, met: set[str], payload: Sequence[str], split: str = ""
+    table: pa.Table, buckets: int, seen_qmgrs: set[str], payload: Sequence[str], split: str = ""
 ) -> Iterator[dict[str, object]]:
     """Blocks of the table's messages, each of one bucket and in the order of put_seq.
 
     Args:
         table: messages that can be routed.
         buckets: as `bucket_of`.
-        met: queue managers whose facts were asked for before; more are added.
+        seen_qmgrs: queue managers whose facts were asked for before; more are added.
         payload: the columns that are passed along unread.
         split: where the messages are, for a payload that says which of its rows.
     """
@@ -248,7 +248,7 @@ def message_blocks(
     if not pa.types.is_dictionary(qmgrs.type):
         qmgrs = qmgrs.dictionary_encode()
     of_word = [bucket_of(x, buckets) for x in qmgrs.dictionary.to_pylist()]
-    yield from _asking(qmgrs, of_word, met)
+    yield from _fact_requests(qmgrs, of_word, seen_qmgrs)
     code_of_word, names = pd.factorize(np.array(of_word, dtype=object))
     codes = code_of_word.astype(np.int32)[qmgrs.indices.to_numpy()]
     order = _order(codes, table)
@@ -269,14 +269,14 @@ def message_blocks(
         }
 
 
-def _asking(
-    qmgrs: pa.DictionaryArray, bucket_of_word: Sequence[str], met: set[str]
+def _fact_requests(
+    qmgrs: pa.DictionaryArray, bucket_of_word: Sequence[str], seen_qmgrs: set[str]
 ) -> Iterator[dict[str, object]]:
     """A row for each queue manager that was not met before, which its facts will join."""
     words = qmgrs.dictionary.to_pylist()
     for at in np.flatnonzero(np.bincount(qmgrs.indices.to_numpy())).tolist():
-        if words[at] not in met:
-            met.add(words[at])
+        if words[at] not in seen_qmgrs:
+            seen_qmgrs.add(words[at])
             yield {BUCKET: bucket_of_word[at], c.QMGR: words[at], KIND: KIND_FACTS}
 
 

@@ -50,8 +50,8 @@ def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> It
     """
     first, columns = 0, MESSAGES.arrow([*dict.fromkeys((*_KEY_NAMES, *carried))])
     for batch, unread in read_judged(split, columns, GATHERED_ROWS, _WORDS):
-        asked, of_row, errors = _judged(batch, unread, requests)
-        plan_ids = requests.plan_ids[asked]
+        distinct, of_row, errors = _judged(batch, unread, requests)
+        plan_ids = requests.plan_ids[distinct]
         yield pa.table(
             {
                 c.QMGR: batch[c.QMGR],
@@ -71,13 +71,13 @@ def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> It
 
 def requests_of(splits: Iterable[Split], requests: Requests) -> set[int]:
     """The numbers of the distinct requests of splits' messages that can be routed."""
-    met: set[int] = set()
+    numbers: set[int] = set()
     for split in splits:
         for batch, unread in read_judged(split, _REQUEST_COLUMNS, GATHERED_ROWS, _WORDS):
-            asked, of_row, errors = _judged(batch, unread, requests)
-            routable = np.bincount(of_row[errors == NO_ERROR], minlength=len(asked)) > 0
-            met.update(asked[routable].tolist())
-    return met
+            distinct, of_row, errors = _judged(batch, unread, requests)
+            routable = np.bincount(of_row[errors == NO_ERROR], minlength=len(distinct)) > 0
+            numbers.update(distinct[routable].tolist())
+    return numbers
 
 
 def rejected_rows(split: Split, rows: NDArray[np.int32], reasons: pa.ChunkedArray) -> pa.Table:
@@ -103,15 +103,15 @@ def _judged(
     batch: pa.RecordBatch, unread: Judged, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
     """The batch's distinct requests, (rows,) which of them each row makes, (rows,) its error."""
-    asked, of_row = requests.met(batch)
-    errors = requests.errors[asked][of_row]
+    distinct, of_row = requests.met(batch)
+    errors = requests.errors[distinct][of_row]
     for rule in _ROW_RULES:
-        for where in _holding(rule, batch, unread):
+        for where in _rows_breaking(rule, batch, unread):
             _note(errors, where, rule.error)
-    return asked, of_row, errors
+    return distinct, of_row, errors
 
 
-def _holding(
+def _rows_breaking(
     rule: RejectRule, batch: pa.RecordBatch, unread: Judged
 ) -> Iterator[NDArray[np.bool_]]:
     """(rows,) Which rows have what a rule looks for, column by column; left out where none may."""

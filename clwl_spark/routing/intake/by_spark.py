@@ -75,19 +75,19 @@ def for_blocks(
     Grain: one row per message, before and after.
     """
     given = (F.col(name).alias(f"given_{name}") for name in _ALTERED)
-    found = with_requests(messages.select("*", *given), pins)
+    rows = with_requests(messages.select("*", *given), pins)
     put_time = F.when(_is_moment(), F.col(c.PUT_TIME))
-    fields = [_kept(x, put_time).alias(x) for x in MESSAGES.names]
+    fields = [_reject_cell(x, put_time).alias(x) for x in MESSAGES.names]
     reject = F.to_json(F.struct(*fields, c.ERROR), JSON_OPTIONS)
     documents = []
     if set_aside is not None:
-        found, is_one = _marked(found, set_aside)
+        rows, is_one = _marked(rows, set_aside)
         error = F.lit(RejectError.DUPLICATE.value).alias(c.ERROR)
         document = F.to_json(F.struct(*fields, error), JSON_OPTIONS)
         documents = [F.when(is_one & F.col(c.ERROR).isNull(), document).alias(DOCUMENT)]
     codes = (F.when(F.col(c.BIND) == word, code) for word, code in BIND_CODES.items())
     bind, along = F.coalesce(*codes), dict.fromkeys((c.MESSAGE_ID, *carried))
-    return found.select(
+    return rows.select(
         F.make_valid_utf8(c.QMGR).alias(c.QMGR),
         c.PUT_SEQ,
         F.unix_micros(put_time).alias(c.PUT_TIME),
@@ -113,7 +113,7 @@ def _marked(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
     return both, F.col(_KEY + c.QMGR).isNotNull()
 
 
-def _kept(column: str, put_time: Column) -> Column:
+def _reject_cell(column: str, put_time: Column) -> Column:
     """What is kept of a column of a rejected message."""
     if column == c.PUT_TIME:
         return put_time
@@ -128,9 +128,9 @@ def distinct_requests(messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:
 
     Grain: one row per (plan_id, *REQUEST).
     """
-    found = with_requests(messages, pins).where(F.col(c.ERROR).isNull())
-    asked = found.groupBy(*REQUEST).count()
-    return asked.where("count > 0").select(plan_id().alias(c.PLAN_ID), *REQUEST)
+    routable = with_requests(messages, pins).where(F.col(c.ERROR).isNull())
+    requests = routable.groupBy(*REQUEST).count()
+    return requests.where("count > 0").select(plan_id().alias(c.PLAN_ID), *REQUEST)
 
 
 def _error(messages: DataFrame) -> Column:
@@ -153,8 +153,8 @@ def _is_unread(messages: DataFrame, column: str) -> Column:
     """Whether a cell is there, but not of the contract's type."""
     if column in _TEXTS:
         return ~F.is_valid_utf8(column)
-    found = unread(messages, column)
-    return found | ~_is_moment() if column == c.PUT_TIME else found
+    is_unread = unread(messages, column)
+    return is_unread | ~_is_moment() if column == c.PUT_TIME else is_unread
 
 
 def _is_moment() -> Column:

@@ -43,13 +43,13 @@ class DuplicateNotes:
 
     def look_up(self) -> None:
         """Find out what the batch has asked for."""
-        asked = self.note.read().toArrow().cast(ASKED)
-        routed = routed_before(self._lake, self._run, asked)
-        told = by_qmgr(asked, routed)
+        suspects = self.note.read().toArrow().cast(ASKED)
+        routed = routed_before(self._lake, self._run, suspects)
+        earlier = by_qmgr(suspects, routed)
         spark = self._lake.spark
-        table = pa.table([[*told], [*told.values()]], schema=_TOLD)
+        table = pa.table([[*earlier], [*earlier.values()]], schema=_TOLD)
         self._told = frame_from_arrow(spark, table)
-        self.set_aside = frame_from_arrow(spark, set_aside_of(asked, routed))
+        self.set_aside = frame_from_arrow(spark, set_aside_of(suspects, routed))
 
     def with_told(self, facts: DataFrame) -> DataFrame:
         """Facts, with what the bucket of each queue manager is told; null = it has not asked.

@@ -45,14 +45,14 @@ _ROUTED: Final = pa.schema(
 )
 
 
-def by_qmgr(asked: pa.Table, routed: pa.Table) -> dict[str, bytes]:
+def by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
     """What buckets are told: of each queue manager that asked, the keys that were routed.
 
     Args:
-        asked: rows of ASKED.
+        suspects: rows of ASKED.
         routed: those of KEY among them that earlier batches have routed.
     """
-    names = pc.unique(asked[c.QMGR]).sort()
+    names = pc.unique(suspects[c.QMGR]).sort()
     codes = pc.index_in(routed[c.QMGR], names).to_numpy()
     rows = routed.select(_OF_ONE).take(pa.array(np.argsort(codes, kind="stable")))
     ends = np.cumsum(np.bincount(codes, minlength=len(names)))
@@ -63,13 +63,13 @@ def by_qmgr(asked: pa.Table, routed: pa.Table) -> dict[str, bytes]:
     }
 
 
-def set_aside_of(asked: pa.Table, routed: pa.Table) -> pa.Table:
+def set_aside_of(suspects: pa.Table, routed: pa.Table) -> pa.Table:
     """(KEY) The keys that were asked for of which some message is set aside, each once."""
-    sure = asked.filter(asked[IS_TWICE]).select(KEY)
+    sure = suspects.filter(suspects[IS_TWICE]).select(KEY)
     return pa.concat_tables([sure, routed.select(KEY)]).group_by([*KEY]).aggregate([])
 
 
-class Duplicates:
+class DuplicateFilter:
     """The duplicates of a bucket's batch, window after window.
 
     Attributes:
@@ -78,24 +78,24 @@ class Duplicates:
     """
 
     def __init__(
-        self, qmgrs: Sequence[str], highest: Sequence[int], told: Mapping[str, bytes] | None
+        self, qmgrs: Sequence[str], highest: Sequence[int], earlier: Mapping[str, bytes] | None
     ) -> None:
         """None yet.
 
         Args:
             qmgrs: (senders,) of the bucket.
             highest: (senders,) put_seq that each remembers of earlier batches.
-            told: by queue manager, the keys that these routed (`by_qmgr`); one that is not there
+            earlier: by queue manager, the keys that these routed (`by_qmgr`); one that is not there
                 did not ask. None = duplicates are kept.
         """
-        self._is_rejecting = told is not None
-        told = told or {}
+        self._is_rejecting = earlier is not None
+        earlier = earlier or {}
         self.is_asking = False
         self.rows: Counter[int] = Counter()
         self._qmgrs = pa.array(qmgrs, pa.string())
         self._highest = np.array(highest, dtype=np.int64)
-        self._is_told = np.array([x in told for x in qmgrs], dtype=np.bool_)
-        known = [_keys(at, from_ipc(told[x])) for at, x in enumerate(qmgrs) if x in told]
+        self._is_told = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
+        known = [_keys(at, from_ipc(earlier[x])) for at, x in enumerate(qmgrs) if x in earlier]
         self._routed = pa.concat_tables([_ROUTED.empty_table(), *known])
         self._said: list[RoutedBlock] = []
 
@@ -113,21 +113,21 @@ class Duplicates:
         asking = late & ~self._is_told[suspected.sender]
         if asking.any():
             self._ask(suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False)
-        found = _is_repeated(suspected, ids)
-        found[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
-        self._set_aside(suspected.taken(found), ids.filter(pa.array(found)), payloads)
+        is_duplicate = _is_repeated(suspected, ids)
+        is_duplicate[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
+        self._set_aside(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
         is_left = np.ones(len(window.put_seq), dtype=np.bool_)
-        is_left[at[found]] = False
+        is_left[at[is_duplicate]] = False
         return window.taken(is_left)
 
     def said(self) -> list[RoutedBlock]:
         """What is said of duplicates since it was asked for: questions alone, if there are some."""
-        said, self._said = self._said, []
-        return [x for x in said if x.kind == KIND_ASKED or not self.is_asking]
+        blocks, self._said = self._said, []
+        return [x for x in blocks if x.kind == KIND_ASKED or not self.is_asking]
 
     def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
         """(messages,) whether an earlier batch has routed each."""
-        found = np.zeros(len(ids), dtype=np.bool_)
+        was_routed = np.zeros(len(ids), dtype=np.bool_)
         if len(ids) and self._routed.num_rows:
             cells = [pa.array(window.sender), pa.array(window.put_seq), ids]
             keys = pa.Table.from_arrays(cells, schema=_ROUTED)
@@ -135,22 +135,22 @@ class Duplicates:
             both = numbered.join(
                 self._routed, _ROUTED.names, join_type="left semi", use_threads=False
             )
-            found[both[_AT].to_numpy()] = True
-        return found
+            was_routed[both[_AT].to_numpy()] = True
+        return was_routed
 
     def _set_aside(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
         """Say which messages are set aside, or ask for what their blocks lack."""
         for block in np.unique(window.block).tolist():
             of_block = window.block == block
             rows = window.row[of_block]
-            found = payloads.rows_of(block, rows)
-            if found is None:
+            rejects = payloads.rows_of(block, rows)
+            if rejects is None:
                 self._ask(window.taken(of_block), ids.filter(pa.array(of_block)), is_twice=True)
                 continue
             self.rows[block] += len(rows)
             split = payloads.spool.blocks[block].split
             self._said.append(
-                RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(found), split=split)
+                RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(rejects), split=split)
             )
 
     def _ask(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
@@ -162,14 +162,14 @@ class Duplicates:
             ids,
             pa.repeat(pa.scalar(is_twice), count),
         ]
-        asked = pa.Table.from_arrays(cells, schema=ASKED)
-        self._said.append(RoutedBlock(KIND_ASKED, data=to_ipc(asked)))
+        suspects = pa.Table.from_arrays(cells, schema=ASKED)
+        self._said.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
 
 
 def _keys(sender: int, keys: pa.Table) -> pa.Table:
     """Keys of a queue manager, with its place."""
-    of = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
-    return pa.Table.from_arrays([of, *keys.columns], schema=_ROUTED)
+    senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
+    return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
 
 
 def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:

@@ -23,21 +23,21 @@ def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
         reads: whether the rows of all files are read, where the files' ends tell nothing; there may
             be terabytes of them.
     """
-    there = _files(lake)
+    data_files = _files(lake)
     for why_unreadable in (_why_by_its_end, _why_by_its_rows) if reads else (_why_by_its_end,):
-        for path, rows in there:
+        for path, rows in data_files:
             why = why_unreadable(path, rows)
             if why:
                 return gone(lake, path, why)
     return None
 
 
-def first_missing(there: Sequence[tuple[str, int]]) -> str | None:
+def first_missing(data_files: Sequence[tuple[str, int]]) -> str | None:
     """The path of the first of files, (path, rows) each, that is not there; None = all are.
 
     A table may have many files, and most are there.
     """
-    return files.first_missing([path for path, _ in there])
+    return files.first_missing([path for path, _ in data_files])
 
 
 def gone(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:

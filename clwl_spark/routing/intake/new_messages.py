@@ -12,7 +12,7 @@ from clwl_spark.delta.files import new_files
 from clwl_spark.delta.history import Commit, commits_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.routing.intake.message_files import first_missing
-from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
 from clwl_spark.routing.ledger.runs import written_end
 from clwl_spark.routing.ledger.source_offsets import newest, taken_by_batch
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
@@ -46,7 +46,7 @@ def needs_keys(lake: Lake, run: Run) -> bool:
     return upto is not None and _is_other(lake, run.taken, upto)
 
 
-def _is_other(lake: Lake, taken: Taken, upto: Taken) -> bool:
+def _is_other(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
     """Whether the table is something else than what was taken with appends after it."""
     if taken.version == UNKNOWN or taken.table_id != upto.table_id:
         return True
@@ -55,8 +55,8 @@ def _is_other(lake: Lake, taken: Taken, upto: Taken) -> bool:
         return True
     if not (lake.is_here and _may_be_vacuumed(commits)):
         return False
-    found = new_files(lake.path(MESSAGES.name), taken.version, upto.version)
-    return found is not None and first_missing(found.appended) is not None
+    added = new_files(lake.path(MESSAGES.name), taken.version, upto.version)
+    return added is not None and first_missing(added.appended) is not None
 
 
 def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
@@ -84,7 +84,7 @@ def has_lost_its_end(lake: Lake, run: Run) -> bool:
 def by_key(lake: Lake, run: Run, operator: str) -> Run:
     """A run that has written nothing, with a checkpoint that begins with the rows of new keys."""
     keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
-    return replace(keyed, taken=replace(run.taken or Taken(), version=UNKNOWN))
+    return replace(keyed, taken=replace(run.taken or IntakeMark(), version=UNKNOWN))
 
 
 def new_messages(lake: Lake, run: Run) -> DataFrame:
@@ -100,6 +100,6 @@ def new_messages(lake: Lake, run: Run) -> DataFrame:
     keys = [F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY]
     before = zip(_ROUTED, run.keys_as_of, strict=True)
     routed, rejected = (lake.frame_as_of(*x).select(*keys) for x in before)
-    kept = {x: F.col(x) for x in MESSAGE_KEY} | {c.QMGR: F.make_valid_utf8(c.QMGR)}
-    is_same = [x.eqNullSafe(F.col(f"routed_{name}")) for name, x in kept.items()]
+    key_columns = {x: F.col(x) for x in MESSAGE_KEY} | {c.QMGR: F.make_valid_utf8(c.QMGR)}
+    is_same = [x.eqNullSafe(F.col(f"routed_{name}")) for name, x in key_columns.items()]
     return lake.stream(MESSAGES.name).join(routed.union(rejected), is_same, "left_anti")

@@ -18,7 +18,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.intake.message_files import first_missing, gone
 from clwl_spark.routing.intake.splits import Split, middle_of
 from clwl_spark.routing.intake.unrouted import Files, unrouted
-from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, Run, Taken
+from clwl_spark.routing.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
 from clwl_spark.routing.ledger.source_offsets import newest, taken_before, taken_by_batch
 from clwl_spark.storage.files import parquet_file
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
@@ -28,7 +28,7 @@ _SPLIT_ROWS: Final = 2_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Pending:
+class PendingMessages:
     """What a run has to route.
 
     Attributes:
@@ -38,8 +38,8 @@ class Pending:
     """
 
     splits: tuple[Split, ...]
-    before: Taken
-    upto: Taken
+    before: IntakeMark
+    upto: IntakeMark
 
     @property
     def rows(self) -> int:
@@ -47,7 +47,7 @@ class Pending:
         return sum(x.rows for x in self.splits)
 
 
-def pending_messages(lake: Lake, run: Run, scratch: Path) -> Pending | None:
+def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | None:
     """The messages of a run's batch.
 
     Args:
@@ -65,12 +65,12 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> Pending | None:
     if before is None or upto is None:
         return None
     if before.version != NOTHING and before.table_id != upto.table_id:
-        before = Taken(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
-    files = _files(_Asked(lake, run, scratch), before, upto)
-    return None if files is None else Pending(tuple(_splits(files)), before, upto)
+        before = IntakeMark(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
+    files = _files(_IntakeScope(lake, run, scratch), before, upto)
+    return None if files is None else PendingMessages(tuple(_splits(files)), before, upto)
 
 
-def _end(lake: Lake, run: Run) -> Taken | None:
+def _end(lake: Lake, run: Run) -> IntakeMark | None:
     """With what a batch ends: as it was begun, unless that is a version of a table that is gone."""
     now = newest(lake)
     begun = run.upto or (taken_by_batch(lake, run) if run.resumed else None)
@@ -87,7 +87,7 @@ def _end(lake: Lake, run: Run) -> Taken | None:
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
+class _IntakeScope:
     """Whose messages are asked for.
 
     Attributes:
@@ -101,28 +101,28 @@ class _Asked:
     scratch: Path
 
 
-def _files(asked: _Asked, before: Taken, upto: Taken) -> Files | None:
+def _files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
     """The files whose rows are new, the last ones of rows that were taken from others."""
-    lake = asked.lake
+    lake = source.lake
     folder = lake.path(MESSAGES.name)
     if before.version == NOTHING:
-        there = active_files(folder, upto.version)
-        is_whole = there is None or first_missing(there) is None
-        return there if is_whole else _unrouted_by_key(asked, upto)
+        active = active_files(folder, upto.version)
+        is_whole = active is None or first_missing(active) is None
+        return active if is_whole else _unrouted_by_key(source, upto)
     if before.version > upto.version:
         raise LakeStateError(
             f"table messages of lake {lake.root} is at version {upto.version}, and version "
             f"{before.version} of it is routed: restore it, or route into another lake"
         )
-    found = None
+    added = None
     if before.version != UNKNOWN:
-        found = new_files(folder, before.version, upto.version)
-    if found is None or first_missing([*found.appended, *found.changed]):
-        return _unrouted_by_key(asked, upto)
-    return [*found.appended, *_unrouted(asked, found.changed, found.appended, rewritten=True)]
+        added = new_files(folder, before.version, upto.version)
+    if added is None or first_missing([*added.appended, *added.changed]):
+        return _unrouted_by_key(source, upto)
+    return [*added.appended, *_unrouted(source, added.changed, added.appended, rewritten=True)]
 
 
-def _unrouted_by_key(asked: _Asked, upto: Taken) -> Files | None:
+def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
     """The rows of a version of the table that were not routed, told from all that it has.
 
     Where the version's files were put together and deleted since, the rows are in newer ones.
@@ -130,31 +130,33 @@ def _unrouted_by_key(asked: _Asked, upto: Taken) -> Files | None:
     Raises:
         LostMessagesError: a file is gone, and its rows are nowhere else.
     """
-    lake, folder = asked.lake, asked.lake.path(MESSAGES.name)
-    there = active_files(folder, upto.version)
-    missing = first_missing(there or [])
-    if there is None or missing is None:
-        return None if there is None else _unrouted(asked, there, [])
+    lake, folder = source.lake, source.lake.path(MESSAGES.name)
+    active = active_files(folder, upto.version)
+    missing = first_missing(active or [])
+    if active is None or missing is None:
+        return None if active is None else _unrouted(source, active, [])
     now = newest_version(folder) or upto.version
     later, newest_files = new_files(folder, upto.version, now), active_files(folder, now)
     if later is None or newest_files is None or later.changed:
         raise gone(lake, missing)
     if lost := first_missing([*newest_files, *later.appended]):
         raise gone(lake, lost)
-    return _unrouted(asked, newest_files, later.appended)
+    return _unrouted(source, newest_files, later.appended)
 
 
-def _unrouted(asked: _Asked, among: Files, taken: Files, *, rewritten: bool = False) -> Files:
+def _unrouted(
+    source: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
+) -> Files:
     """The rows of files that no other batch has routed or rejected; arguments as of `unrouted`.
 
     A batch that was killed may have written some of them, and is routed again as a whole.
     """
     if not among:
         return []
-    run, names = asked.run, (OUTCOMES.name, REJECTED_MESSAGES.name)
-    tables = (asked.lake.dataset(x, without=run.once(x) if run.resumed else None) for x in names)
+    run, names = source.run, (OUTCOMES.name, REJECTED_MESSAGES.name)
+    tables = (source.lake.dataset(x, without=run.once(x) if run.resumed else None) for x in names)
     routed = [x for x in tables if x is not None]
-    return unrouted(among, taken, routed, asked.scratch / "unrouted", rewritten=rewritten)
+    return unrouted(among, taken, routed, source.scratch / "unrouted", rewritten=rewritten)
 
 
 def _splits(files: Files) -> list[Split]:

@@ -50,22 +50,22 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
         return None
     splits = [Split(path, 0, rows) for path, rows in files.appended]
     try:
-        return _met(splits, run.pins, cores(lake.spark))
+        return _distinct(splits, run.pins, cores(lake.spark))
     except (SplitError, OSError):
         return None
 
 
-def _met(splits: Sequence[Split], pins: Sequence[Pin], threads: int) -> list[Request] | None:
+def _distinct(splits: Sequence[Split], pins: Sequence[Pin], threads: int) -> list[Request] | None:
     """The distinct requests of splits in order; None where they are many."""
     requests = Requests.under(pins)
-    met: set[int] = set()
+    numbers: set[int] = set()
     with ThreadPoolExecutor(threads) as pool:
-        for found in pool.map(partial(_requests, requests), splits):
-            met |= found
-            if len(met) > FEW_REQUESTS:
+        for of_split in pool.map(partial(_requests, requests), splits):
+            numbers |= of_split
+            if len(numbers) > FEW_REQUESTS:
                 pool.shutdown(cancel_futures=True)
                 return None
-    return sorted(requests.of(met), key=lambda x: x.in_order)
+    return sorted(requests.of(numbers), key=lambda x: x.in_order)
 
 
 def _requests(requests: Requests, split: Split) -> set[int]:

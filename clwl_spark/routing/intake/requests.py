@@ -113,15 +113,15 @@ class Requests:
             rules = np.minimum(rules, np.array([_rule_of(name, x) for x in words])[codes])
             cells.append([words[x] for x in codes.tolist()])
         *before, scopes = cells
-        kept = map(_kept_scope, before[REQUEST.index(c.OBJECT_TYPE)], scopes)
-        requests = [*map(Request._make, zip(*before, kept, strict=True))]
+        effective = map(_effective_scope, before[REQUEST.index(c.OBJECT_TYPE)], scopes)
+        requests = [*map(Request._make, zip(*before, effective, strict=True))]
         self._requests += requests
         hashes = np.array([spark_hash(x) for x in requests], dtype=np.int64)
         self.plan_ids = np.concatenate([self.plan_ids, hashes])
         self.errors = np.concatenate([self.errors, _ERRORS[rules]])
 
 
-def _kept_scope(object_type: str | None, scope: str | None) -> str | None:
+def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
     """The scope of a put that counts: only QMGR does, and of a publication."""
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 

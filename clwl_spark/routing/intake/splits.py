@@ -143,17 +143,17 @@ def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.T
     """Some rows of a split, in the order of `rows`, with these columns."""
     order = np.argsort(rows, kind="stable")
     wanted = rows[order]
-    found, first = [], 0
+    batches, first = [], 0
     for batch in as_written(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(wanted, [first, first + batch.num_rows])
         taken = batch.cast(without_views(batch.schema)).take(pa.array(wanted[low:high] - first))
-        found.append(_typed(taken, schema)[0])
+        batches.append(_typed(taken, schema)[0])
         first += batch.num_rows
         if high == len(wanted):
             break
     back = np.empty(len(order), dtype=np.int64)
     back[order] = np.arange(len(order))
-    return pa.Table.from_batches(found, schema).take(pa.array(back))
+    return pa.Table.from_batches(batches, schema).take(pa.array(back))
 
 
 def without_views(schema: pa.Schema) -> pa.Schema:
@@ -179,7 +179,7 @@ def _paths_by_hash(folder: str, *_changed: int) -> dict[int, str]:
     tasks. What is escaped comes before what is not: a file may be called as another one is spelled.
     """
     paths = [str(path) for path in Path(folder).absolute().rglob("*.parquet")]
-    escaped = [_OUT_OF_PLACE.sub(lambda found: quote(found.group()), path) for path in paths]
+    escaped = [_OUT_OF_PLACE.sub(lambda match: quote(match.group()), path) for path in paths]
     return {
         spark_hash([f"{scheme}{name}"]): path
         for names in (paths, escaped)
@@ -222,15 +222,15 @@ def as_written(
     """The rows of a split, with those of the schema's columns that the file has."""
     metadata = pq.read_metadata(parquet_source(split.path), memory_map=True)
     groups = _row_groups(metadata, split)
-    found = {metadata.schema.column(at).path for at in range(metadata.num_columns)}
+    in_file = {metadata.schema.column(at).path for at in range(metadata.num_columns)}
     with parquet_file(
         split.path,
         metadata=metadata,
-        read_dictionary=[x for x in dictionaries if x in found],
+        read_dictionary=[x for x in dictionaries if x in in_file],
         coerce_int96_timestamp_unit="us",
     ) as file:
-        there = [name for name in schema.names if name in file.schema_arrow.names]
-        yield from file.iter_batches(batch_rows, groups, there, use_threads=False)
+        columns = [name for name in schema.names if name in file.schema_arrow.names]
+        yield from file.iter_batches(batch_rows, groups, columns, use_threads=False)
 
 
 def _typed(

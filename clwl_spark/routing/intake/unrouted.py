@@ -71,7 +71,7 @@ def _keys_in_parts(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path
 ) -> Iterator[pa.Table]:
     """(_SPILLED) Keys of both sides; equal ones are in one part."""
-    near = _near(among)
+    near = _put_seq_filter(among)
     rows = sum(x for _, x in (*among, *taken)) + sum(x.count_rows(near) for x in routed)
     known = chain(_read(taken, _KEYS), *(_scanned(x, near) for x in routed))
     keys = chain(_numbered(among), (_comparable(x, pa.nulls(len(x), pa.int64())) for x in known))
@@ -98,10 +98,10 @@ def _pieces(keys: Iterable[pa.RecordBatch], parts: int) -> Iterator[tuple[int, p
             yield at, ordered.slice(starts[at], counts[at])
 
 
-def _near(files: Files) -> pc.Expression:
+def _put_seq_filter(files: Files) -> pc.Expression:
     """True at least of the put_seqs of the files."""
-    found = (pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read(files, MESSAGES.arrow([c.PUT_SEQ])))
-    ends = [y for x in found for y in x.values() if y is not None]
+    spans = (pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read(files, MESSAGES.arrow([c.PUT_SEQ])))
+    ends = [y for x in spans for y in x.values() if y is not None]
     seq = pc.field(c.PUT_SEQ)
     return seq.is_null() | ((seq >= min(ends, default=0)) & (seq <= max(ends, default=0)))
 

@@ -18,16 +18,16 @@ def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
 
 def imported_before(lake: Lake) -> int:
     """The last batch before which a memory was imported; 0 = none was since the first one."""
-    of = ROUTER_MEMORY.name
-    return max(0, *(lake.newest_transaction(of, _imported(x)) for x in _ALL))
+    table = ROUTER_MEMORY.name
+    return max(0, *(lake.newest_transaction(table, _imported(x)) for x in _ALL))
 
 
 def imported_semantics(lake: Lake) -> Semantics | None:
     """The semantics that `mark_imported` has said; None = nothing was imported."""
     if not lake.is_here:
         return None
-    of = ROUTER_MEMORY.name
-    return next((x for x in _ALL if lake.newest_transaction(of, _imported(x)) >= 0), None)
+    table = ROUTER_MEMORY.name
+    return next((x for x in _ALL if lake.newest_transaction(table, _imported(x)) >= 0), None)
 
 
 def _imported(semantics: Semantics) -> str:

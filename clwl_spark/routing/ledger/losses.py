@@ -96,7 +96,7 @@ def losses(lake: Lake, *, may_write: bool = False) -> Losses:
     _refuse_older_messages(lake, rows[0])
     runs = lake.dataset(RUNS.name)
     if runs is None:
-        return _told_by_spark(lake, after(rows[0]), remembered, may_write=may_write)
+        return _losses_by_spark(lake, after(rows[0]), remembered, may_write=may_write)
     lost = {}
     for table, count in _COUNTED:
         known = lake.newest_transaction(table, after(rows[0]).once(table).application)
@@ -153,14 +153,14 @@ def _refuse_older_messages(lake: Lake, row: Mapping[str, Any]) -> None:
         raise _behind(lake, MESSAGES.name, f"version {version} of it is routed", now.version)
 
 
-def _behind(lake: Lake, table: str, known: str, there: int) -> LakeStateError:
+def _behind(lake: Lake, table: str, known: str, last: int) -> LakeStateError:
     return LakeStateError(
         f"table {lake.name_of(table)} of lake {lake.root} is older than others: it ends with "
-        f"{there}, and {known}: {_RESTORE}"
+        f"{last}, and {known}: {_RESTORE}"
     )
 
 
-def _told_by_spark(lake: Lake, run: Run, remembered: int, *, may_write: bool) -> Losses:
+def _losses_by_spark(lake: Lake, run: Run, remembered: int, *, may_write: bool) -> Losses:
     """What the tables have lost where Spark alone reads them; of appends, the newest one only."""
     names = [BATCH, c.STATUS, _SINCE, *(count for _, count in _COUNTED)]
     runs = dataset(lake.in_memory(RUNS.name, names=names))

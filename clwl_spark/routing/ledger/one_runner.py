@@ -33,21 +33,21 @@ def one_runner(lake: Lake) -> Iterator[None]:
     Raises:
         LakeStateError: another one does.
     """
-    with ExitStack() as held:
-        if not _locked(lake, held) and (file := _heartbeat_of(lake)):
+    with ExitStack() as stack:
+        if not _locked(lake, stack) and (file := _heartbeat_of(lake)):
             if is_another_alive(file):
                 raise routed_elsewhere(lake)
-            held.enter_context(beating(file))
+            stack.enter_context(beating(file))
         yield
 
 
-def _locked(lake: Lake, held: ExitStack) -> bool:
+def _locked(lake: Lake, stack: ExitStack) -> bool:
     """Lock the folder of `runs`; False = it is none of this machine, or there are no locks."""
     place = "" if lake.in_catalog else _folder_here(lake.path(RUNS.name))
     if not place:
         return False
     folder = os.open(place, os.O_RDONLY)
-    held.callback(os.close, folder)
+    stack.callback(os.close, folder)
     try:
         fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

@@ -33,8 +33,8 @@ class OutcomeParts:
         Raises:
             EngineError: the lake is elsewhere, or the table needs Spark.
         """
-        found = lake.dataset(OUTCOMES.name)
-        if found is None:
+        outcomes = lake.dataset(OUTCOMES.name)
+        if outcomes is None:
             raise EngineError(
                 f"the outcomes of lake {lake.root} can only be read by Spark, which cannot replay "
                 "them: copy the lake to a folder of this machine"
@@ -42,10 +42,10 @@ class OutcomeParts:
         batch_of = transactions_of_files(lake.path(OUTCOMES.name), application)
         self._none = lake.arrow_schema(OUTCOMES.name).empty_table().select(_COLUMNS)
         self._files: list[tuple[int, FileSystemDataset]] = []
-        for x in found.get_fragments():
+        for x in outcomes.get_fragments():
             batch = batch_of.get(unquote(x.path), NOT_KNOWN)
             if batch in batches or batch == NOT_KNOWN:
-                file = FileSystemDataset([x], found.schema, x.format, x.filesystem)
+                file = FileSystemDataset([x], outcomes.schema, x.format, x.filesystem)
                 self._files.append((batch, file))
 
     def senders(self, most: int) -> list[list[str]]:
@@ -68,8 +68,8 @@ class OutcomeParts:
     def of(self, qmgrs: Sequence[str]) -> Outcomes:
         """The outcomes of these queue managers."""
         wanted = (c.QMGR, pa.array(qmgrs, pa.string()))
-        found = [
+        tables = [
             (batch, read_among(file, [*_COLUMNS], wanted).cast(self._none.schema))
             for batch, file in self._files
         ]
-        return outcomes_of([(NOT_KNOWN, self._none), *found])
+        return outcomes_of([(NOT_KNOWN, self._none), *tables])

@@ -16,9 +16,9 @@ def own_opens_told(count: int) -> list[str]:
     """What they come to, and what to do where applications keep handles; [] = there are none."""
     if not count:
         return []
-    told = (
+    warning = (
         f"put ON_OPEN without an open_id: {count:,}, each taken as an open of its own; "
         "where applications keep a handle open, give its messages one open_id, or route into a new "
         "lake with --null-open-id shared"
     )
-    return [told]
+    return [warning]

@@ -65,7 +65,7 @@ _RESTORE: Final = "restore it, or route into another lake"
 
 
 @dataclass(frozen=True, slots=True)
-class Repaired:
+class RepairedBatch:
     """A batch that was routed again.
 
     Attributes:
@@ -83,7 +83,7 @@ class Repaired:
         return {**asdict(self), "tables": list(self.tables)}
 
 
-def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
+def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[RepairedBatch]:
     """Route again what tables have lost of batches that are done, in order, hop by hop.
 
     The table `balance_history` is brought in line with the memory, too.
@@ -92,7 +92,7 @@ def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired
         lake: whose tables they are.
         options: how the batches were routed: nothing but their `binding_ttl` and exits is not
             known any more.
-        tell: told (stage, done, of).
+        on_progress: told (stage, done, of).
 
     Returns:
         What was routed again; nothing where nothing was lost.
@@ -102,13 +102,15 @@ def repair(lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired
         LakeStateError: what a batch was routed from is not there any more, or does not lead to
             what is known of it.
     """
-    repaired = _of_hop(lake, lake, options, tell)
+    repaired = _of_hop(lake, lake, options, on_progress)
     for here in later_hops(lake):
-        repaired += _of_hop(lake, here, replace(options, is_onward=True), tell)
+        repaired += _of_hop(lake, here, replace(options, is_onward=True), on_progress)
     return repaired
 
 
-def _of_hop(first: Lake, lake: Lake, options: RouteOptions, tell: OnProgress) -> list[Repaired]:
+def _of_hop(
+    first: Lake, lake: Lake, options: RouteOptions, on_progress: OnProgress
+) -> list[RepairedBatch]:
     """As `repair`, of the lake as one hop sees it; `first` is that of the first hop."""
     lake.create(WRITTEN)
     _refuse_elsewhere(lake)
@@ -117,9 +119,9 @@ def _of_hop(first: Lake, lake: Lake, options: RouteOptions, tell: OnProgress) ->
         if lost.outcomes:
             forget_versions(first, lake)
         engine = EmbeddedEngine(pool, FactsCache())
-        repaired = [_repair(lake, engine, lost, x, options, tell) for x in lost.batches]
+        repaired = [_repair(lake, engine, lost, x, options, on_progress) for x in lost.batches]
         for batch_id, qmgrs in damaged_memories(lake).items():
-            repaired.append(_mend(lake, engine, batch_id, qmgrs, (options, tell)))
+            repaired.append(_mend(lake, engine, batch_id, qmgrs, (options, on_progress)))
         _align_history(lake)
         if repaired:
             _renew_run_in_hand(lake)
@@ -142,7 +144,7 @@ def _mend(
     batch_id: int,
     qmgrs: AbstractSet[str],
     how: tuple[RouteOptions, OnProgress],
-) -> Repaired:
+) -> RepairedBatch:
     """Route a batch again, and write what some queue managers remember after it.
 
     Raises:
@@ -153,12 +155,12 @@ def _mend(
             f"the rows of {', '.join(sorted(qmgrs))} in table router_memory are damaged, and were "
             "imported: import them again with --replace"
         )
-    again, run = _again(lake, engine, batch_id, *how)
+    again, run = _reroute(lake, engine, batch_id, *how)
     memories = {x: again.memories[x] for x in qmgrs if x in again.memories}
     if memories.keys() != qmgrs:
-        raise _unknown(run, f"it comes to no memory of {min(qmgrs - memories.keys())}")
+        raise _refusal(run, f"it comes to no memory of {min(qmgrs - memories.keys())}")
     lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, memories))
-    return Repaired(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
+    return RepairedBatch(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
 
 
 def _refuse_elsewhere(lake: Lake) -> None:
@@ -175,20 +177,24 @@ def _repair(
     lost: Losses,
     batch_id: int,
     options: RouteOptions,
-    tell: OnProgress,
-) -> Repaired:
+    on_progress: OnProgress,
+) -> RepairedBatch:
     """Route one batch again, compare it, and write what is lost of it."""
-    again, _ = _again(lake, engine, batch_id, options, tell)
+    again, _ = _reroute(lake, engine, batch_id, options, on_progress)
     again.write(remembers=batch_id in lost.memory)
     if batch_id in lost.memory and remembered_batch(lake) < batch_id:
         # Delta's RESTORE takes rows away and leaves their transaction: nothing was written.
         lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, again.memories))
     tables = tuple(lake.name_of(x) for x, batches in lost.by_table().items() if batch_id in batches)
-    return Repaired(batch_id, again.summary.messages, tables)
+    return RepairedBatch(batch_id, again.summary.messages, tables)
 
 
-def _again(
-    lake: Lake, engine: EmbeddedEngine, batch_id: int, options: RouteOptions, tell: OnProgress
+def _reroute(
+    lake: Lake,
+    engine: EmbeddedEngine,
+    batch_id: int,
+    options: RouteOptions,
+    on_progress: OnProgress,
 ) -> tuple[RoutedAgain, Run]:
     """Route one batch again, and compare it with what is known of it.
 
@@ -201,14 +207,14 @@ def _again(
     if ladder.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     try:
-        again = engine.route_again(lake, run, options, ladder, tell)
+        again = engine.route_again(lake, run, options, ladder, on_progress)
     except (LostMessagesError, OSError, pa.ArrowException) as error:
-        raise _unknown(run, "files of its messages are gone") from error
+        raise _refusal(run, "files of its messages are gone") from error
     _refuse_other(lake, run, again)
     return again, run
 
 
-def _unknown(run: Run, why: str) -> LakeStateError:
+def _refusal(run: Run, why: str) -> LakeStateError:
     return LakeStateError(f"batch {run.batch_id} cannot be routed again: {why}; {_RESTORE}")
 
 
@@ -220,9 +226,9 @@ def _refuse_unknown_messages(lake: Lake, run: Run) -> None:
     """
     now = newest(lake)
     if run.taken is None or run.upto is None:
-        raise _unknown(run, "its row of table runs does not say which messages it took")
+        raise _refusal(run, "its row of table runs does not say which messages it took")
     if now is None or now.table_id != run.upto.table_id:
-        raise _unknown(run, "table messages is another one than it was")
+        raise _refusal(run, "table messages is another one than it was")
 
 
 def _with_memory(lake: Lake, run: Run) -> Run:
@@ -237,11 +243,11 @@ def _with_memory(lake: Lake, run: Run) -> Run:
     try:
         table = rows_before(lake, run)
     except _GONE as error:
-        raise _unknown(run, "files of the memory before it are gone") from error
+        raise _refusal(run, "files of the memory before it are gone") from error
     batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
     between = [x for x in done_after(lake, batch) if x < run.batch_id]
     if batch >= run.batch_id or between:
-        raise _unknown(run, f"version {run.memory_version} of table router_memory is another one")
+        raise _refusal(run, f"version {run.memory_version} of table router_memory is another one")
     return run
 
 
@@ -293,6 +299,6 @@ def _counts(summary: Any) -> Mapping[str, Any]:  # noqa: ANN401
 def _align_history(lake: Lake) -> None:
     """Write the rows of `balance_history` that the memory has otherwise."""
     wanted = history_of(lake, memories_in(current_rows(lake)))
-    there = lake.in_memory(BALANCE_HISTORY.name)
-    differ = wanted.join(there, wanted.column_names, join_type="left anti")
+    existing = lake.in_memory(BALANCE_HISTORY.name)
+    differ = wanted.join(existing, wanted.column_names, join_type="left anti")
     lake.merge(BALANCE_HISTORY.name, differ.select(wanted.column_names).cast(wanted.schema))

@@ -64,7 +64,7 @@ class Resets:
 
 
 @dataclass
-class Replayed:
+class ReplayResult:
     """What outcomes lead to.
 
     Attributes:
@@ -114,40 +114,40 @@ def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
 
 def replayed(
     outcomes: Outcomes,
-    made: "Made",
+    choices: "AnswerChoices",
     before: Mapping[str, Memory],
     batches: Mapping[int, Resets],
-) -> Replayed:
+) -> ReplayResult:
     """Repeat the choices of all queue managers that have outcomes.
 
     Args:
         outcomes: all of them.
-        made: what their answers say.
+        choices: what their answers say.
         before: what they remember before the first batch.
         batches: of each batch, in order, the snapshots it knows.
     """
-    plans = made.plans
-    found = Replayed(untold=dict(made.untold))
-    sender = made.sender[outcomes.answer]
+    plans = choices.plans
+    rebuilt = ReplayResult(untold=dict(choices.untold))
+    sender = choices.sender[outcomes.answer]
     by_sender = np.argsort(sender, kind="stable")
     ends = np.searchsorted(sender[by_sender], np.arange(len(plans.qmgrs) + 1))
     is_one = _is_one_list(batches)
     late = outcomes.order[c.OUT_OF_ORDER].to_numpy(zero_copy_only=False)
     for at, qmgr in enumerate(plans.qmgrs):
         rows = by_sender[ends[at] : ends[at + 1]]
-        if qmgr in found.untold or not len(rows):
+        if qmgr in rebuilt.untold or not len(rows):
             continue
         batch = outcomes.batch[rows]
         if is_one and not late[rows].any():
             batch = np.full(len(rows), max(batches), np.int64)
         if not set(np.unique(batch).tolist()) <= batches.keys():
-            found.untold[qmgr] = _NO_BATCH
+            rebuilt.untold[qmgr] = _NO_BATCH
             continue
-        rows = rows[_order(outcomes, made, rows, batch)]
+        rows = rows[_order(outcomes, choices, rows, batch)]
         memory = before.get(qmgr, Memory())
-        own = _Sender(made, at, memory)
-        found.memories[qmgr] = own.replay(outcomes, rows, np.sort(batch), batches)
-    return found
+        own = _QmgrReplay(choices, at, memory)
+        rebuilt.memories[qmgr] = own.replay(outcomes, rows, np.sort(batch), batches)
+    return rebuilt
 
 
 def _is_one_list(batches: Mapping[int, Resets]) -> bool:
@@ -157,11 +157,11 @@ def _is_one_list(batches: Mapping[int, Resets]) -> bool:
 
 
 def _order(
-    outcomes: Outcomes, made: "Made", rows: NDArray[np.int64], batch: NDArray[np.int64]
+    outcomes: Outcomes, choices: "AnswerChoices", rows: NDArray[np.int64], batch: NDArray[np.int64]
 ) -> NDArray[np.int64]:
     """The order of batch and put_seq; equal ones by message id, then by what else differs (P25)."""
     put_seq = outcomes.order[c.PUT_SEQ].to_numpy()[rows]
-    choice = made.choice[outcomes.answer[rows]]
+    choice = choices.choice[outcomes.answer[rows]]
     order = np.lexsort((choice, put_seq, batch))
     if (np.diff(put_seq[order]) > 0).all():
         return order
@@ -172,7 +172,7 @@ def _order(
     return np.lexsort((choice, plan_id, put_time, ids, put_seq, batch))
 
 
-class Made:
+class AnswerChoices:
     """What each distinct answer says of a choice.
 
     Attributes:
@@ -243,13 +243,13 @@ def _routes_by_name(plans: BucketPlans) -> dict[tuple[object, ...], int]:
     return {key: at for at, key in enumerate(keys) if not is_local[at]}
 
 
-class _Sender:
+class _QmgrReplay:
     """One queue manager whose choices are repeated."""
 
-    def __init__(self, made: Made, at: int, memory: Memory) -> None:
+    def __init__(self, choices: AnswerChoices, at: int, memory: Memory) -> None:
         """Start with a memory, which stays as it is."""
-        plans = self._plans = made.plans
-        self._made = made
+        plans = self._plans = choices.plans
+        self._made = choices
         self._at = at
         self._channels = list(dict.fromkeys([*plans.channels_of(at), *memory.balance]))
         self._counter = np.array([memory.counter], np.int64)
@@ -272,13 +272,13 @@ class _Sender:
             batch: of each of these.
             batches: of each batch the snapshots it knows.
         """
-        made, plans, at = self._made, self._plans, self._at
+        choices, plans, at = self._made, self._plans, self._at
         answer = outcomes.answer[rows]
         first_choice = plans.first_choice[plans.first_plan[at]]
-        channel = made.channel[answer]
+        channel = choices.channel[answer]
         channel = np.where(channel >= 0, channel - plans.first_channel[at], channel)
-        taken = (channel, made.choice[answer] - first_choice, made.step[answer])
-        resets = self._resets(made.snapshot[answer], batch, batches)
+        taken = (channel, choices.choice[answer] - first_choice, choices.step[answer])
+        resets = self._resets(choices.snapshot[answer], batch, batches)
         replay(taken, resets, self._choices(), self._counter, self._balance)
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
         values = map(tuple, self._balance.tolist())

@@ -48,7 +48,7 @@ class RunSummary:
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
+class IntakeMark:
     """How far batches have taken the messages.
 
     Attributes:
@@ -93,8 +93,8 @@ class Run:
     router_id: str
     started_at: datetime
     memory_version: int = 0
-    taken: Taken | None = Taken()
-    upto: Taken | None = None
+    taken: IntakeMark | None = IntakeMark()
+    upto: IntakeMark | None = None
     checkpoint: str = ""
     outcomes_version: int | None = None
     runs_version: int = 0
@@ -138,8 +138,8 @@ class Run:
     @property
     def keys_as_of(self) -> tuple[int, ...]:
         """By key: the versions of `outcomes` and `rejected_messages` before the batch; else ()."""
-        said = self.checkpoint.partition(_BY_KEY)[2]
-        return tuple(map(int, said.split("-"))) if self.is_by_key else ()
+        versions = self.checkpoint.partition(_BY_KEY)[2]
+        return tuple(map(int, versions.split("-"))) if self.is_by_key else ()
 
     @property
     def rejects_duplicates(self) -> bool:

@@ -29,11 +29,11 @@ def known_snapshots(lake: Lake) -> list[KnownSnapshots]:
     """What all runs knew, the newest first."""
     rows = lake.in_memory(RUNS.name, names=["batch_id", "snapshots"])
     runs = zip(rows["batch_id"].to_pylist(), rows["snapshots"], strict=True)
-    found: list[KnownSnapshots] = []
+    lists: list[KnownSnapshots] = []
     longest: pa.Array | None = None
     for batch_id, names in sorted(runs, key=lambda x: -x[0]):
         if longest is None or not names.values.equals(longest[: len(names)]):
             longest = names.values
-            found.append(KnownSnapshots(tuple(names.as_py()), {}))
-        found[-1].counts[batch_id] = len(names)
-    return found
+            lists.append(KnownSnapshots(tuple(names.as_py()), {}))
+        lists[-1].counts[batch_id] = len(names)
+    return lists

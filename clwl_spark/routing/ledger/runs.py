@@ -19,11 +19,17 @@ from clwl_spark.delta.history import is_made_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
-from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
+from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.intake.blocks import BUCKETS
 from clwl_spark.routing.ledger.imported import imported_semantics
-from clwl_spark.routing.ledger.run_record import UNKNOWN, Run, RunSummary, Taken, first_checkpoint
+from clwl_spark.routing.ledger.run_record import (
+    UNKNOWN,
+    IntakeMark,
+    Run,
+    RunSummary,
+    first_checkpoint,
+)
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_in
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTER_MEMORY, RUNS
@@ -38,7 +44,9 @@ _STREAM: Final = "stream"
 _EXIT: Final = "exit_function"
 
 
-def begin(lake: Lake, wanted: Wanted = ANY, duplicates: Duplicates = Duplicates.KEEP) -> Run:
+def begin(
+    lake: Lake, wanted: SemanticsOptions = ANY, duplicates: Duplicates = Duplicates.KEEP
+) -> Run:
     """Begin a run, or go on with the one that was killed, as it was begun; nothing is written.
 
     Args:
@@ -61,7 +69,7 @@ def begin(lake: Lake, wanted: Wanted = ANY, duplicates: Duplicates = Duplicates.
     else:
         _refuse_other(lake, semantics_in(last), wanted)
         if last[c.STATUS] == RUNNING:
-            return _again(lake, last)
+            return _resumed(lake, last)
         run = next_run(lake, last)
     return replace(
         run,
@@ -78,7 +86,9 @@ def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
     return replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
 
 
-def still_taken(lake: Lake, taken: Taken | None, finished_at: datetime | None) -> Taken | None:
+def still_taken(
+    lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
+) -> IntakeMark | None:
     """What was taken, unless `messages` is an older copy that was appended to again.
 
     The commit that a version of a table is made by came before the run that took it ended.
@@ -128,10 +138,10 @@ def without_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
         _write(lake, {**row, _CHECKPOINT: None})
 
 
-def _upto(row: Mapping[str, Any]) -> Taken | None:
+def _upto(row: Mapping[str, Any]) -> IntakeMark | None:
     """What is taken after a run's batch, as its row says."""
     version = row.get("messages_version")
-    return None if version is None else Taken(row["messages_id"], version)
+    return None if version is None else IntakeMark(row["messages_id"], version)
 
 
 def _checkpoint_of(row: Mapping[str, Any]) -> str:
@@ -157,7 +167,7 @@ def claim(lake: Lake, run: Run) -> None:
         raise routed_elsewhere(lake)
 
 
-def written_end(lake: Lake, run: Run) -> Taken | None:
+def written_end(lake: Lake, run: Run) -> IntakeMark | None:
     """With what a run's batch ends, as its row says by now; None = it has written nothing."""
     return next(map(_upto, _rows_of(lake, run)), None)
 
@@ -193,7 +203,7 @@ def routed_elsewhere(lake: Lake) -> LakeStateError:
     )
 
 
-def _refuse_other(lake: Lake, first: Semantics, wanted: Wanted) -> None:
+def _refuse_other(lake: Lake, first: Semantics, wanted: SemanticsOptions) -> None:
     """Refuse semantics that are not the lake's."""
     if wanted.or_those(first) != first:
         raise LakeStateError(
@@ -220,7 +230,7 @@ def run_of_batch(lake: Lake, batch_id: int) -> Run:
     rows = lake.rows(RUNS.name, _BATCH, [batch_id])
     if not rows:
         raise LakeStateError(f"table runs has no batch {batch_id}: restore the table")
-    return _again(lake, rows[0])
+    return _resumed(lake, rows[0])
 
 
 def newest_run(lake: Lake) -> dict[str, Any] | None:
@@ -229,7 +239,7 @@ def newest_run(lake: Lake) -> dict[str, Any] | None:
     return rows[0] if rows else None
 
 
-def _again(lake: Lake, row: dict[str, Any]) -> Run:
+def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
     """Go on with a run, with the snapshots that it began with."""
     pins = snapshot_catalog(lake).pins_of(row["snapshots"])
     before, upto = row["messages_from"], _upto(row)
@@ -242,7 +252,7 @@ def _again(lake: Lake, row: dict[str, Any]) -> Run:
         row["router_id"],
         row["started_at"],
         lake.version(ROUTER_MEMORY.name) if memory_version is None else memory_version,
-        None if before is None else Taken(row["messages_id"], before),
+        None if before is None else IntakeMark(row["messages_id"], before),
         upto,
         _checkpoint_of(row),
         row["outcomes_version"],
@@ -328,10 +338,10 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
 
 @cache
 def _versions() -> dict[str, str]:
-    found = {"python": platform.python_version()}
+    versions = {"python": platform.python_version()}
     for package in _PACKAGES:
         try:
-            found[package] = metadata.version(package)
+            versions[package] = metadata.version(package)
         except metadata.PackageNotFoundError:
-            found[package] = "not installed"
-    return found
+            versions[package] = "not installed"
+    return versions

@@ -4,7 +4,7 @@ from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.versions import versions_of
-from clwl_spark.routing.ledger.run_record import Run, Taken
+from clwl_spark.routing.ledger.run_record import IntakeMark, Run
 from clwl_spark.storage.places import is_uri, joined
 from clwl_spark.tables import MESSAGES
 
@@ -25,16 +25,16 @@ def all_taken(lake: Lake, run: Run) -> bool:
     return changes_after(lake, MESSAGES.name, taken.version, now.version) is False
 
 
-def newest(lake: Lake) -> Taken | None:
+def newest(lake: Lake) -> IntakeMark | None:
     """The table `messages` as it is now; None where delta-rs, which is to tell it, cannot."""
     if not lake.is_here:
         (detail,) = lake.spark.sql(f"DESCRIBE DETAIL {lake.sql_name(MESSAGES.name)}").collect()
-        return Taken(detail.id, lake.version(MESSAGES.name))
-    found = versions_of(lake, [MESSAGES.name])
-    return Taken(*found[0]) if found and found[0] is not None else None
+        return IntakeMark(detail.id, lake.version(MESSAGES.name))
+    versions = versions_of(lake, [MESSAGES.name])
+    return IntakeMark(*versions[0]) if versions and versions[0] is not None else None
 
 
-def taken_before(lake: Lake, run: Run) -> Taken | None:
+def taken_before(lake: Lake, run: Run) -> IntakeMark | None:
     """What the batches before the run's have taken.
 
     Returns:
@@ -48,7 +48,7 @@ def taken_before(lake: Lake, run: Run) -> Taken | None:
     return _taken(offsets, before) if offsets.is_last(before) else None
 
 
-def taken_by_batch(lake: Lake, run: Run) -> Taken | None:
+def taken_by_batch(lake: Lake, run: Run) -> IntakeMark | None:
     """What is taken after the run's batch, as the checkpoint that it goes through says.
 
     Returns:
@@ -88,10 +88,10 @@ def _is_here(lake: Lake) -> bool:
     return lake.is_here and not is_uri(lake.checkpoint_root)
 
 
-def _taken(offsets: Offsets, batch: int) -> Taken | None:
+def _taken(offsets: Offsets, batch: int) -> IntakeMark | None:
     """What is taken after a batch of the checkpoint; None = its end is within a version."""
     end = offsets.whole_end(batch)
-    return None if end is None else Taken(*end)
+    return None if end is None else IntakeMark(*end)
 
 
 def _offsets(lake: Lake, run: Run) -> Offsets:

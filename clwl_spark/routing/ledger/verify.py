@@ -15,10 +15,16 @@ from clwl_spark.routing.hops.lakes import hop_of, later_hops
 from clwl_spark.routing.ledger.imported import imported_before, imported_semantics
 from clwl_spark.routing.ledger.losses import BATCH, losses
 from clwl_spark.routing.ledger.outcome_parts import OutcomeParts
-from clwl_spark.routing.ledger.replayed import Made, Outcomes, Replayed, Resets, replayed
+from clwl_spark.routing.ledger.replayed import (
+    AnswerChoices,
+    Outcomes,
+    ReplayResult,
+    Resets,
+    replayed,
+)
 from clwl_spark.routing.ledger.run_snapshots import known_snapshots
 from clwl_spark.routing.ledger.runs import DONE, after, newest_run, run_of_batch
-from clwl_spark.routing.plans.gather import InUse, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gathered_here
 from clwl_spark.routing.state.bound_routes import bindings_astray
 from clwl_spark.routing.state.bucket_plans import read_facts
 from clwl_spark.routing.state.history import Memory, from_bytes
@@ -37,7 +43,7 @@ _FAR: Final = "Spark's checkpoint alone has its memory, from an earlier version 
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class MemoryMismatch:
     """What a queue manager remembers otherwise than its outcomes lead to.
 
     Attributes:
@@ -54,7 +60,7 @@ class Difference:
 
 
 @dataclass
-class Verdict:
+class Verification:
     """What verifying a lake's memory has come to.
 
     Attributes:
@@ -68,7 +74,7 @@ class Verdict:
     queue_managers: int = 0
     outcomes: int = 0
     bindings: int = 0
-    differences: list[Difference] = field(default_factory=list)
+    differences: list[MemoryMismatch] = field(default_factory=list)
     untold: dict[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
@@ -76,41 +82,46 @@ class Verdict:
         return asdict(self)
 
 
-def verify(lake: Lake, tell: OnProgress = tell_nobody, at_once: int = _AT_ONCE) -> Verdict:
+def verify(
+    lake: Lake, on_progress: OnProgress = tell_nobody, at_once: int = _AT_ONCE
+) -> Verification:
     """Replay the outcomes, and compare what they lead to with the memory.
 
     What later hops differ in is told with the number of the hop; the counts are the first one's.
 
     Args:
         lake: in folders of this machine.
-        tell: hears how many queue managers are replayed, of each hop.
+        on_progress: hears how many queue managers are replayed, of each hop.
         at_once: outcomes that are in memory together, unless one queue manager has more.
 
     Raises:
         EngineError: the lake is elsewhere, or its tables need Spark.
         LakeStateError: a run is in hand, or tables are not of one moment.
     """
-    verdict = _of_hop(lake, "clwl route", tell, at_once)
+    verdict = _verify_hop(lake, "clwl route", on_progress, at_once)
     for here in later_hops(lake):
-        found, hop = _of_hop(here, "clwl route with --hops", tell, at_once), f"hop {hop_of(here)}"
-        verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in found.differences]
-        verdict.untold |= {f"{x} ({hop})": why for x, why in found.untold.items()}
+        later, hop = (
+            _verify_hop(here, "clwl route with --hops", on_progress, at_once),
+            f"hop {hop_of(here)}",
+        )
+        verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in later.differences]
+        verdict.untold |= {f"{x} ({hop})": why for x, why in later.untold.items()}
     return verdict
 
 
-def _of_hop(lake: Lake, command: str, tell: OnProgress, at_once: int) -> Verdict:
+def _verify_hop(lake: Lake, command: str, on_progress: OnProgress, at_once: int) -> Verification:
     """As `verify`, of the lake as one hop sees it, which a command routes."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
-        return Verdict()
+        return Verification()
     if last[c.STATUS] != DONE:
         raise LakeStateError(
             f"a run on lake {lake.root} is in hand or was killed: run {command}, then this again"
         )
-    verdict = Verdict(differences=[*_lost(lake)])
+    verdict = Verification(differences=[*_lost(lake)])
     runs = _runs_since(lake, imported_before(lake))
     known = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
-    before = _before(lake, runs)
+    before = _initial_memories(lake, runs)
     if before is None:
         verdict.untold = dict.fromkeys(sorted(known), _GONE if runs else _NOT_ROUTED)
         _compare_history(lake, verdict, known)
@@ -118,25 +129,29 @@ def _of_hop(lake: Lake, command: str, tell: OnProgress, at_once: int) -> Verdict
     application = after(last).once(OUTCOMES.name).application
     parts = OutcomeParts(lake, application, {x[BATCH] for x in runs})
     replay = _Replay(lake, known, before, *_batches(lake, runs))
-    for qmgrs in _telling(parts.senders(at_once), f"queue managers of hop {hop_of(lake)}", tell):
+    for qmgrs in _reporting(
+        parts.senders(at_once), f"queue managers of hop {hop_of(lake)}", on_progress
+    ):
         replay.add(qmgrs, parts.of(qmgrs), verdict)
-    found = replay.found
+    rebuilt = replay.found
     if any(x["memory_version"] is None for x in runs):
-        found.untold |= dict.fromkeys(found.memories.keys() - known.keys(), _FAR)
-    _compare(verdict, known, found, before)
+        rebuilt.untold |= dict.fromkeys(rebuilt.memories.keys() - known.keys(), _FAR)
+    _compare(verdict, known, rebuilt, before)
     _compare_history(lake, verdict, known)
     verdict.differences += replay.astray
     verdict.differences.sort(key=lambda x: x.qmgr)
     return verdict
 
 
-def _telling(parts: Sequence[list[str]], stage: str, tell: OnProgress) -> Iterator[list[str]]:
+def _reporting(
+    parts: Sequence[list[str]], stage: str, on_progress: OnProgress
+) -> Iterator[list[str]]:
     done, total = 0, sum(map(len, parts))
     for part in parts:
-        tell(stage, done, total)
+        on_progress(stage, done, total)
         yield part
         done += len(part)
-    tell(stage, done, total)
+    on_progress(stage, done, total)
 
 
 @dataclass
@@ -148,47 +163,49 @@ class _Replay:
     before: Mapping[str, Memory]
     batches: Mapping[int, Resets]
     used: set[str]
-    found: Replayed = field(default_factory=Replayed)
-    astray: list[Difference] = field(default_factory=list)
+    found: ReplayResult = field(default_factory=ReplayResult)
+    astray: list[MemoryMismatch] = field(default_factory=list)
 
-    def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verdict) -> None:
+    def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verification) -> None:
         """Replay all outcomes of some queue managers, and count them in the verdict."""
-        made = _made(self.lake, outcomes, self.used)
-        found = replayed(outcomes, made, self.before, self.batches)
-        self.found.memories |= found.memories
-        self.found.untold |= found.untold
-        told = {x: self.known[x] for x in qmgrs if x in self.known and x not in found.untold}
-        bindings, astray = bindings_astray(self.lake, told, outcomes, made)
-        self.astray += [Difference(*x) for x in astray]
+        choices = _choices_made(self.lake, outcomes, self.used)
+        rebuilt = replayed(outcomes, choices, self.before, self.batches)
+        self.found.memories |= rebuilt.memories
+        self.found.untold |= rebuilt.untold
+        memories = {x: self.known[x] for x in qmgrs if x in self.known and x not in rebuilt.untold}
+        bindings, astray = bindings_astray(self.lake, memories, outcomes, choices)
+        self.astray += [MemoryMismatch(*x) for x in astray]
         verdict.outcomes += len(outcomes.answer)
         verdict.bindings += bindings
 
 
-def _lost(lake: Lake) -> Iterator[Difference]:
+def _lost(lake: Lake) -> Iterator[MemoryMismatch]:
     for table, batches in losses(lake).by_table().items():
         words = ", ".join(map(str, batches))
-        yield Difference("", f"batches of {table}", _NOTHING, f"{words}: run clwl state repair")
+        yield MemoryMismatch("", f"batches of {table}", _NOTHING, f"{words}: run clwl state repair")
 
 
 def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
     """The rows of `runs` from a batch on, in order; of few columns."""
-    there = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
-    rows = [x for x in there if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
+    runs = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
+    rows = [x for x in runs if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
     return sorted(rows, key=lambda x: int(x[BATCH]))
 
 
-def _made(lake: Lake, outcomes: Outcomes, used: set[str]) -> Made:
+def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoices:
     """What the outcomes' answers say, by the plans that the lake has of the snapshots used."""
     order = [x for x in _by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
-    gathered = gathered_here(lake, InUse(snapshots, ids, semantics_of(lake).by_factor), most=None)
+    gathered = gathered_here(
+        lake, PlanScope(snapshots, ids, semantics_of(lake).by_factor), most=None
+    )
     if gathered is None:
         raise EngineError(f"the plans of lake {lake.root} cannot be read here: give --engine spark")
     facts: Any = gathered.facts
     rows = zip(*(facts[x].to_pylist() for x in (c.QMGR, FACTS)), strict=True)
     documents = {qmgr: read_document(text) for qmgr, text in rows}
-    return Made(outcomes.answers, read_facts(documents, snapshots), snapshots)
+    return AnswerChoices(outcomes.answers, read_facts(documents, snapshots), snapshots)
 
 
 def _by_validity(lake: Lake) -> list[str]:
@@ -202,10 +219,10 @@ def first_memories(lake: Lake) -> dict[str, Memory]:
     """What was imported before the lake's first batch; nothing once clean-up has deleted it."""
     if imported_semantics(lake) is None:
         return {}
-    return _before(lake, _runs_since(lake, 0)) or {}
+    return _initial_memories(lake, _runs_since(lake, 0)) or {}
 
 
-def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] | None:
+def _initial_memories(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] | None:
     """What was remembered before the first of the batches: nothing, unless it was imported.
 
     Returns:
@@ -216,68 +233,68 @@ def _before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] 
     if not runs:
         return None
     try:
-        found = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
+        memories = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
     except (EngineError, DeltaError, OSError, pa.ArrowException):
         return None
-    return {x: from_bytes(y, x) for x, y in found.items()}
+    return {x: from_bytes(y, x) for x, y in memories.items()}
 
 
 def _batches(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> tuple[dict[int, Resets], set[str]]:
     """What each batch knew of the snapshots, in order; and those that any one knew."""
     wanted = {x[BATCH] for x in runs}
-    found: dict[int, Resets] = {}
+    by_batch: dict[int, Resets] = {}
     used: set[str] = set()
     for known in known_snapshots(lake):
         if counts := {x: y for x, y in known.counts.items() if x in wanted}:
             resets = resets_among(lake, neighbours(known.names))
-            found |= {x: Resets(known.names[:y], resets) for x, y in counts.items()}
+            by_batch |= {x: Resets(known.names[:y], resets) for x, y in counts.items()}
             used.update(known.names[: max(counts.values())])
-    return dict(sorted(found.items())), used
+    return dict(sorted(by_batch.items())), used
 
 
 def _compare(
-    verdict: Verdict,
+    verdict: Verification,
     known: Mapping[str, Memory],
-    found: Replayed,
+    rebuilt: ReplayResult,
     before: Mapping[str, Memory],
 ) -> None:
     """Add what memories differ in, but for bindings."""
-    verdict.untold = dict(sorted(found.untold.items()))
-    for qmgr in sorted((known.keys() | found.memories.keys()) - found.untold.keys()):
+    verdict.untold = dict(sorted(rebuilt.untold.items()))
+    for qmgr in sorted((known.keys() | rebuilt.memories.keys()) - rebuilt.untold.keys()):
         verdict.queue_managers += 1
-        memory = found.memories.get(qmgr, before.get(qmgr, Memory()))
+        memory = rebuilt.memories.get(qmgr, before.get(qmgr, Memory()))
         differ = _differences(known.get(qmgr, Memory()), memory)
-        verdict.differences += [Difference(qmgr, *x) for x in differ]
+        verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]
 
 
-def _differences(known: Memory, found: Memory) -> Iterator[tuple[str, str, str]]:
+def _differences(known: Memory, rebuilt: Memory) -> Iterator[tuple[str, str, str]]:
     """What two memories of a queue manager differ in, but for bindings."""
     for name in ("counter", "highest_put_seq"):
-        yield from _unequal(name, getattr(known, name), getattr(found, name))
-    for name in sorted(known.brought ^ found.brought):
+        yield from _unequal(name, getattr(known, name), getattr(rebuilt, name))
+    for name in sorted(known.brought ^ rebuilt.brought):
         words = ("brought", _NOTHING)
         yield (f"reset of {name}", *(words if name in known.brought else words[::-1]))
-    yield from _of_balance("", known.balance, found.balance)
+    yield from _of_balance("", known.balance, rebuilt.balance)
 
 
 Balance = Mapping[tuple[str, str], tuple[int, int]]
 
 
-def _of_balance(lead: str, known: Balance, found: Balance) -> Iterator[tuple[str, str, str]]:
+def _of_balance(lead: str, known: Balance, rebuilt: Balance) -> Iterator[tuple[str, str, str]]:
     """The channels that two histories differ in."""
-    for channel in sorted(known.keys() | found.keys()):
-        ends = [x.get(channel, (0, 0)) for x in (known, found)]
+    for channel in sorted(known.keys() | rebuilt.keys()):
+        ends = [x.get(channel, (0, 0)) for x in (known, rebuilt)]
         if ends[0] != ends[1]:
             words = (f"number {number}, factor {factor}" for number, factor in ends)
             yield (f"{lead}channel {channel[1]} to {channel[0]}", *words)  # type: ignore[misc]
 
 
-def _unequal(what: str, known: int, found: int) -> Iterator[tuple[str, str, str]]:
-    if known != found:
-        yield what, str(known), str(found)
+def _unequal(what: str, known: int, rebuilt: int) -> Iterator[tuple[str, str, str]]:
+    if known != rebuilt:
+        yield what, str(known), str(rebuilt)
 
 
-def _compare_history(lake: Lake, verdict: Verdict, known: Mapping[str, Memory]) -> None:
+def _compare_history(lake: Lake, verdict: Verification, known: Mapping[str, Memory]) -> None:
     """Add what `balance_history` has otherwise than the memory."""
     rows: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
     for row in lake.read_or_empty(BALANCE_HISTORY.name).toArrow().to_pylist():
@@ -286,4 +303,4 @@ def _compare_history(lake: Lake, verdict: Verdict, known: Mapping[str, Memory]) 
     for qmgr, memory in known.items():
         chosen = {x: y for x, y in memory.balance.items() if y[0] > 0}
         differ = _of_balance(f"{BALANCE_HISTORY.name}: ", rows.get(qmgr, {}), chosen)
-        verdict.differences += [Difference(qmgr, *x) for x in differ]
+        verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]

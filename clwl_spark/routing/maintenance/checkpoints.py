@@ -35,8 +35,8 @@ def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
         return []
     routers = {x for here in lakes for x in _routers(here)}
     used = {x for here in lakes for x in _in_use(here)}
-    found = (x for x in _folders(lake) if x.name not in used and _is_nobodys(x.name, routers))
-    return sorted(x for x in found if _is_old(x, keep))
+    unused = (x for x in _folders(lake) if x.name not in used and _is_nobodys(x.name, routers))
+    return sorted(x for x in unused if _is_old(x, keep))
 
 
 def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) -> Iterator[Path]:

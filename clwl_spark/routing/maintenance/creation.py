@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from clwl_spark.delta.creation import create_statement
-from clwl_spark.delta.lake import Behind, Creation, Lake
+from clwl_spark.delta.lake import Creation, Lake, SchemaGap
 from clwl_spark.delta.place import name_in_catalog, name_of_folder
 from clwl_spark.tables import TABLES
 
@@ -21,7 +21,7 @@ def create_tables(lake: Lake) -> list[Creation]:
     return lake.create(TABLES.values())
 
 
-def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[Behind]:
+def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[SchemaGap]:
     """Give the tables that are there what this version's have and those of earlier ones lack.
 
     Columns that are added are null in the rows that are there, and optional for who writes. No row
@@ -37,14 +37,14 @@ def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[Behind]:
     Raises:
         EngineError: a table has features that engine embedded does not write.
     """
-    told: list[Behind] = []
+    upgrades: list[SchemaGap] = []
     for lake in lakes:
         own = [y for x, y in TABLES.items() if lake is lakes[0] or lake.name_of(x) != x]
-        there = [(x, behind) for x in own if (behind := lake.behind(x)) is not None]
+        existing = [(x, behind) for x in own if (behind := lake.behind(x)) is not None]
         if not dry_run:
-            lake.create([table for table, behind in there if behind.columns or behind.checks])
-        told += [replace(behind, table=lake.name_of(x.name)) for x, behind in there]
-    return told
+            lake.create([table for table, behind in existing if behind.columns or behind.checks])
+        upgrades += [replace(behind, table=lake.name_of(x.name)) for x, behind in existing]
+    return upgrades
 
 
 def create_statements(place: str, *, in_catalog: bool) -> dict[str, str]:
@@ -66,10 +66,10 @@ def sql_names(place: str, *, in_catalog: bool) -> dict[str, str]:
     }
 
 
-def to_json(made: Sequence[Creation]) -> dict[str, Any]:
+def to_json(creations: Sequence[Creation]) -> dict[str, Any]:
     """The document of `clwl init --json`."""
     return {
-        "made": [x.table for x in made if x.is_new],
-        "there": [x.table for x in made if not x.is_new],
-        "added_columns": {x.table: list(x.added) for x in made if x.added},
+        "made": [x.table for x in creations if x.is_new],
+        "there": [x.table for x in creations if not x.is_new],
+        "added_columns": {x.table: list(x.added) for x in creations if x.added},
     }

@@ -34,8 +34,8 @@ def followers(lake: Lake) -> list[Follower]:
     root = lake.checkpoint_root if lake.is_here else ""
     if not root or (is_uri(root) and not (is_store(root) and lake.is_embedded)):
         return []
-    found = map(_follower, folders_in(root))
-    return [x for x in found if x is not None]
+    streams = map(_follower, folders_in(root))
+    return [x for x in streams if x is not None]
 
 
 def _follower(checkpoint: str) -> Follower | None:

@@ -77,8 +77,10 @@ def _of_followed(
     if changed is None:
         return _only_checkpoint("its log has lost commits that were not taken yet")
     if changed:
-        of = "messages that are not routed" if table == MESSAGES.name else "rows that are not taken"
-        return _only_checkpoint(f"it has {of} yet")
+        rows = (
+            "messages that are not routed" if table == MESSAGES.name else "rows that are not taken"
+        )
+        return _only_checkpoint(f"it has {rows} yet")
     return Permission(log_from=min([min(known) + 1, *reads_from]))
 
 
@@ -112,8 +114,8 @@ def _only_checkpoint(reason: str) -> Permission:
 
 def _streams_of(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
     """Those of the streams that follow this table."""
-    found = versions_of(lake, [table])
-    table_id = found[0][0] if found and found[0] else None
+    versions = versions_of(lake, [table])
+    table_id = versions[0][0] if versions and versions[0] else None
     return [x for x in streams if x.table_id == table_id]
 
 

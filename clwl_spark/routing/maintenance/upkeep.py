@@ -78,7 +78,7 @@ def read_keep(text: str) -> timedelta:
     return keep
 
 
-def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, tell: OnProgress) -> Upkeep:
+def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgress) -> Upkeep:
     """Compact every table of a lake, and delete what nobody needs any more.
 
     What follows a table finds all that is still to come, and a run of routing that is in hand is
@@ -89,7 +89,7 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, tell: OnProgress) ->
         lake: whose tables they are; those of its hops are among them.
         keep: how long files stay that the newest version does not have, at least.
         dry_run: change nothing, and say what would be done.
-        tell: told (stage, done, total).
+        on_progress: told (stage, done, total).
 
     Raises:
         MissingLakeError: there is no table at all.
@@ -99,21 +99,21 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, tell: OnProgress) ->
     tables = [(here, name) for here in lakes for name in _tables_of(here, lake)]
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
-    found: list[TableUpkeep] = []
+    reports: list[TableUpkeep] = []
     running = _any_runs(lakes)
     for done, (here, name) in enumerate(tables):
-        tell("tables", done, len(tables))
+        on_progress("tables", done, len(tables))
         if not dry_run:
             running = _any_runs(lakes)
         allowed = permission(here, name, followers(here), running=running)
-        found.append(_maintained(here, name, allowed, keep, dry_run=dry_run))
-    tell("tables", len(tables), len(tables))
-    folders = [] if _any_runs(lakes) else _checkpoints(lakes, found, keep)
+        reports.append(_maintained(here, name, allowed, keep, dry_run=dry_run))
+    on_progress("tables", len(tables), len(tables))
+    folders = [] if _any_runs(lakes) else _checkpoints(lakes, reports, keep)
     freed = sum(x.stat().st_size for y in folders for x in y.rglob("*") if x.is_file())
     if not dry_run:
         for folder in folders:
             lake.remove_folder(str(folder))
-    return Upkeep(tuple(found), tuple(x.name for x in folders), freed)
+    return Upkeep(tuple(reports), tuple(x.name for x in folders), freed)
 
 
 def _tables_of(here: Lake, lake: Lake) -> list[str]:
@@ -151,24 +151,24 @@ def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
             raise refused from None
         if isinstance(error, OSError):
             raise
-        said = " ".join(str(error).split())
+        reason = " ".join(str(error).split())
         raise InputError(
-            f"table '{Path(folder).name}' in lake {lake.root} is damaged ({said}): restore "
+            f"table '{Path(folder).name}' in lake {lake.root} is damaged ({reason}): restore "
             "its files, or delete it and have it written again"
         ) from error
 
 
 def _unknown_features(lake: Lake, table: str) -> list[str]:
     """Features of a table in a folder that delta-rs does not know."""
-    found = opened(lake.path(table)) if lake.is_here else None
-    return [] if found is None else unknown_features(found)
+    delta = opened(lake.path(table)) if lake.is_here else None
+    return [] if delta is None else unknown_features(delta)
 
 
 def _checkpoints(
-    lakes: Sequence[Lake], found: Sequence[TableUpkeep], keep: timedelta
+    lakes: Sequence[Lake], reports: Sequence[TableUpkeep], keep: timedelta
 ) -> list[Path]:
     """Folders of checkpoints that may go."""
-    routed = {x.table for x in found if not x.note}
+    routed = {x.table for x in reports if not x.note}
     here = [x for x in lakes if x.is_here and Path(x.path(MESSAGES.name)).name in routed]
     idle = (y for x in here for y in idle_plan_streams(x, followers(x), keep))
     return sorted({*old_checkpoints(lakes, keep), *idle})

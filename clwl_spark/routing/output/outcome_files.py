@@ -43,7 +43,7 @@ _LAST: Final = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class SplitAnswers:
     """What a split's messages were answered, in the order of the split.
 
     Attributes:
@@ -76,53 +76,53 @@ def write_files(batches: Iterator[pa.RecordBatch], folder: str) -> Iterator[pa.R
             blocks.setdefault(block[SPLIT], []).append(block)
     for name in sorted(blocks):
         split = Split.named(name)
-        found = answered(split, blocks.pop(name))
-        file = write_file([(split, found)], folder, f"part-{uuid.uuid4()}.snappy.parquet")
+        answers = answered(split, blocks.pop(name))
+        file = write_file([(split, answers)], folder, f"part-{uuid.uuid4()}.snappy.parquet")
         row = {NAME: file.name, SIZE: file.size, STATISTICS: json.dumps(file.statistics)}
         yield pa.RecordBatch.from_pylist([row], schema=_FILE_ARROW)
 
 
-def answered(split: Split, blocks: Sequence[Mapping[str, Any]]) -> Answered:
+def answered(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
     """Put the answers of a split's blocks into the order of the split."""
     rows, codes, late, answers, snapshots = [], [], [], [], []
     first = 0
     for block in blocks:
-        data, said = from_ipc(block[DATA]), from_ipc(block[ANSWERS])
+        data, own_answers = from_ipc(block[DATA]), from_ipc(block[ANSWERS])
         of_block = from_ipc(block[PAYLOAD])[SPLIT_ROW].to_numpy()
         rows.append(of_block[data[ROW].to_numpy()])
         codes.append(data[ANSWER].to_numpy() + np.int32(first))
         late.append(data[c.OUT_OF_ORDER].to_numpy())
-        answers.append(said)
+        answers.append(own_answers)
         snapshots += [data[c.SNAPSHOT_ID]] if c.SNAPSHOT_ID in data.column_names else []
-        first += said.num_rows
+        first += own_answers.num_rows
     row = np.concatenate(rows)
     order = _order(row, split.rows)
-    return Answered(
+    return SplitAnswers(
         row[order],
         np.concatenate(codes)[order],
         np.concatenate(late)[order],
         pa.concat_tables(answers).unify_dictionaries(),
-        _together(snapshots).take(pa.array(order)) if snapshots else None,
+        _concatenated(snapshots).take(pa.array(order)) if snapshots else None,
     )
 
 
-def _together(words: Sequence[pa.ChunkedArray]) -> pa.Array:
+def _concatenated(words: Sequence[pa.ChunkedArray]) -> pa.Array:
     """Words of dictionaries, one behind the other."""
     chunks = pa.chunked_array([y for x in words for y in x.chunks])
     return chunks.unify_dictionaries().combine_chunks()
 
 
-def _order(rows: NDArray[np.int32], of: int) -> NDArray[np.int64]:
-    """The order of the rows; where each of `of` rows is there once, without sorting."""
-    if len(rows) == of:
-        at = np.full(of, -1, dtype=np.int64)
-        at[rows] = np.arange(of)
+def _order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
+    """The order of the rows; where each of `total` rows is there once, without sorting."""
+    if len(rows) == total:
+        at = np.full(total, -1, dtype=np.int64)
+        at[rows] = np.arange(total)
         if at.min(initial=0) >= 0:
             return at
     return np.argsort(rows, kind="stable")
 
 
-def write_file(parts: Iterable[tuple[Split, Answered]], folder: str, name: str) -> DataFile:
+def write_file(parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str) -> DataFile:
     """Write a file of outcomes, those of one split behind the other's.
 
     Args:
@@ -133,8 +133,8 @@ def write_file(parts: Iterable[tuple[Split, Answered]], folder: str, name: str) 
     statistics = _Statistics()
     writer: pq.ParquetWriter | None = None
     with parquet_sink(folder, name) as sink:
-        for split, found in parts:
-            for table in _split_outcomes(split, found, statistics):
+        for split, answers in parts:
+            for table in _split_outcomes(split, answers, statistics):
                 writer = writer or _writer(sink, table.schema)
                 writer.write_table(table, row_group_size=ROW_GROUP)
         if writer is not None:
@@ -142,25 +142,27 @@ def write_file(parts: Iterable[tuple[Split, Answered]], folder: str, name: str) 
     return DataFile(name, size_of(joined(folder, name)), statistics.to_json())
 
 
-def _split_outcomes(split: Split, found: Answered, statistics: "_Statistics") -> Iterator[pa.Table]:
+def _split_outcomes(
+    split: Split, part: SplitAnswers, statistics: "_Statistics"
+) -> Iterator[pa.Table]:
     """Rows of `outcomes`, in the order of the split."""
-    columns = {x: found.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
+    columns = {x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
     first = 0
     for batch in read_split(split, _OF_MESSAGES, ROW_GROUP):
-        low, high = np.searchsorted(found.rows, [first, first + batch.num_rows])
-        of_messages = _taken(batch, found.rows[low:high] - first)
+        low, high = np.searchsorted(part.rows, [first, first + batch.num_rows])
+        of_messages = _taken(batch, part.rows[low:high] - first)
         first += batch.num_rows
         statistics.add(of_messages)
-        rows = _outcomes(of_messages, columns, found.code[low:high], found.late[low:high])
-        if found.snapshot is not None:
-            own = found.snapshot.slice(low, high - low)
+        rows = _outcomes(of_messages, columns, part.code[low:high], part.late[low:high])
+        if part.snapshot is not None:
+            own = part.snapshot.slice(low, high - low)
             rows = rows.set_column(rows.schema.get_field_index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, own)
             words = own.unique().dictionary.take(own.unique().indices)
             statistics.add(pa.table({c.SNAPSHOT_ID: words}))
         yield rows
-    given = np.flatnonzero(np.bincount(found.code, minlength=found.answers.num_rows))
-    skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or found.snapshot is None]
-    statistics.add(with_words(found.answers.select(skipped_by).take(pa.array(given))))
+    given = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
+    skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or part.snapshot is None]
+    statistics.add(with_words(part.answers.select(skipped_by).take(pa.array(given))))
 
 
 def _writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
@@ -210,9 +212,9 @@ class _Statistics:
         if c.PUT_SEQ in names:
             self._rows += rows.num_rows
         for name in (x for x in OUTCOMES.skipped_by if x in names and rows.num_rows):
-            found = pc.min_max(rows[name]).as_py()
-            self._least[name] = min(found["min"], self._least.get(name, found["min"]))
-            self._greatest[name] = max(found["max"], self._greatest.get(name, found["max"]))
+            span = pc.min_max(rows[name]).as_py()
+            self._least[name] = min(span["min"], self._least.get(name, span["min"]))
+            self._greatest[name] = max(span["max"], self._greatest.get(name, span["max"]))
 
     def to_json(self) -> dict[str, Any]:
         """The document of the log."""

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.routing.intake.blocks import BlockForm, to_ipc
 from clwl_spark.routing.state.answers import Answers
-from clwl_spark.routing.state.plan_steps import InForce
+from clwl_spark.routing.state.plan_steps import SnapshotSchedule
 from clwl_spark.routing.state.spool import Spool
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import columns as c
@@ -58,7 +58,9 @@ class RoutedBlock:
 class Pieces:
     """The outcomes of a bucket's batch by block, window after window."""
 
-    def __init__(self, answers: Answers, form: BlockForm, in_force: InForce | None = None) -> None:
+    def __init__(
+        self, answers: Answers, form: BlockForm, in_force: SnapshotSchedule | None = None
+    ) -> None:
         """None yet.
 
         Args:
@@ -110,13 +112,13 @@ class Pieces:
             else (np.concatenate(x) for x in zip(*pieces, strict=True))
         )
         distinct, codes = pd.factorize(code)
-        said = self._answers.said(codes)
-        answer = said.row[distinct]
+        coded = self._answers.said(codes)
+        answer = coded.row[distinct]
         figures = {
             "outcomes": len(answer),
             "out_of_order": int(late.sum()),
             "own_opens": own_opens,
-            "by_reason": _by_reason(said.reason, answer),
+            "by_reason": _by_reason(coded.reason, answer),
             "peak_mib": peak_mib(),
         }
         data = pa.Table.from_arrays(
@@ -129,7 +131,7 @@ class Pieces:
             KIND_OUTCOMES,
             messages,
             to_ipc(data),
-            said.answers,
+            coded.answers,
             spool.payload(at),
             json.dumps(figures),
             spool.blocks[at].split,
@@ -139,5 +141,5 @@ class Pieces:
 def _by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
     """Outcomes by reason, of (outcomes,) answers whose (answers,) reasons are known."""
     counts = np.bincount(answer, minlength=len(reason))
-    met = np.unique(reason[counts > 0])
-    return {str(x): int(counts[reason == x].sum()) for x in met}
+    reasons = np.unique(reason[counts > 0])
+    return {str(x): int(counts[reason == x].sum()) for x in reasons}

@@ -55,10 +55,10 @@ def figures(text: str) -> dict[str, Any]:
 
 def _outcomes(data: pa.Table, answers: pa.Table, payload: pa.Table) -> Iterator[pa.RecordBatch]:
     """The outcomes of one block; rows are in routed order."""
-    said = with_words(answers).take(data[ANSWER])
+    per_outcome = with_words(answers).take(data[ANSWER])
     ids = payload[c.MESSAGE_ID].take(data[ROW])
     columns = {
-        **{name: said[name] for name in answers.column_names},
+        **{name: per_outcome[name] for name in answers.column_names},
         c.PUT_SEQ: data[c.PUT_SEQ],
         c.MESSAGE_ID: ids,
         c.PUT_TIME: data[c.PUT_TIME].cast(_TIMESTAMP),

@@ -15,7 +15,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import Versions, versions_of
 from clwl_spark.routing.ledger.run_record import Run
-from clwl_spark.routing.plans.gather import Gathered
+from clwl_spark.routing.plans.gather import PlanFacts
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.tables import (
     ROUTE_CANDIDATES,
@@ -61,15 +61,15 @@ class FactsCache:
 
     def plan_ids(self, run: Run) -> frozenset[int]:
         """The plans of the last run, if this one may use them; its facts serve more batches so."""
-        kept = self._kept
-        return kept.plan_ids if kept is not None and kept.pins == run.pins else frozenset()
+        cached = self._kept
+        return cached.plan_ids if cached is not None and cached.pins == run.pins else frozenset()
 
-    def keep(self, lake: Lake, run: Run, made: Gathered) -> None:
+    def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
         """Keep a run's facts, where they are few and their tables' versions can be told."""
         self._kept = None
         versions = versions_of(lake, _FROM)
-        if made.plan_ids is not None and versions is not None:
-            self._kept = _Facts(made.facts, made.plan_ids, run.pins, versions)
+        if gathered.plan_ids is not None and versions is not None:
+            self._kept = _Facts(gathered.facts, gathered.plan_ids, run.pins, versions)
 
     def facts_for(
         self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
@@ -86,8 +86,8 @@ class FactsCache:
             plan_ids: of what its messages ask for.
             form: in which its engine takes facts; the run before may have had another engine.
         """
-        kept = self._kept
-        if kept is None or kept.pins != run.pins or kept.versions != versions_of(lake, _FROM):
+        cached = self._kept
+        if cached is None or cached.pins != run.pins or cached.versions != versions_of(lake, _FROM):
             return None
-        serves = kept.plan_ids.issuperset(plan_ids)
-        return kept.facts if serves and isinstance(kept.facts, form) else None
+        serves = cached.plan_ids.issuperset(plan_ids)
+        return cached.facts if serves and isinstance(cached.facts, form) else None

@@ -29,7 +29,7 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.planning.facts_in_memory import facts_in_memory, routes_in_memory, senders_in_memory
 from clwl_spark.routing.intake.pending_requests import FEW_REQUESTS
-from clwl_spark.routing.plans.lines import Lines, Step, ends_of
+from clwl_spark.routing.plans.lines import Lines, PlanStep, ends_of
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.changes import neighbours
@@ -51,7 +51,7 @@ _STEP_ROWS: Final = pa.schema([(c.QMGR, pa.string()), *((x, pa.int64()) for x in
 
 
 @dataclass(frozen=True, slots=True)
-class InUse:
+class PlanScope:
     """Which plans a run may use.
 
     Attributes:
@@ -73,7 +73,7 @@ class InUse:
 
 
 @dataclass(frozen=True, slots=True)
-class Gathered:
+class PlanFacts:
     """Facts, and the plans that are in them.
 
     Attributes:
@@ -85,7 +85,7 @@ class Gathered:
     plan_ids: frozenset[int] | None
 
 
-def gathered_here(lake: Lake, in_use: InUse, most: int | None = ROWS_HERE) -> Gathered | None:
+def gathered_here(lake: Lake, in_use: PlanScope, most: int | None = ROWS_HERE) -> PlanFacts | None:
     """The facts of plans that were read within this process; None where only Spark can.
 
     Args:
@@ -115,10 +115,10 @@ def gathered_here(lake: Lake, in_use: InUse, most: int | None = ROWS_HERE) -> Ga
     documents = facts_in_memory(
         plans, routes, about, resets, by_factor=in_use.by_factor, steps=rows
     )
-    return Gathered(documents, frozenset(ids))
+    return PlanFacts(documents, frozenset(ids))
 
 
-def _steps(lake: Lake, in_use: InUse, plans: pa.Table) -> list[Step]:
+def _steps(lake: Lake, in_use: PlanScope, plans: pa.Table) -> list[PlanStep]:
     """Which plans take the place of those in use, and when.
 
     Args:
@@ -137,18 +137,20 @@ def _steps(lake: Lake, in_use: InUse, plans: pa.Table) -> list[Step]:
     return in_use.lines.steps(requests, ends_of(lake, requests))
 
 
-def _complete(steps: Sequence[Step], there: Iterable[int]) -> tuple[list[Step], frozenset[int]]:
+def _complete(
+    steps: Sequence[PlanStep], existing: Iterable[int]
+) -> tuple[list[PlanStep], frozenset[int]]:
     """The steps of plans of which all that take their place are there, and the other plans.
 
     A line that has grown since these were planned asks for more: whoever needs them is told so.
     """
-    known = frozenset(there)
+    known = frozenset(existing)
     lacking = frozenset(x.plan_id for x in steps if x.to not in known)
     return [x for x in steps if x.plan_id not in lacking], lacking
 
 
 def _used(
-    plans: pa.Table, in_use: InUse, steps: Sequence[Step], lacking: frozenset[int]
+    plans: pa.Table, in_use: PlanScope, steps: Sequence[PlanStep], lacking: frozenset[int]
 ) -> pa.Table:
     """The plans in use and those that take their place; all stand for the head of their line."""
     if lacking:
@@ -166,7 +168,7 @@ def _used(
 
 def _topology(lake: Lake, snapshot_ids: Sequence[str]) -> dict[str, Dataset] | None:
     """What is looked at of some snapshots; None where only Spark can read it."""
-    found: dict[str, Dataset] = {}
+    datasets: dict[str, Dataset] = {}
     for name in _LOOKED_AT:
         here = lake.dataset(name, c.SNAPSHOT_ID, snapshot_ids)
         if here is None:
@@ -175,11 +177,11 @@ def _topology(lake: Lake, snapshot_ids: Sequence[str]) -> dict[str, Dataset] | N
             if rows is None:
                 return None
             here = dataset(rows)
-        found[name] = searchable(here, c.SNAPSHOT_ID, snapshot_ids)
-    return found
+        datasets[name] = searchable(here, c.SNAPSHOT_ID, snapshot_ids)
+    return datasets
 
 
-def _step_rows(steps: Sequence[Step]) -> pa.Table:
+def _step_rows(steps: Sequence[PlanStep]) -> pa.Table:
     """(qmgr, *STEP_COLUMNS), in the order of the steps."""
     rows = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
     columns = zip(*rows, strict=True) if rows else ((),) * len(_STEP_ROWS)
@@ -188,7 +190,7 @@ def _step_rows(steps: Sequence[Step]) -> pa.Table:
     )
 
 
-def gathered_by_spark(lake: Lake, maker: PlanMaker, in_use: InUse) -> Gathered:
+def gathered_by_spark(lake: Lake, maker: PlanMaker, in_use: PlanScope) -> PlanFacts:
     """The facts of plans of any number.
 
     Args:
@@ -199,23 +201,27 @@ def gathered_by_spark(lake: Lake, maker: PlanMaker, in_use: InUse) -> Gathered:
     steps, plans = _with_steps(lake, in_use, checkpoint(_plans(lake, in_use)))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
     keep = fitting(plans.count())
-    of = keep(plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct())
-    topology = maker.topology([snapshot_id for (snapshot_id,) in distinct_rows(of, c.SNAPSHOT_ID)])
+    views = keep(plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct())
+    topology = maker.topology(
+        [snapshot_id for (snapshot_id,) in distinct_rows(views, c.SNAPSHOT_ID)]
+    )
     used = None
     if keep is not inline:
         history = lake.read_or_empty(BALANCE_HISTORY.name)
         used = broadcast_if_small(used_channels(plans, candidates, history), checkpoint)
-    about = senders(of, topology, used)
+    about = senders(views, topology, used)
     resets = maker.known_resets()
     rows = frame_from_arrow(lake.spark, _step_rows(steps)) if steps else None
-    found = facts(plans, candidates, about, resets, by_factor=in_use.by_factor, steps=rows)
+    documents = facts(plans, candidates, about, resets, by_factor=in_use.by_factor, steps=rows)
     ids = [x for (x,) in plans.select(c.PLAN_ID).limit(FEW_REQUESTS + 1).collect()]
     if len(ids) > FEW_REQUESTS:
-        return Gathered(checkpoint(found), None)
-    return Gathered(inline(found), frozenset(ids))
+        return PlanFacts(checkpoint(documents), None)
+    return PlanFacts(inline(documents), frozenset(ids))
 
 
-def _with_steps(lake: Lake, in_use: InUse, plans: DataFrame) -> tuple[list[Step], DataFrame]:
+def _with_steps(
+    lake: Lake, in_use: PlanScope, plans: DataFrame
+) -> tuple[list[PlanStep], DataFrame]:
     """As `_steps` and `_used`; what is in use of lines is gathered here, whoever reads it."""
     if in_use.lines is None or not in_use.lines.by_head:
         return [], plans
@@ -223,8 +229,8 @@ def _with_steps(lake: Lake, in_use: InUse, plans: DataFrame) -> tuple[list[Step]
     steps = _steps(lake, in_use, of_heads.select(c.PLAN_ID, *REQUEST).toArrow())
     more = sorted({x.to for x in steps} - in_use.plan_ids)
     others = lake.read_or_empty(ROUTE_PLANS.name, c.PLAN_ID, more)
-    there = [x for (x,) in others.select(c.PLAN_ID).collect()]
-    steps, lacking = _complete(steps, {*there, *in_use.plan_ids})
+    existing = [x for (x,) in others.select(c.PLAN_ID).collect()]
+    steps, lacking = _complete(steps, {*existing, *in_use.plan_ids})
     if in_use.plan_ids:
         plans = plans.unionByName(others)
     if lacking:
@@ -238,7 +244,7 @@ def _with_steps(lake: Lake, in_use: InUse, plans: DataFrame) -> tuple[list[Step]
     return steps, checkpoint(joined.select(*plans.columns))
 
 
-def _plans(lake: Lake, in_use: InUse) -> DataFrame:
+def _plans(lake: Lake, in_use: PlanScope) -> DataFrame:
     """The rows of route_plans."""
     if in_use.plan_ids:
         return lake.read_or_empty(ROUTE_PLANS.name, c.PLAN_ID, sorted(in_use.plan_ids))

@@ -34,7 +34,7 @@ _COLUMNS: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_QMGR, c
 _WORST: Final = max(v.STATUS_TIERS.values())
 
 
-class Step(NamedTuple):
+class PlanStep(NamedTuple):
     """From when on another plan takes a plan's place.
 
     Attributes:
@@ -56,7 +56,7 @@ class Step(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class PlanLine:
     """A head, and the snapshots that continue it.
 
     Attributes:
@@ -68,7 +68,7 @@ class Line:
     pins: tuple[Pin, ...]
     statuses: Mapping[str, Mapping[End, Sequence[tuple[int, str]]]]
 
-    def steps(self, plan_id: int, request: Request, ends: Iterable[End]) -> Iterator[Step]:
+    def steps(self, plan_id: int, request: Request, ends: Iterable[End]) -> Iterator[PlanStep]:
         """When the plan of a request in the head is another one.
 
         Args:
@@ -79,30 +79,30 @@ class Line:
         seen = self.statuses.get(request.qmgr, {})
         known = {x: seen[x] for x in sorted(set(ends)) if x in seen}
         changes: dict[int, list[tuple[End, str]]] = defaultdict(list)
-        for end, found in known.items():
-            for place, status in found[1:]:
+        for end, statuses in known.items():
+            for place, status in statuses[1:]:
                 changes[place].append((end, status))
-        state = {end: found[0][1] for end, found in known.items()}
+        state = {end: statuses[0][1] for end, statuses in known.items()}
         first = {tuple(state.items()): 0}
         current = 0
         for place in sorted(changes):
             state |= changes[place]
             now = tuple(state.items())
-            of = first.setdefault(now, place)
-            if of != current:
-                named = request._replace(snapshot_id=self.pins[of].snapshot_id)
-                yield Step(plan_id, self.pins[place].valid_from, named, now)
-                current = of
+            origin = first.setdefault(now, place)
+            if origin != current:
+                named = request._replace(snapshot_id=self.pins[origin].snapshot_id)
+                yield PlanStep(plan_id, self.pins[place].valid_from, named, now)
+                current = origin
 
     def may_reset(self) -> Iterator[tuple[str, str, str, frozenset[End]]]:
         """(queue manager, snapshot, the one before, ends that become available there)."""
-        found: dict[tuple[str, int], set[End]] = defaultdict(set)
+        recovered: dict[tuple[str, int], set[End]] = defaultdict(set)
         for qmgr, ends in self.statuses.items():
             for end, statuses in ends.items():
                 for (_, before), (place, now) in pairwise(statuses):
                     if tier(now) == AVAILABLE != tier(before):
-                        found[qmgr, place].add(end)
-        for (qmgr, place), ends_then in sorted(found.items()):
+                        recovered[qmgr, place].add(end)
+        for (qmgr, place), ends_then in sorted(recovered.items()):
             names = (self.pins[place].snapshot_id, self.pins[place - 1].snapshot_id)
             yield qmgr, *names, frozenset(ends_then)
 
@@ -122,17 +122,17 @@ class Lines:
     @cached_property
     def heads(self) -> dict[str, str]:
         """The head of each snapshot that continues one."""
-        found: dict[str, str] = {}
+        heads: dict[str, str] = {}
         head = ""
         for pin in self.pins:
             if pin.continues:
-                found[pin.snapshot_id] = head
+                heads[pin.snapshot_id] = head
             else:
                 head = pin.snapshot_id
-        return found
+        return heads
 
     @cached_property
-    def by_head(self) -> dict[str, Line]:
+    def by_head(self) -> dict[str, PlanLine]:
         """The lines of more than one snapshot."""
         heads = self.heads
         if not heads:
@@ -141,18 +141,18 @@ class Lines:
         for pin in self.pins:
             pins[heads.get(pin.snapshot_id, pin.snapshot_id)].append(pin)
         changed = self._changed()
-        there = self._of_heads(
+        head_rows = self._of_heads(
             {(x[c.QMGR], x[c.CHANNEL]) for rows in changed.values() for x in rows}
         )
         return {
-            head: Line(tuple(found), _statuses(found, there.get(head, ()), changed))
-            for head, found in pins.items()
-            if len(found) > 1
+            head: PlanLine(tuple(line), _statuses(line, head_rows.get(head, ()), changed))
+            for head, line in pins.items()
+            if len(line) > 1
         }
 
     def steps(
         self, requests: Mapping[int, Request], ends: Mapping[int, Collection[End]]
-    ) -> list[Step]:
+    ) -> list[PlanStep]:
         """When the plans of requests in heads are others, in the order of the plans and of time.
 
         Args:
@@ -169,11 +169,11 @@ class Lines:
     def _changed(self) -> dict[str, list[dict[str, Any]]]:
         """The rows of `channel_status` that change, by snapshot; `gone` where one is removed."""
         rows = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, [*self.heads])
-        found: dict[str, list[dict[str, Any]]] = defaultdict(list)
+        by_snapshot: dict[str, list[dict[str, Any]]] = defaultdict(list)
         for row in rows.to_pylist():
             values = parsed_row(CHANNEL_STATUS, row[ROW_KEY], row[ROW_VALUES])
-            found[row[c.SNAPSHOT_ID]].append({**values, "gone": row[ROW_VALUES] is None})
-        return found
+            by_snapshot[row[c.SNAPSHOT_ID]].append({**values, "gone": row[ROW_VALUES] is None})
+        return by_snapshot
 
     def _of_heads(self, channels: Collection[tuple[str, str]]) -> dict[str, list[dict[str, Any]]]:
         """The rows that heads have of some channels, (qmgr, channel), by snapshot."""
@@ -183,20 +183,20 @@ class Lines:
         )
         rows = self.lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, heads)
         of_these = rows.join(F.broadcast(wanted), [c.QMGR, c.CHANNEL], "left_semi")
-        found: dict[str, list[dict[str, Any]]] = defaultdict(list)
+        by_snapshot: dict[str, list[dict[str, Any]]] = defaultdict(list)
         for row in of_these.select(*_COLUMNS).toArrow().to_pylist():
-            found[row[c.SNAPSHOT_ID]].append(row)
-        return found
+            by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+        return by_snapshot
 
 
 def ends_of(lake: Lake, plan_ids: Iterable[int]) -> dict[int, set[End]]:
     """The ends of the candidates of plans, by plan_id."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*plan_ids], names=names)
-    found: dict[int, set[End]] = defaultdict(set)
+    ends: dict[int, set[End]] = defaultdict(set)
     for plan_id, *end in zip(*(rows[x].to_pylist() for x in names), strict=True):
-        found[plan_id].add((end[0], end[1]))
-    return found
+        ends[plan_id].add((end[0], end[1]))
+    return ends
 
 
 def tier(status: str) -> int:
@@ -206,16 +206,16 @@ def tier(status: str) -> int:
 
 def _statuses(
     pins: Sequence[Pin],
-    there: Iterable[Mapping[str, Any]],
+    head_rows: Iterable[Mapping[str, Any]],
     changed: Mapping[str, Sequence[Mapping[str, Any]]],
 ) -> dict[str, dict[End, list[tuple[int, str]]]]:
-    """`Line.statuses`, of the head's rows and of those that change."""
+    """`PlanLine.statuses`, of the head's rows and of those that change."""
     instances: dict[tuple[str, End], dict[tuple[str, str], str]] = defaultdict(dict)
-    for row in there:
+    for row in head_rows:
         _put(instances, row)
     ends = {end for pin in pins for row in changed.get(pin.snapshot_id, ()) for end in _end(row)}
-    found: dict[tuple[str, End], list[tuple[int, str]]] = {
-        x: [(0, _seen(instances[x]))] for x in sorted(ends)
+    timelines: dict[tuple[str, End], list[tuple[int, str]]] = {
+        x: [(0, _best_status(instances[x]))] for x in sorted(ends)
     }
     for place, pin in enumerate(pins[1:], 1):
         touched = set()
@@ -223,11 +223,11 @@ def _statuses(
             _put(instances, row)
             touched |= {*_end(row)}
         for x in touched:
-            now = _seen(instances[x])
-            if now != found[x][-1][1]:
-                found[x].append((place, now))
+            now = _best_status(instances[x])
+            if now != timelines[x][-1][1]:
+                timelines[x].append((place, now))
     by_qmgr: dict[str, dict[End, list[tuple[int, str]]]] = defaultdict(dict)
-    for (qmgr, end), statuses in found.items():
+    for (qmgr, end), statuses in timelines.items():
         if len(statuses) > 1:
             by_qmgr[qmgr][end] = statuses
     return by_qmgr
@@ -256,7 +256,7 @@ def _put(
             instances[x][key] = row[c.STATUS] or v.DEFAULT_STATUS
 
 
-def _seen(instances: Mapping[tuple[str, str], str]) -> str:
+def _best_status(instances: Mapping[tuple[str, str], str]) -> str:
     """The status of a channel with these instances: the best, and of equal ones the first word."""
     best = min(((tier(x), x) for x in instances.values()), default=(0, v.DEFAULT_STATUS))
     return str(best[1])

@@ -14,7 +14,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.planning.carried import COPIED_FROM, carried_over
 from clwl_spark.planning.plans import Ladder, Plans, judged_by, make_plans, unjudged
-from clwl_spark.routing.plans.lines import Line, Lines, ends_of
+from clwl_spark.routing.plans.lines import Lines, PlanLine, ends_of
 from clwl_spark.routing.plans.unchanged import Written, as_written, refuse_changed
 from clwl_spark.routing.plans.variants import varied
 from clwl_spark.routing.state.resets import judged_pairs, resets_among
@@ -119,26 +119,26 @@ class PlanMaker:
         keep = fitting(len(new))
         topology = self.topology(sorted({x.snapshot_id for x in bases.values()}))
         types = {x.object_type for x in bases.values()}
-        found = unjudged(self._rows(bases), topology, self._ladder, keep, types)
-        made = judged_by(self._ladder, varied(found, wanted, keep), keep)
-        self._write(made, keep)
+        base_plans = unjudged(self._rows(bases), topology, self._ladder, keep, types)
+        plans = judged_by(self._ladder, varied(base_plans, wanted, keep), keep)
+        self._write(plans, keep)
 
     def _make_new(self, new: DataFrame, rows: int) -> None:
         """Plan so many requests that have no plan."""
         keep = fitting(rows)
-        asked = distinct_rows(new, c.SNAPSHOT_ID, c.OBJECT_TYPE)
-        if not asked:
+        requested = distinct_rows(new, c.SNAPSHOT_ID, c.OBJECT_TYPE)
+        if not requested:
             return
-        topology = self.topology(sorted({snapshot_id for snapshot_id, _ in asked}))
-        made = make_plans(new, topology, self._ladder, keep, {x for _, x in asked})
-        self._write(made, keep)
+        topology = self.topology(sorted({snapshot_id for snapshot_id, _ in requested}))
+        plans = make_plans(new, topology, self._ladder, keep, {x for _, x in requested})
+        self._write(plans, keep)
 
     def _without_carried(self, new: DataFrame) -> DataFrame:
         """Copy the plans that the snapshot before has already; the requests that are left."""
         known = self._lake.read_or_empty(ROUTE_PLANS.name)
         planned = {snapshot_id for (snapshot_id,) in distinct_rows(known, c.SNAPSHOT_ID)}
-        asked = {snapshot_id for (snapshot_id,) in distinct_rows(new, c.SNAPSHOT_ID)}
-        pairs = [(x, y) for x, y in self._judged_here() if x in asked and y in planned]
+        requested = {snapshot_id for (snapshot_id,) in distinct_rows(new, c.SNAPSHOT_ID)}
+        pairs = [(x, y) for x, y in self._judged_here() if x in requested and y in planned]
         if not pairs or self._ladder.exit_function is not None:
             return new
         carried = checkpoint(
@@ -150,8 +150,8 @@ class PlanMaker:
                 self._ladder.semantics.edition,
             )
         )
-        of = carried.drop(c.SNAPSHOT_ID)
-        candidates = _copied(self._lake.read_or_empty(ROUTE_CANDIDATES.name), of)
+        plan_ids = carried.drop(c.SNAPSHOT_ID)
+        candidates = _copied(self._lake.read_or_empty(ROUTE_CANDIDATES.name), plan_ids)
         self._lake.append(ROUTE_CANDIDATES.name, candidates.select(*ROUTE_CANDIDATES.names))
         plans = _copied(known.drop(c.SNAPSHOT_ID, c.RESET_EPOCH), carried)
         placed = self._with_epochs(plans)
@@ -159,10 +159,10 @@ class PlanMaker:
         self._lake.append(ROUTE_PLANS.name, placed.select(*ROUTE_PLANS.names))
         return new.join(carried, c.PLAN_ID, "left_anti")
 
-    def _write(self, made: Plans, keep: Materialize) -> None:
+    def _write(self, planned: Plans, keep: Materialize) -> None:
         """Append plans, after their candidates."""
-        self._append(ROUTE_CANDIDATES.name, made.candidates)
-        plans = keep(self._with_epochs(made.plans))
+        self._append(ROUTE_CANDIDATES.name, planned.candidates)
+        plans = keep(self._with_epochs(planned.plans))
         refuse_changed(self._lake, self._read_snapshots)
         self._append(ROUTE_PLANS.name, plans)
 
@@ -202,12 +202,12 @@ class PlanMaker:
         keep = fitting(len(new))
         pairs = frame_from_rows(self._lake.spark, new, _VIEWED_PAIRS)
         differences = self._differences({(x, y) for _, x, y in new}, keep)
-        found = resets(pairs, differences, keep)
+        rows = resets(pairs, differences, keep)
         refuse_changed(self._lake, self._read_snapshots)
-        self._lake.append(SNAPSHOT_RESETS.name, found, None, len(new))
+        self._lake.append(SNAPSHOT_RESETS.name, rows, None, len(new))
 
     def _make_resets_along(
-        self, line: Line, qmgrs: Collection[str], known: Collection[tuple[str, str, str]]
+        self, line: PlanLine, qmgrs: Collection[str], known: Collection[tuple[str, str, str]]
     ) -> None:
         """Find out the same along a line: a channel that is seen becomes available.
 
@@ -217,21 +217,21 @@ class PlanMaker:
         if not may:
             return
         head = line.pins[0].snapshot_id
-        asked = frame_from_rows(
+        senders = frame_from_rows(
             self._lake.spark,
             sorted({(head, x[0]) for x in may}),
             f"{c.SNAPSHOT_ID} string, {VIEWER} string",
         )
         topology = self.topology([head])
-        seen = channels_in_view(checkpoint(viewers(asked, topology)), topology)
+        seen = channels_in_view(checkpoint(viewers(senders, topology)), topology)
         rows = seen.where(in_clusters(c.CLUSTER)).select(VIEWER, c.QMGR, c.CHANNEL).distinct()
-        there = {(x[0], (x[1], x[2])) for x in rows.collect()}
-        found = [
-            (qmgr, later, earlier, any((qmgr, x) in there for x in ends))
+        visible = {(x[0], (x[1], x[2])) for x in rows.collect()}
+        judged = [
+            (qmgr, later, earlier, any((qmgr, x) in visible for x in ends))
             for qmgr, later, earlier, ends in may
         ]
         refuse_changed(self._lake, self._read_snapshots)
-        self._lake.append(SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, found))
+        self._lake.append(SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, judged))
 
     def known_resets(self) -> DataFrame:
         """The resets among the run's snapshots, with the position of each.
@@ -240,7 +240,7 @@ class PlanMaker:
         """
         at = {pin.snapshot_id: position for position, pin in enumerate(self._pins)}
         known = resets_among(self._lake, self._neighbours()).items()
-        rows = ((qmgr, x, at[x]) for qmgr, found in known for x in found)
+        rows = ((qmgr, x, at[x]) for qmgr, snapshots in known for x in snapshots)
         return frame_from_rows(
             self._lake.spark, rows, f"qmgr string, snapshot_id string, {POSITION} int"
         )
@@ -309,8 +309,8 @@ def by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
     Raises:
         LakeStateError: two of them have one id.
     """
-    found: dict[int, Request] = {}
+    requests: dict[int, Request] = {}
     for plan_id, request in pairs:
-        if found.setdefault(plan_id, request) != request:
+        if requests.setdefault(plan_id, request) != request:
             raise shared_id(plan_id)
-    return found
+    return requests

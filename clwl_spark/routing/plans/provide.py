@@ -25,7 +25,7 @@ from clwl_spark.routing.intake.splits import spark_hash
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.plans.facts_cache import FactsCache
-from clwl_spark.routing.plans.gather import InUse, gathered_by_spark, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gathered_by_spark, gathered_here
 from clwl_spark.routing.plans.plan_maker import REQUESTS, PlanMaker, by_plan_id
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.local import interpreting
@@ -82,9 +82,9 @@ class PlanProvider:
 
     def _new_requests(self) -> dict[int, Request]:
         """The distinct requests of new messages, by plan_id."""
-        asked = None if unread_by_arrow(self._lake) else few_requests(self._lake, self._run)
-        if asked is not None:
-            return by_plan_id((spark_hash(x), x) for x in asked)
+        requests = None if unread_by_arrow(self._lake) else few_requests(self._lake, self._run)
+        if requests is not None:
+            return by_plan_id((spark_hash(x), x) for x in requests)
         try:
             return self._of_stream()
         except SplitError as error:
@@ -114,9 +114,9 @@ class PlanProvider:
         Messages that come between planning and routing need it, and a run that goes on with a
         killed one whose planning had seen them.
         """
-        found = distinct_requests(self._lake.read("messages"), self._run.pins)
+        requests = distinct_requests(self._lake.read("messages"), self._run.pins)
         wanted = F.broadcast(self.missing.read())
-        self._plan(_requests_in(found.join(wanted, c.PLAN_ID, "left_semi")))
+        self._plan(_requests_in(requests.join(wanted, c.PLAN_ID, "left_semi")))
         if self._kept is not None:
             # Which other plans the run uses was not worked out: all may be.
             self._kept, self._used = None, frozenset()
@@ -150,30 +150,30 @@ class PlanProvider:
     def _made_facts(self) -> DataFrame:
         in_use = self._in_use()
         here = gathered_here(self._lake, in_use)
-        made = here and replace(here, facts=frame_from_arrow(self._lake.spark, here.facts))
-        if made is None:
-            made = gathered_by_spark(self._lake, self._maker, in_use)
+        gathered = here and replace(here, facts=frame_from_arrow(self._lake.spark, here.facts))
+        if gathered is None:
+            gathered = gathered_by_spark(self._lake, self._maker, in_use)
         if in_use.plan_ids:  # among all plans are some whose resets this run has not judged
-            self._facts_cache.keep(self._lake, self._run, made)
-        return made.facts
+            self._facts_cache.keep(self._lake, self._run, gathered)
+        return gathered.facts
 
-    def _in_use(self) -> InUse:
+    def _in_use(self) -> PlanScope:
         """The plans that the run may use, and those of the run before: facts serve more so."""
         snapshots = [pin.snapshot_id for pin in self._run.pins]
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
             used = self._used | self._facts_cache.plan_ids(self._run)
-        return InUse(snapshots, used, self._run.semantics.by_factor, self._maker.lines)
+        return PlanScope(snapshots, used, self._run.semantics.by_factor, self._maker.lines)
 
 
-def _write_requests(engine: Engine, run: Run, asked: Note, asking: DataFrame, _: int) -> None:
+def _write_requests(engine: Engine, run: Run, note: Note, asking: DataFrame, _: int) -> None:
     """Leave the distinct requests of a batch."""
-    asked.write(engine.requests(asking, run.pins))
+    note.write(engine.requests(asking, run.pins))
 
 
 def _requests_in(rows: DataFrame) -> dict[int, Request]:
     """Requests by plan_id, of rows (plan_id, *REQUEST)."""
-    found = rows.distinct().toArrow()
-    columns = (found[x].to_pylist() for x in REQUEST)
+    table = rows.distinct().toArrow()
+    columns = (table[x].to_pylist() for x in REQUEST)
     requests = (Request(*x) for x in zip(*columns, strict=True))
-    return by_plan_id(zip(found[c.PLAN_ID].to_pylist(), requests, strict=True))
+    return by_plan_id(zip(table[c.PLAN_ID].to_pylist(), requests, strict=True))

@@ -15,8 +15,8 @@ Written = dict[str, dict[str, Any]]
 def as_written(lake: Lake, snapshot_ids: Iterable[str]) -> Written:
     """What table `snapshots` says of some now."""
     names = (c.SNAPSHOT_ID, c.LOADED_AT, c.BEING_WRITTEN)
-    found = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name, names=names).to_pylist()}
-    return {x: found.get(x, {}) for x in snapshot_ids}
+    rows = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name, names=names).to_pylist()}
+    return {x: rows.get(x, {}) for x in snapshot_ids}
 
 
 def refuse_changed(lake: Lake, read: Written) -> None:

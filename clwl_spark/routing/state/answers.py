@@ -65,7 +65,7 @@ class CodedAnswers:
     answers: bytes
 
 
-class Named:
+class AnswerCodes:
     """The heads and ends of a bucket's answers, and the codes that they have."""
 
     def __init__(self, plans: BucketPlans) -> None:
@@ -132,8 +132,8 @@ class Named:
         leaves = route != NOT_CHOSEN
         by, at = plan[leaves], route[leaves]
         channels = int(plans.channel.max(initial=0)) + 1
-        asked = plans.snapshot[by].astype(np.int64) * channels + plans.channel[at]
-        _, first, of_route = np.unique(asked, return_index=True, return_inverse=True)
+        pair_codes = plans.snapshot[by].astype(np.int64) * channels + plans.channel[at]
+        _, first, of_route = np.unique(pair_codes, return_index=True, return_inverse=True)
         by, at = by[first], at[first]
         names = [
             now(channel, dest_qmgr, plans.queues[sender][snapshot_id])
@@ -220,7 +220,7 @@ class Answers:
 
     def __init__(self, plans: BucketPlans) -> None:
         """None yet, of these plans."""
-        self._named = Named(plans)
+        self._named = AnswerCodes(plans)
         self.codes = self._named.codes
         self._rows = Numbering()
         self._known = ANSWER_SCHEMA.empty_table()

@@ -37,7 +37,7 @@ AT_ONCE: Final = 4096
 _PURE: Final = "its answers to the same rows differ: they may depend on nothing but the rows"
 
 
-class Standing(NamedTuple):
+class ChoiceRows(NamedTuple):
     """Destinations that choices are between, a row for each, choice by choice in route order.
 
     Attributes:
@@ -57,10 +57,10 @@ class Standing(NamedTuple):
     is_default: NDArray[np.bool_]
 
 
-class Asks(Protocol):
+class Chooser(Protocol):
     """Says which destinations are taken."""
 
-    def __call__(self, standing: Standing) -> NDArray[np.bool_]:
+    def __call__(self, standing: ChoiceRows) -> NDArray[np.bool_]:
         """(rows,) whether a destination is taken: one of each choice."""
 
 
@@ -80,7 +80,7 @@ class Balancing:
 
 
 def choose_asking(
-    puts: Puts, balancing: Balancing, asks: Asks, chosen: Longs, bound: NDArray[np.bool_]
+    puts: Puts, balancing: Balancing, asks: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
     """Choose for messages in turn, each time as it is wanted.
 
@@ -106,7 +106,7 @@ def choose_asking(
             puts.first[part] - first,
         )
         results = chosen[first:end], bound[first:end]
-        _settle(_Part(own, part.start, copies[part], balancing), asks, *results)
+        _settle(_MessageChunk(own, part.start, copies[part], balancing), asks, *results)
 
 
 def _parts(puts: Puts) -> Iterator[slice]:
@@ -119,7 +119,7 @@ def _parts(puts: Puts) -> Iterator[slice]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Part:
+class _MessageChunk:
     """Messages that are asked about at once.
 
     Attributes:
@@ -135,11 +135,11 @@ class _Part:
     balancing: Balancing
 
 
-def _settle(part: _Part, asks: Asks, chosen: Longs, bound: NDArray[np.bool_]) -> None:
+def _settle(part: _MessageChunk, asks: Chooser, chosen: Longs, bound: NDArray[np.bool_]) -> None:
     """Choose until the answers to all choices are the ones that were chosen by."""
     history = part.balancing.history
     _bring_resets(part)
-    before = _Kept(history, part.puts.key)
+    before = _SavedHistory(history, part.puts.key)
     wanted = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
     for _ in range(len(chosen) + 2):
         default = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
@@ -148,14 +148,14 @@ def _settle(part: _Part, asks: Asks, chosen: Longs, bound: NDArray[np.bool_]) ->
         balancing = part.balancing
         routed = Routed(chosen, bound, wanted, default)
         route_as_wanted(part.puts, balancing.choices, history, balancing.ttl, routed)
-        asked = np.flatnonzero(default != NOT_CHOSEN)
-        if not len(asked):
+        offered = np.flatnonzero(default != NOT_CHOSEN)
+        if not len(offered):
             return
-        standing, choice = _standing(part, before, asked, chosen, default)
+        standing, choice = _standing(part, before, offered, chosen, default)
         taken = asks(standing)
         answers = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
-        answers[asked[choice[taken]]] = standing.route[taken]
-        if np.array_equal(answers[asked], chosen[asked]):
+        answers[offered[choice[taken]]] = standing.route[taken]
+        if np.array_equal(answers[offered], chosen[offered]):
             return
         # What is left to the algorithm is left to it again, after all that is wanted otherwise.
         wanted = np.where(answers == default, NOT_CHOSEN, answers)
@@ -163,7 +163,7 @@ def _settle(part: _Part, asks: Asks, chosen: Longs, bound: NDArray[np.bool_]) ->
     raise ExitFunctionError(_PURE)
 
 
-def _bring_resets(part: _Part) -> None:
+def _bring_resets(part: _MessageChunk) -> None:
     """Bring the resets that the first message brings, so that its factors are those after them."""
     history, snapshot = part.balancing.history, part.puts.snapshot[0]
     if snapshot > history.brought[0]:
@@ -171,7 +171,7 @@ def _bring_resets(part: _Part) -> None:
         history.brought[0] = snapshot
 
 
-class _Kept:
+class _SavedHistory:
     """A history as it was, as far as some messages change it."""
 
     def __init__(self, history: History, keys: NDArray[np.int32]) -> None:
@@ -188,31 +188,31 @@ class _Kept:
 
 
 def _standing(
-    part: _Part, before: _Kept, asked: Longs, chosen: Longs, default: Longs
-) -> tuple[Standing, Longs]:
+    part: _MessageChunk, before: _SavedHistory, offered: Longs, chosen: Longs, default: Longs
+) -> tuple[ChoiceRows, Longs]:
     """The destinations of choices, and of which choice each is."""
     choices = part.balancing.choices
-    message = np.repeat(np.arange(len(part.copies)), part.copies)[asked]
-    copy = asked - part.puts.first[message]
+    message = np.repeat(np.arange(len(part.copies)), part.copies)[offered]
+    copy = offered - part.puts.first[message]
     at = choices.choice_start[part.puts.plan[message]] + copy
     begins, sizes = choices.route_start[at], np.diff(choices.route_start)[at]
-    choice = np.repeat(np.arange(len(asked)), sizes)
+    choice = np.repeat(np.arange(len(offered)), sizes)
     within = np.arange(len(choice)) - np.repeat(np.cumsum(sizes) - sizes, sizes)
     route = begins[choice] + within
-    number, factor = _balance_before(choices, before, chosen[asked], choice, route)
-    standing = Standing(
+    number, factor = _balance_before(choices, before, chosen[offered], choice, route)
+    standing = ChoiceRows(
         message=part.first_message + message[choice],
         copy=copy[choice],
         route=route,
         number=number,
         factor=factor,
-        is_default=route == default[asked][choice],
+        is_default=route == default[offered][choice],
     )
     return standing, choice
 
 
 def _balance_before(
-    choices: Choices, before: _Kept, chosen: Longs, choice: Longs, route: Longs
+    choices: Choices, before: _SavedHistory, chosen: Longs, choice: Longs, route: Longs
 ) -> tuple[Longs, Longs]:
     """(rows,) number and factor of each row's channel before its choice.
 

@@ -59,8 +59,8 @@ class Bindings:
         """Number what plans are asked for: (queue manager's place, object_name, object_qmgr)."""
         requests: dict[tuple[int, str, str], int] = {}
         names = (self.plans.plans[x].to_pylist() for x in (c.OBJECT_NAME, c.OBJECT_QMGR))
-        asked = zip(self.plans.sender.tolist(), *names, strict=True)
-        codes = [requests.setdefault(request, len(requests)) for request in asked]
+        of_plans = zip(self.plans.sender.tolist(), *names, strict=True)
+        codes = [requests.setdefault(request, len(requests)) for request in of_plans]
         self._request_of_plan = np.array(codes, dtype=np.int64)
         self._asked = list(requests)
         routes = np.diff(self.plans.first_route[self.plans.first_choice])
@@ -86,8 +86,8 @@ class Bindings:
             (messages,) the key indexes; and how many messages with several routes are put ON_OPEN
             and are opens of their own, since they name none.
         """
-        asked = keys[c.BIND].to_numpy()
-        kind = np.where(asked == 0, self.plans.bind_default.take(plan), _EFFECTIVE.take(asked))
+        bind = keys[c.BIND].to_numpy()
+        kind = np.where(bind == 0, self.plans.bind_default.take(plan), _EFFECTIVE.take(bind))
         kind[self.plans.is_publication.take(plan)] = NO_BINDING
         opens = (kind == BY_OPEN) & self._has_several.take(plan)
         own_opens = int(np.count_nonzero(opens))
@@ -116,9 +116,9 @@ class Bindings:
         values = [*ids.dictionary.to_pylist(), None]
         indexes = np.empty(len(unique), dtype=np.int64)
         for at, combined in enumerate(unique.tolist()):
-            of, request = divmod(combined, len(self._asked))
+            id_code, request = divmod(combined, len(self._asked))
             sender, name, qmgr = self._asked[request]
-            key = (sender, by == BY_GROUP, values[of], name, qmgr)
+            key = (sender, by == BY_GROUP, values[id_code], name, qmgr)
             indexes[at] = self.keys.setdefault(key, len(self.keys))
         self._grow(len(self.keys))
         return indexes[codes]
@@ -132,7 +132,7 @@ class Bindings:
 
     def remaining(self, oldest: Sequence[int]) -> list[dict[Key, tuple[Route, int]]]:
         """By queue manager, the bound keys whose last message is not before its `oldest`."""
-        found: list[dict[Key, tuple[Route, int]]] = [{} for _ in oldest]
+        by_sender: list[dict[Key, tuple[Route, int]]] = [{} for _ in oldest]
         least = [max(x, np.iinfo(np.int64).min) for x in oldest]
         size = len(self.keys)
         sender = np.fromiter((key[0] for key in self.keys), np.int32, size)
@@ -141,6 +141,6 @@ class Bindings:
         routes = self.plans.routes_of(sender[is_kept], route[is_kept])
         keys = compress(self.keys, is_kept.tolist())
         bound = zip(routes, time[is_kept].tolist(), strict=True)
-        for (at, by_group, of, name, qmgr), kept in zip(keys, bound, strict=True):
-            found[at][by_group, of, name, qmgr] = kept
-        return found
+        for (at, by_group, key_id, name, qmgr), binding in zip(keys, bound, strict=True):
+            by_sender[at][by_group, key_id, name, qmgr] = binding
+        return by_sender

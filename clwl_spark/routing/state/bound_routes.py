@@ -14,7 +14,7 @@ from clwl_spark.delta.files import read_among
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.replay import NONE_MADE
 from clwl_spark.mq.vocabulary import Bind, ObjectType
-from clwl_spark.routing.ledger.replayed import Made, Outcomes
+from clwl_spark.routing.ledger.replayed import AnswerChoices, Outcomes
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN
 from clwl_spark.routing.state.history import Key, Memory, Route
 from clwl_spark.tables import MESSAGES
@@ -30,7 +30,7 @@ Astray = tuple[str, str, str, str]
 
 
 def bindings_astray(
-    lake: Lake, memories: Mapping[str, Memory], outcomes: Outcomes, made: Made
+    lake: Lake, memories: Mapping[str, Memory], outcomes: Outcomes, choices: AnswerChoices
 ) -> tuple[int, list[Astray]]:
     """The bindings whose route is not that of the last outcome of their key.
 
@@ -38,7 +38,7 @@ def bindings_astray(
         lake: has the messages.
         memories: by queue manager.
         outcomes: all of these queue managers.
-        made: what their answers say.
+        choices: what their answers say.
 
     Returns:
         How many were compared: those of which a message is in the lake; and those that differ.
@@ -46,16 +46,16 @@ def bindings_astray(
     bindings = [(x, *y) for x, memory in memories.items() for y in memory.bindings.items()]
     if not bindings:
         return 0, []
-    asked = _messages(lake, [(qmgr, key) for qmgr, key, _ in bindings])
-    last = _last_of_keys(asked, outcomes, made)
+    messages = _messages(lake, [(qmgr, key) for qmgr, key, _ in bindings])
+    last = _last_of_keys(messages, outcomes, choices)
     answers = outcomes.answers.to_pylist()
-    found = []
+    astray = []
     for at, answer in last.items():
         qmgr, key, (route, _) = bindings[at]
-        known, taken = _words(route), _end(answers[answer])
+        known, taken = _route_names(route), _end(answers[answer])
         if known != taken:
-            found.append((qmgr, _named(key), str(known), str(taken)))
-    return len(last), found
+            astray.append((qmgr, _describe_key(key), str(known), str(taken)))
+    return len(last), astray
 
 
 def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
@@ -74,11 +74,11 @@ def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
         if rows is None or not own:
             continue
         ids = pa.array([x[1][1] for _, x in own], lake.arrow_schema(MESSAGES.name).field(name).type)
-        found = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
-        is_put = pc.not_equal(pc.fill_null(found[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
-        found = _filled(found.filter(is_put), c.OBJECT_QMGR, "")
-        found = _filled(_told_apart(found, name), c.BIND, Bind.AS_Q_DEF.value)
-        asked = pa.table(
+        puts = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
+        is_put = pc.not_equal(pc.fill_null(puts[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
+        puts = _filled(puts.filter(is_put), c.OBJECT_QMGR, "")
+        puts = _filled(_joinable(puts, name), c.BIND, Bind.AS_Q_DEF.value)
+        key_rows = pa.table(
             {
                 c.QMGR: [x[0] for _, x in own],
                 name: ids,
@@ -88,7 +88,7 @@ def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
             }
         )
         on = [c.QMGR, name, _NAMES_NONE, c.OBJECT_NAME, c.OBJECT_QMGR]
-        joined = found.join(_told_apart(asked, name), on, join_type="inner")
+        joined = puts.join(_joinable(key_rows, name), on, join_type="inner")
         option = (Bind.ON_GROUP if by_group else Bind.ON_OPEN).value
         is_asked = pc.is_in(joined[c.BIND], pa.array([option, Bind.AS_Q_DEF.value]))
         joined = joined.filter(is_asked).select([*_MESSAGE, c.BIND, _KEY])
@@ -100,7 +100,7 @@ def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
     return pa.concat_tables(tables or [none])
 
 
-def _told_apart(table: pa.Table, name: str) -> pa.Table:
+def _joinable(table: pa.Table, name: str) -> pa.Table:
     """A table whose ids can be joined by, since none is null, and whether they were."""
     is_null = pc.is_null(table[name])
     empty = 0 if pa.types.is_integer(table[name].type) else b""
@@ -112,7 +112,7 @@ def _filled(table: pa.Table, name: str, value: Any) -> pa.Table:  # noqa: ANN401
     return table.set_column(at, name, pc.fill_null(table[name], value))
 
 
-def _last_of_keys(asked: pa.Table, outcomes: Outcomes, made: Made) -> dict[int, int]:
+def _last_of_keys(messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices) -> dict[int, int]:
     """By key, the answer of the last outcome that followed it or chose for it."""
     qmgr = outcomes.answers[c.QMGR].take(pa.array(outcomes.answer))
     rows = pa.table(
@@ -123,21 +123,21 @@ def _last_of_keys(asked: pa.Table, outcomes: Outcomes, made: Made) -> dict[int, 
             _ROW: pa.array(np.arange(len(outcomes.answer))),
         }
     )
-    joined = _filled(asked, c.MESSAGE_ID, b"").join(
+    joined = _filled(messages, c.MESSAGE_ID, b"").join(
         _filled(rows, c.MESSAGE_ID, b""), [*_MESSAGE], join_type="inner"
     )
     row, key = (joined[x].to_numpy() for x in (_ROW, _KEY))
     answer = outcomes.answer[row]
     bound = outcomes.answers[c.BOUND].to_numpy(zero_copy_only=False)[answer]
     is_asked = pc.not_equal(joined[c.BIND], Bind.AS_Q_DEF.value).to_numpy()
-    is_default = made.bind_default[answer] == joined[_KIND].to_numpy()
-    wanted = (is_asked | is_default) & (bound | (made.channel[answer] != NONE_MADE))
+    is_default = choices.bind_default[answer] == joined[_KIND].to_numpy()
+    wanted = (is_asked | is_default) & (bound | (choices.channel[answer] != NONE_MADE))
     order = np.lexsort((joined[c.PUT_SEQ].to_numpy(), outcomes.batch[row]))
     order = order[wanted[order]]
     return dict(zip(key[order].tolist(), answer[order].tolist(), strict=True))
 
 
-def _words(route: Route) -> tuple[Any, ...]:
+def _route_names(route: Route) -> tuple[Any, ...]:
     """A route as outcomes have it (P24)."""
     dest_qmgr, dest_object, channel, cluster, is_local = route
     ends = (None, None) if is_local else (channel, cluster)
@@ -148,12 +148,12 @@ def _end(answer: Mapping[str, Any]) -> tuple[Any, ...]:
     return tuple(answer[x] for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
 
 
-def _named(key: Key) -> str:
-    by_group, of, name, qmgr = key
-    group = of.hex() if isinstance(of, bytes) else of
+def _describe_key(key: Key) -> str:
+    by_group, key_id, name, qmgr = key
+    group = key_id.hex() if isinstance(key_id, bytes) else key_id
     which = (
         "the open without an open_id"
-        if of is None
+        if key_id is None
         else f"{'group' if by_group else 'open'} {group}"
     )
     at = f" at {qmgr}" if qmgr else ""

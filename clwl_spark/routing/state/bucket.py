@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLANS, read_document
 from clwl_spark.routing.intake.blocks import WITH_IDS, BlockForm, to_ipc
-from clwl_spark.routing.intake.duplicates import Duplicates
+from clwl_spark.routing.intake.duplicates import DuplicateFilter
 from clwl_spark.routing.output.routed import (
     CHANNELS,
     KIND_HISTORY,
@@ -37,7 +37,7 @@ from clwl_spark.routing.state.history import (
     history_table,
     to_bytes,
 )
-from clwl_spark.routing.state.message_exit import MessageExit, Told, load_message_exit
+from clwl_spark.routing.state.message_exit import ExitInput, MessageExit, load_message_exit
 from clwl_spark.routing.state.plan_steps import in_force
 from clwl_spark.routing.state.sender import Sender
 from clwl_spark.routing.state.spool import Slice, Spool
@@ -92,7 +92,7 @@ class Bucket:
         self._plan_ids.update(table[c.PLAN_ID].combine_chunks().dictionary.to_pylist())
 
     def route(
-        self, facts: Mapping[str, str], told: Mapping[str, bytes] | None = None
+        self, facts: Mapping[str, str], earlier: Mapping[str, bytes] | None = None
     ) -> Iterator[RoutedBlock]:
         """Route all messages taken.
 
@@ -100,24 +100,24 @@ class Bucket:
 
         Args:
             facts: documents of `planning.facts`, by queue manager.
-            told: what `Duplicates` is told; None = duplicates are kept.
+            earlier: what `DuplicateFilter` is told; None = duplicates are kept.
         """
         try:
             if not self._spool.blocks:
                 return
-            found = {qmgr: read_document(facts[qmgr]) for qmgr in sorted(facts)}
-            missing = self._plan_ids.difference(*(x[PLANS][c.PLAN_ID] for x in found.values()))
+            documents = {qmgr: read_document(facts[qmgr]) for qmgr in sorted(facts)}
+            missing = self._plan_ids.difference(*(x[PLANS][c.PLAN_ID] for x in documents.values()))
             if missing:
                 ids = pa.table({c.PLAN_ID: pa.array(sorted(missing), pa.int64())})
                 yield RoutedBlock(KIND_MISSING, data=to_ipc(ids))
                 return
             known = self._memories
-            memories = {x: from_bytes(known[x], x) if x in known else Memory() for x in found}
+            memories = {x: from_bytes(known[x], x) if x in known else Memory() for x in documents}
             restored = {x: [at for at, _ in m.bindings.values()] for x, m in memories.items()}
-            plans = read_facts(found, [x.snapshot_id for x in self._pins], restored)
-            batch = _Batch(plans, memories, self._pins, self._binding, self._form, self._exit)
-            if told is not None:
-                batch.refuse_duplicates(told)
+            plans = read_facts(documents, [x.snapshot_id for x in self._pins], restored)
+            batch = _BucketBatch(plans, memories, self._pins, self._binding, self._form, self._exit)
+            if earlier is not None:
+                batch.refuse_duplicates(earlier)
             yield from batch.route(self._spool)
             known |= {x: to_bytes(memories[x], chosen) for x, chosen in batch.chosen.items()}
             self.routed = frozenset(batch.chosen)
@@ -125,7 +125,7 @@ class Bucket:
             self._spool.close()
 
 
-class _Batch:
+class _BucketBatch:
     """The arrays of one batch, and its way through the windows.
 
     Attributes:
@@ -158,12 +158,12 @@ class _Batch:
         self._answers = Answers(plans)
         self._pieces = Pieces(self._answers, form, self._in_force)
         self._own_opens: Counter[int] = Counter()
-        self._duplicates = Duplicates((), (), None)
+        self._duplicates = DuplicateFilter((), (), None)
 
-    def refuse_duplicates(self, told: Mapping[str, bytes]) -> None:
-        """Set duplicates aside from here on; see `Duplicates`."""
+    def refuse_duplicates(self, earlier: Mapping[str, bytes]) -> None:
+        """Set duplicates aside from here on; see `DuplicateFilter`."""
         highest = [self._memories[x].highest_put_seq for x in self._plans.qmgrs]
-        self._duplicates = Duplicates(self._plans.qmgrs, highest, told)
+        self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
         """Route window after window; a block is handed out when its last message is routed."""
@@ -191,13 +191,13 @@ class _Batch:
 
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> None:
         """Put the slices' messages in order, choose, and split the choices by block."""
-        told = None if self._exit is None else Told(slices, payloads)
+        exit_input = None if self._exit is None else ExitInput(slices, payloads)
         window = in_order(self._window(slices), slices, payloads)
         window = self._duplicates.without(window, payloads)
         if self._duplicates.is_asking or not len(window.plan):
             return
         copies = self._plans.copies[window.plan]
-        late, code = self._choose(window, copies, told)
+        late, code = self._choose(window, copies, exit_input)
         block = window.block
         outcomes: list[NDArray[Any]] = [window.put_seq, window.put_time, window.row, late]
         if code.shape != window.plan.shape:
@@ -208,21 +208,21 @@ class _Batch:
         """The slices' messages, one slice's behind the other's."""
         keys = [x.keys for x in slices]
         plans = [self._plan_of(x) for x in keys]
-        found = [self._bindings.key_of(x, plan) for x, plan in zip(keys, plans, strict=True)]
-        self._own_opens.update({x.block: own for x, (_, own) in zip(slices, found, strict=True)})
+        keyed = [self._bindings.key_of(x, plan) for x, plan in zip(keys, plans, strict=True)]
+        self._own_opens.update({x.block: own for x, (_, own) in zip(slices, keyed, strict=True)})
         plan = np.concatenate(plans)
-        key = np.concatenate([bound for bound, _ in found])
+        key = np.concatenate([bound for bound, _ in keyed])
         return Window.of(slices, self._plans.sender[plan], plan, key)
 
     def _choose(
-        self, window: Window, copies: NDArray[np.int32], told: Told | None
+        self, window: Window, copies: NDArray[np.int32], exit_input: ExitInput | None
     ) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
         """Let each queue manager choose for its messages.
 
         Args:
             window: the messages, one at least.
             copies: (messages,) choices that each makes.
-            told: what an exit is told of them; None = there is none.
+            exit_input: what an exit is told of them; None = there is none.
 
         Returns:
             (messages,) whether it is out of order, and (outcomes,) the code of its answer: its
@@ -245,11 +245,11 @@ class _Batch:
             one = self._senders[at]
             late[own] = one.late(window.put_seq[own])
             own_plan = plan[own] - np.int32(self._plans.first_plan[at])
-            asked = (snapshot[own], window.key[own], window.put_time[own], first[own])
+            cells = (snapshot[own], window.key[own], window.put_time[own], first[own])
             asks = None
-            if self._exit is not None and told is not None:
-                asks = self._exit.of(self._plans, at, told.of(window.taken(own)))
-            one.choose(Puts(own_plan, *asked), bound_to, self._ttl, chosen, bound, asks)
+            if self._exit is not None and exit_input is not None:
+                asks = self._exit.of(self._plans, at, exit_input.of(window.taken(own)))
+            one.choose(Puts(own_plan, *cells), bound_to, self._ttl, chosen, bound, asks)
         if total == len(plan):
             return late, self._answers.codes(plan, None, chosen, bound)
         copy = np.arange(total) - np.repeat(first, copies)
@@ -258,9 +258,9 @@ class _Batch:
     def _remember(self) -> None:
         """Write the arrays back into the memories of those that routed."""
         oldest = [x.newest - BINDINGS_KEPT_FOR * self._ttl for x in self._senders]
-        kept = self._bindings.remaining(oldest)
+        remaining = self._bindings.remaining(oldest)
         for sender, (qmgr, memory), bindings in zip(
-            self._senders, self._memories.items(), kept, strict=True
+            self._senders, self._memories.items(), remaining, strict=True
         ):
             if sender.has_routed:
                 sender.remember()
@@ -271,5 +271,5 @@ class _Batch:
         """(messages,) index of each message's plan."""
         ids = keys[c.PLAN_ID].combine_chunks()
         index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
-        asked: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
-        return self._plans.steps.at(asked, keys[c.PUT_TIME].to_numpy())
+        requested: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
+        return self._plans.steps.at(requested, keys[c.PUT_TIME].to_numpy())

@@ -171,8 +171,8 @@ def read_facts(
         snapshots: all valid snapshots, in order.
         restored: routes of restored bindings, by queue manager.
     """
-    plans = _together([x[PLANS] for x in documents.values()], _PLANS)
-    rows = _together([x[ROUTES] for x in documents.values()], _ROUTES)
+    plans = _concatenated([x[PLANS] for x in documents.values()], _PLANS)
+    rows = _concatenated([x[ROUTES] for x in documents.values()], _ROUTES)
     first_plan = _starts([len(x[PLANS][c.PLAN_ID]) for x in documents.values()])
     sender = np.repeat(np.arange(len(documents), dtype=np.int32), np.diff(first_plan))
     index = {plan_id: at for at, plan_id in enumerate(plans[c.PLAN_ID].to_pylist())}
@@ -190,9 +190,9 @@ def read_facts(
     of_restored = np.repeat(np.arange(len(behind)), np.diff(first_restored))
     channel = _numbered(np.concatenate([of_route, of_restored]), ends)
     names, first_channel = _channels(channel[: routes.num_rows], of_route, ends, len(behind))
-    asked = [{row[c.SNAPSHOT_ID]: row for row in x.get(SENDERS) or ()} for x in documents.values()]
+    about = [{row[c.SNAPSHOT_ID]: row for row in x.get(SENDERS) or ()} for x in documents.values()]
     of_snapshot, binds = (plans[x].to_pylist() for x in (c.SNAPSHOT_ID, c.BIND_DEFAULT))
-    own = [asked[at][x] for at, x in zip(sender.tolist(), of_snapshot, strict=True)]
+    own = [about[at][x] for at, x in zip(sender.tolist(), of_snapshot, strict=True)]
     position = {snapshot: at for at, snapshot in enumerate(snapshots)}
     return BucketPlans(
         qmgrs=list(documents),
@@ -214,14 +214,14 @@ def read_facts(
         snapshot=np.array([position[x] for x in of_snapshot], dtype=np.int32),
         bind_default=np.array([_BIND_DEFAULTS[x] for x in binds], dtype=np.int8),
         is_publication=np.array(pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value), np.bool_),
-        queues=[{at: _queues(row) for at, row in x.items()} for x in asked],
+        queues=[{at: _queues(row) for at, row in x.items()} for x in about],
         resets=[frozenset(x.get(RESETS) or ()) for x in documents.values()],
         by_factor=[bool(x.get(BY_FACTOR)) for x in documents.values()],
         steps=plan_steps([x.get(STEPS) for x in documents.values()], index),
     )
 
 
-def _together(documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema) -> pa.Table:
+def _concatenated(documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema) -> pa.Table:
     """The rows of documents that have a list for each column, one document's behind the other's."""
     columns = ([x for document in documents for x in document[name]] for name in schema.names)
     arrays = [pa.array(x, f.type) for x, f in zip(columns, schema, strict=True)]
@@ -292,8 +292,8 @@ def _channels(
 ) -> tuple[list[tuple[str, str]], NDArray[np.int64]]:
     """(channels,) dest_qmgr and channel of each number; (senders + 1,) the first number of each."""
     first = np.unique(channel, return_index=True)[1]
-    met = ends.take(pa.array(first))
-    names = list(zip(met[c.DEST_QMGR].to_pylist(), met[c.CHANNEL].to_pylist(), strict=True))
+    unique = ends.take(pa.array(first))
+    names = list(zip(unique[c.DEST_QMGR].to_pylist(), unique[c.CHANNEL].to_pylist(), strict=True))
     return names, _starts(np.bincount(sender[first], minlength=senders))
 
 

@@ -128,18 +128,20 @@ def to_bytes(memory: Memory, chosen: pa.Table | None = None) -> bytes:
     history = table.replace_schema_metadata({_META: json.dumps(meta)})
     first = to_ipc(history)
     bindings = [
-        (None if by_group else of, of if by_group else None, name, qmgr, *route, at)
-        for (by_group, of, name, qmgr), (route, at) in sorted(memory.bindings.items(), key=_place)
+        (None if by_group else key_id, key_id if by_group else None, name, qmgr, *route, at)
+        for (by_group, key_id, name, qmgr), (route, at) in sorted(
+            memory.bindings.items(), key=_order
+        )
     ]
     second = to_ipc(table_of(bindings, _BINDINGS)) if bindings else b""
     body = len(first).to_bytes(_LENGTH_BYTES, "little") + first + second
     return body + _seal(body)
 
 
-def _place(binding: tuple[Key, object]) -> tuple[bool, bool, int | bytes, str, str]:
+def _order(binding: tuple[Key, object]) -> tuple[bool, bool, int | bytes, str, str]:
     """What bindings are in the order of; that of the open without an open_id comes first."""
-    by_group, of, name, qmgr = binding[0]
-    return by_group, of is not None, 0 if of is None else of, name, qmgr
+    by_group, key_id, name, qmgr = binding[0]
+    return by_group, key_id is not None, 0 if key_id is None else key_id, name, qmgr
 
 
 def _seal(body: bytes) -> bytes:
@@ -196,9 +198,9 @@ def _from_bytes(payload: bytes) -> Memory:
     history.validate(full=True)
     meta: dict[str, Any] = json.loads(history.schema.metadata[_META])
     bindings: dict[Key, tuple[Route, int]] = {}
-    kept = from_ipc(payload[end:]) if end < len(payload) else table_of([], _BINDINGS)
-    kept.validate(full=True)
-    for row in zip(*(column.to_pylist() for column in kept), strict=True):
+    stored = from_ipc(payload[end:]) if end < len(payload) else table_of([], _BINDINGS)
+    stored.validate(full=True)
+    for row in zip(*(column.to_pylist() for column in stored), strict=True):
         open_id, group_id, name, qmgr, *route, at = row
         by_group = group_id is not None
         key: Key = (by_group, group_id if by_group else open_id, name, qmgr)

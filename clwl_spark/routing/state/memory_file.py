@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
-from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, Wanted
+from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
 from clwl_spark.routing.ledger.imported import imported_semantics, mark_imported
 from clwl_spark.routing.ledger.losses import NO_BATCH, refuse_losses, remembered_batch
 from clwl_spark.routing.ledger.one_runner import one_runner
@@ -27,7 +27,7 @@ _FORMAT: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class MemoryTransfer:
     """What was exported or imported.
 
     Attributes:
@@ -51,7 +51,7 @@ class Moved:
         return {name: x for name, x in asdict(self).items() if x is not None}
 
 
-def export_memory(lake: Lake, file: Path) -> Moved:
+def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
     """Write the memory after the last routed batch to a file.
 
     Args:
@@ -69,15 +69,17 @@ def export_memory(lake: Lake, file: Path) -> Moved:
     _refuse_run_in_hand(lake, last)
     refuse_losses(lake)
     run = after(last)
-    said = {"format": _FORMAT, **run.semantics.to_json(), "buckets": run.buckets}
+    metadata = {"format": _FORMAT, **run.semantics.to_json(), "buckets": run.buckets}
     try:
-        pq.write_table(rows.replace_schema_metadata({_META: json.dumps(said)}), file.absolute())
+        pq.write_table(rows.replace_schema_metadata({_META: json.dumps(metadata)}), file.absolute())
     except OSError as error:
         raise UsageError(f"{file} cannot be written ({error.strerror}): name another") from error
-    return Moved(str(file), **run.semantics.to_json(), queue_managers=rows.num_rows)
+    return MemoryTransfer(str(file), **run.semantics.to_json(), queue_managers=rows.num_rows)
 
 
-def import_memory(lake: Lake, file: Path, *, replace: bool, wanted: Wanted = ANY) -> Moved:
+def import_memory(
+    lake: Lake, file: Path, *, replace: bool, wanted: SemanticsOptions = ANY
+) -> MemoryTransfer:
     """Let the lake's next batch begin with the memory of a file.
 
     Args:
@@ -90,20 +92,22 @@ def import_memory(lake: Lake, file: Path, *, replace: bool, wanted: Wanted = ANY
         InputError: the file is none of `export_memory`, or of another version of the package.
         LakeStateError: the lake remembers already, is of other semantics, or a run is in hand.
     """
-    table, said = _read(file)
+    table, metadata = _read(file)
     memories = memories_in(table)
     lake.create(WRITTEN)
     with one_runner(lake):
-        given = semantics_in(said)
+        given = semantics_in(metadata)
         replaced = _import(lake, memories, given, wanted, replace=replace)
-    return Moved(str(file), **given.to_json(), queue_managers=len(memories), replaced=replaced)
+    return MemoryTransfer(
+        str(file), **given.to_json(), queue_managers=len(memories), replaced=replaced
+    )
 
 
 def _import(
     lake: Lake,
     memories: dict[str, bytes],
     given: Semantics,
-    wanted: Wanted,
+    wanted: SemanticsOptions,
     *,
     replace: bool,
 ) -> int:
@@ -148,17 +152,17 @@ def _read(file: Path) -> tuple[pa.Table, dict[str, Any]]:
     """
     try:
         table = pq.read_table(file.absolute())
-        said = json.loads((table.schema.metadata or {})[_META])
+        metadata = json.loads((table.schema.metadata or {})[_META])
     except (OSError, pa.ArrowException, KeyError, ValueError) as error:
         raise _no_memory(file) from error
-    if said.get("format") != _FORMAT:
+    if metadata.get("format") != _FORMAT:
         raise InputError(
-            f"{file} has format {said.get('format')}, this package reads {_FORMAT}: use the "
+            f"{file} has format {metadata.get('format')}, this package reads {_FORMAT}: use the "
             "package that wrote it"
         )
     if table.num_rows == 0:
         raise _no_memory(file)
-    return table, said
+    return table, metadata
 
 
 def _no_memory(file: Path) -> InputError:
@@ -166,7 +170,7 @@ def _no_memory(file: Path) -> InputError:
 
 
 def _refuse_other_semantics(
-    lake: Lake, last: dict[str, Any] | None, given: Semantics, wanted: Wanted
+    lake: Lake, last: dict[str, Any] | None, given: Semantics, wanted: SemanticsOptions
 ) -> None:
     known = semantics_in(last) if last is not None else imported_semantics(lake)
     if known is None:

@@ -72,11 +72,11 @@ def damaged_memories(lake: Lake) -> dict[int, set[str]]:
     Raises:
         LakeStateError: a row was written by a version of this package that is not known.
     """
-    found: dict[int, set[str]] = defaultdict(set)
+    damaged: dict[int, set[str]] = defaultdict(set)
     for row in current_rows(lake).to_pylist():
         if is_damaged(row[PAYLOAD]):
-            found[row[_BATCH]].add(row[c.QMGR])
-    return dict(sorted(found.items()))
+            damaged[row[_BATCH]].add(row[c.QMGR])
+    return dict(sorted(damaged.items()))
 
 
 def memories_in(table: pa.Table) -> dict[str, bytes]:

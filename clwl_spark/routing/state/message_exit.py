@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.routing.intake.blocks import BIND_CODES, TOLD_TO_EXIT
-from clwl_spark.routing.state.asking import Standing
+from clwl_spark.routing.state.asking import ChoiceRows
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.routing.state.spool import Slice
 from clwl_spark.routing.state.window import Payloads, Window
@@ -69,7 +69,7 @@ _NO_COLUMN: Final = re.compile(r'Field "(.*)" does not exist in schema')
 _WORDS: Final = {code: word for word, code in BIND_CODES.items()}
 
 
-class Told:
+class ExitInput:
     """What came with a window's messages, for an exit."""
 
     def __init__(self, slices: Sequence[Slice], payloads: Payloads) -> None:
@@ -111,9 +111,9 @@ class MessageExit:
         self._reference = reference
         self._function = function
 
-    def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_Asked":
+    def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_ExitChooser":
         """Who is asked about the messages of one queue manager."""
-        return _Asked(self, plans, sender, messages)
+        return _ExitChooser(self, plans, sender, messages)
 
     def answer(self, destinations: pa.Table) -> NDArray[np.bool_]:
         """Call the function.
@@ -122,23 +122,23 @@ class MessageExit:
             ExitFunctionError: it raises, or does not take one destination of each choice.
         """
         try:
-            said = self._function(destinations)
+            returned = self._function(destinations)
         except FAULTS as error:
             what = f"raised {type(error).__name__}: {error}"
             if isinstance(error, KeyError) and (named := _NO_COLUMN.search(str(error))):
                 what = f"asks for column '{named[1]}': there are {destinations.column_names}"
             raise ExitFunctionError(f"message exit '{self._reference}' {what}") from error
-        if said is None:
+        if returned is None:
             return np.array(destinations[IS_DEFAULT], dtype=np.bool_)
-        return self._checked(said, destinations)
+        return self._checked(returned, destinations)
 
-    def _checked(self, said: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
+    def _checked(self, returned: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
         """The answer as flags."""
-        column = said.combine_chunks() if isinstance(said, pa.ChunkedArray) else said
+        column = returned.combine_chunks() if isinstance(returned, pa.ChunkedArray) else returned
         try:
             taken = np.array(pc.fill_null(pa.array(column), False), dtype=np.bool_)
         except (pa.ArrowException, TypeError, ValueError) as error:
-            raise self._wrong(f"returned {type(said).__name__}") from error
+            raise self._wrong(f"returned {type(returned).__name__}") from error
         if len(taken) != destinations.num_rows:
             raise self._wrong(f"returned {len(taken)} flags for {destinations.num_rows} rows")
         choice = destinations[CHOICE].to_numpy()
@@ -155,8 +155,8 @@ class MessageExit:
         )
 
 
-class _Asked:
-    """Asks an exit about the messages of one queue manager (`asking.Asks`)."""
+class _ExitChooser:
+    """Asks an exit about the messages of one queue manager (`asking.Chooser`)."""
 
     def __init__(
         self, exit_: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table
@@ -166,11 +166,11 @@ class _Asked:
         self._sender = sender
         self._messages = messages
 
-    def __call__(self, standing: Standing) -> NDArray[np.bool_]:
+    def __call__(self, standing: ChoiceRows) -> NDArray[np.bool_]:
         """Which destinations are taken."""
         return self._exit.answer(self._destinations(standing))
 
-    def _destinations(self, standing: Standing) -> pa.Table:
+    def _destinations(self, standing: ChoiceRows) -> pa.Table:
         """Grain: one row of DESTINATIONS per row of `standing`."""
         plans = self._plans
         messages = self._messages.take(pa.array(standing.message))

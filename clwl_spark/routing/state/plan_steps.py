@@ -33,9 +33,9 @@ class PlanSteps:
         if not len(self.code):
             return plan
         size = len(self.moments) + 1
-        asked = plan.astype(np.int64) * size
-        asked += np.searchsorted(self.moments, put_time, side="right")
-        last = np.searchsorted(self.code, asked, side="right") - 1
+        code = plan.astype(np.int64) * size
+        code += np.searchsorted(self.moments, put_time, side="right")
+        last = np.searchsorted(self.code, code, side="right") - 1
         is_own = (last >= 0) & (self.code[last] // size == plan)
         result: NDArray[np.int32] = np.where(is_own, self.to[last], plan)
         return result
@@ -50,8 +50,8 @@ def plan_steps(
         documents: STEPS of documents of `planning.facts`; None = there are none.
         index: plan_id -> place of the plan.
     """
-    there = [x for x in documents if x is not None]
-    plan_id, since, to = ([y for x in there for y in x[name]] for name in STEP_COLUMNS)
+    present = [x for x in documents if x is not None]
+    plan_id, since, to = ([y for x in present for y in x[name]] for name in STEP_COLUMNS)
     moments = np.unique(np.array(since, dtype=np.int64))
     code = np.array([index[x] for x in plan_id], dtype=np.int64) * (len(moments) + 1)
     code += np.searchsorted(moments, np.array(since, dtype=np.int64)) + 1
@@ -61,7 +61,7 @@ def plan_steps(
 
 
 @dataclass(frozen=True)
-class InForce:
+class SnapshotSchedule:
     """The snapshots of a run, where some of them share plans.
 
     Attributes:
@@ -74,8 +74,8 @@ class InForce:
 
     def places(self, put_time: NDArray[np.int64]) -> NDArray[np.int32]:
         """(messages,) the place of the snapshot in force."""
-        found = np.searchsorted(self.since, put_time, side="right") - 1
-        return found.astype(np.int32)
+        places = np.searchsorted(self.since, put_time, side="right") - 1
+        return places.astype(np.int32)
 
     def words(self, put_time: NDArray[np.int64]) -> pa.DictionaryArray:
         """(messages,) its name."""
@@ -84,9 +84,9 @@ class InForce:
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
 
 
-def in_force(pins: Sequence[Pin]) -> InForce | None:
+def in_force(pins: Sequence[Pin]) -> SnapshotSchedule | None:
     """By what messages tell their snapshot; None = by their plan, for each has its own."""
     if not any(x.continues for x in pins):
         return None
     names = pa.array([x.snapshot_id for x in pins], pa.string())
-    return InForce(names, np.array([x.valid_from for x in pins], dtype=np.int64))
+    return SnapshotSchedule(names, np.array([x.valid_from for x in pins], dtype=np.int64))

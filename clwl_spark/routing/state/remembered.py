@@ -15,7 +15,7 @@ _NEVER: Final = Memory().highest_put_seq
 
 
 @dataclass(frozen=True, slots=True)
-class Remembered:
+class QmgrMemory:
     """What one queue manager remembers.
 
     Attributes:
@@ -49,7 +49,7 @@ class Remembered:
         return {**asdict(self), **moments, "brought": list(self.brought)}
 
 
-def list_memories(lake: Lake, qmgr: str | None = None) -> list[Remembered]:
+def list_memories(lake: Lake, qmgr: str | None = None) -> list[QmgrMemory]:
     """What queue managers remember, by their names in order.
 
     Args:
@@ -60,15 +60,15 @@ def list_memories(lake: Lake, qmgr: str | None = None) -> list[Remembered]:
         LakeStateError: a row was written by a version of this package that is not known.
     """
     rows = current_rows(lake).to_pylist()
-    found = [x for x in rows if qmgr in (None, x[c.QMGR])]
-    return [_remembered(x) for x in sorted(found, key=lambda x: str(x[c.QMGR]))]
+    wanted = [x for x in rows if qmgr in (None, x[c.QMGR])]
+    return [_remembered(x) for x in sorted(wanted, key=lambda x: str(x[c.QMGR]))]
 
 
-def _remembered(row: dict[str, Any]) -> Remembered:
+def _remembered(row: dict[str, Any]) -> QmgrMemory:
     memory = from_bytes(row[PAYLOAD], row[c.QMGR])
     times = [at for _, at in memory.bindings.values()]
     highest = memory.highest_put_seq
-    return Remembered(
+    return QmgrMemory(
         row[c.QMGR],
         row[BATCH],
         memory.counter,

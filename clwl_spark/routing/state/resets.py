@@ -28,8 +28,8 @@ def resets_among(lake: Lake, neighbours: Iterable[tuple[str, str]]) -> Mapping[s
         neighbours: snapshots that are looked at, each with the one before it.
     """
     pairs = set(neighbours)
-    found: dict[str, list[str]] = defaultdict(list)
+    resets: dict[str, list[str]] = defaultdict(list)
     for (qmgr, snapshot_id, previous_id), is_reset in judged_pairs(lake).items():
         if is_reset and (snapshot_id, previous_id) in pairs:
-            found[qmgr].append(snapshot_id)
-    return found
+            resets[qmgr].append(snapshot_id)
+    return resets

@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import History, Puts, route_in_turn
-from clwl_spark.routing.state.asking import Asks, Balancing, choose_asking
+from clwl_spark.routing.state.asking import Balancing, Chooser, choose_asking
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.routing.state.history import Memory, balance_array
 
@@ -63,7 +63,7 @@ class Sender:
         ttl: int,
         chosen: NDArray[np.int64],
         bound: NDArray[np.bool_],
-        asks: Asks | None = None,
+        asks: Chooser | None = None,
     ) -> None:
         """Choose for messages in turn.
 

@@ -91,10 +91,10 @@ class Payloads:
         by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
         for places in np.split(order, starts[1:]):
             by_split[self.spool.blocks[window.block[places[0]]].split].append(places)
-        found = [self.form.passed(x, self._rows(window, y), names) for x, y in by_split.items()]
+        tables = [self.form.passed(x, self._rows(window, y), names) for x, y in by_split.items()]
         back = np.empty(len(order), dtype=np.int64)
         back[np.concatenate([y for x in by_split.values() for y in x])] = np.arange(len(order))
-        table = pa.concat_tables(found).take(pa.array(back))
+        table = pa.concat_tables(tables).take(pa.array(back))
         at = table.schema.get_field_index(c.MESSAGE_ID)
         return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
 

@@ -19,9 +19,9 @@ def main() -> int:
     except ClwlError as error:
         sys.stderr.write(f"{error}\n")
         return error.exit_code
-    kept = " and an archive of classes" if make_archive(cache, java) else ""
-    told = f"Java {java.version} ({java.origin}), {len(jars)} Delta JARs{kept} in {cache}\n"
-    sys.stdout.write(told)
+    archived = " and an archive of classes" if make_archive(cache, java) else ""
+    line = f"Java {java.version} ({java.origin}), {len(jars)} Delta JARs{archived} in {cache}\n"
+    sys.stdout.write(line)
     return 0
 
 

@@ -46,30 +46,32 @@ def archive(cache: Path, java: JavaHome) -> Path | None:
         java: whose classes they are.
     """
     stem = _stem(cache, java)
-    found = stem.parent.glob(f"{stem.name}.*.jsa")
-    return next((x for x in found if x.name == _named(stem, x.stat().st_size).name), None)
+    candidates = stem.parent.glob(f"{stem.name}.*.jsa")
+    return next(
+        (x for x in candidates if x.name == _archive_path(stem, x.stat().st_size).name), None
+    )
 
 
 def _stem(cache: Path, java: JavaHome) -> Path:
     """Its path, less the size."""
     home = Path(pyspark.__file__).parent
-    found = [(x.name, x.stat()) for x in sorted((home / "jars").glob("*.jar"))]
-    told = [(name, is_.st_size, is_.st_mtime_ns) for name, is_ in found]
-    of = (told, java.version, str(java.executable), str(jars_folder(cache)), DELTA_JARS)
+    stats = [(x.name, x.stat()) for x in sorted((home / "jars").glob("*.jar"))]
+    jars = [(name, is_.st_size, is_.st_mtime_ns) for name, is_ in stats]
+    identity = (jars, java.version, str(java.executable), str(jars_folder(cache)), DELTA_JARS)
     folder = hashlib.sha256(str(home).encode()).hexdigest()[:16]
-    return cache / "classes" / folder / hashlib.sha256(repr(of).encode()).hexdigest()[:16]
+    return cache / "classes" / folder / hashlib.sha256(repr(identity).encode()).hexdigest()[:16]
 
 
-def _named(stem: Path, size: int) -> Path:
+def _archive_path(stem: Path, size: int) -> Path:
     return stem.with_name(f"{stem.name}.{size}.jsa")
 
 
 def archive_options(cache: Path, java: JavaHome) -> str:
     """Options of Java's to use the archive, or to make it; '' = there is none."""
-    if made := os.environ.get(ARCHIVE_VARIABLE):
-        return f'-XX:ArchiveClassesAtExit="{made}" {_QUIET}'
-    there = archive(cache, java)
-    return f'-XX:SharedArchiveFile="{there}" -Xshare:auto {_QUIET}' if there else ""
+    if target := os.environ.get(ARCHIVE_VARIABLE):
+        return f'-XX:ArchiveClassesAtExit="{target}" {_QUIET}'
+    existing = archive(cache, java)
+    return f'-XX:SharedArchiveFile="{existing}" -Xshare:auto {_QUIET}' if existing else ""
 
 
 def make_archive(cache: Path, java: JavaHome) -> bool:
@@ -84,10 +86,10 @@ def make_archive(cache: Path, java: JavaHome) -> bool:
     try:
         stem.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="making-", dir=stem.parent) as work:
-            made = Path(work) / "classes.jsa"
+            target = Path(work) / "classes.jsa"
             subprocess.run(  # noqa: S603
                 [sys.executable, "-c", _SESSION, str(Path(work) / "table")],
-                env={**os.environ, ARCHIVE_VARIABLE: str(made)},
+                env={**os.environ, ARCHIVE_VARIABLE: str(target)},
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 timeout=_SECONDS,
@@ -95,7 +97,7 @@ def make_archive(cache: Path, java: JavaHome) -> bool:
             )
             for older in stem.parent.glob("*.jsa"):
                 older.unlink()
-            made.replace(_named(stem, made.stat().st_size))
+            target.replace(_archive_path(stem, target.stat().st_size))
     except (OSError, subprocess.SubprocessError):
         return False
     return True

@@ -81,18 +81,18 @@ def checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Chec
     ]
 
 
-def doctor_report(found: Sequence[Check], *, as_json: bool = False) -> str:
+def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
     """Write checks as lines for a reader, or as one JSON document."""
     if as_json:
-        document = {"ok": healthy(found), "checks": [asdict(check) for check in found]}
+        document = {"ok": healthy(findings), "checks": [asdict(check) for check in findings]}
         return json.dumps(document, indent=2)
-    width = max((len(check.name) for check in found), default=0)
-    return "\n".join(_line(check, width) for check in found)
+    width = max((len(check.name) for check in findings), default=0)
+    return "\n".join(_line(check, width) for check in findings)
 
 
-def healthy(found: Sequence[Check]) -> bool:
+def healthy(findings: Sequence[Check]) -> bool:
     """True where every check is well."""
-    return all(check.ok for check in found)
+    return all(check.ok for check in findings)
 
 
 def check_python(version: tuple[int, ...]) -> Check:
@@ -127,10 +127,10 @@ def check_jars(env: Mapping[str, str]) -> Check:
     """The Delta JARs are in the cache, whole and unchanged."""
     cache = cache_folder(env)
     faults = jar_faults(cache)
-    found = "; ".join(faults) or f"both whole, in {jars_folder(cache)}"
+    finding = "; ".join(faults) or f"both whole, in {jars_folder(cache)}"
     remedy = "run `python -m clwl_spark.spark.runtime` with access to Maven Central"
     remedy = INSTALL if pyspark_fault() else remedy
-    return _verdict("delta jars", found, not faults, remedy)
+    return _verdict("delta jars", finding, not faults, remedy)
 
 
 def check_workers(env: Mapping[str, str]) -> Check:
@@ -158,8 +158,8 @@ def check_lock(lock: Path) -> Check:
     if not lock.is_file():
         return Check("lock", ok=True, found="none here: installed as a package")
     drift = [fault for line in lock.read_text().splitlines() if (fault := _drift(line))]
-    found = "; ".join(drift) or "every library as locked"
-    return _verdict("lock", found, not drift, "run `make setup`")
+    finding = "; ".join(drift) or "every library as locked"
+    return _verdict("lock", finding, not drift, "run `make setup`")
 
 
 def check_embedded() -> Check:
@@ -170,9 +170,9 @@ def check_embedded() -> Check:
         with embedded_session() as session:
             rows = session.range(TRIAL_ROWS).count()
     except (PySparkException, OSError, RuntimeError) as error:
-        return Check("engine embedded", ok=False, found=_first(error), remedy=INSTALL)
-    found = f"Sail {SAIL}, without Java; up to {machine_memory_mib() // 2:,} MiB"
-    return Check("engine embedded", ok=rows == TRIAL_ROWS, found=found)
+        return Check("engine embedded", ok=False, found=_first_line(error), remedy=INSTALL)
+    finding = f"Sail {SAIL}, without Java; up to {machine_memory_mib() // 2:,} MiB"
+    return Check("engine embedded", ok=rows == TRIAL_ROWS, found=finding)
 
 
 def check_spark() -> Check:
@@ -184,19 +184,19 @@ def check_spark() -> Check:
             version = spark.version
     except (SetupError, PySparkException, Py4JError, OSError) as error:
         remedy = "mend what the other checks name first; then the first line of the error"
-        return Check("engine spark", ok=False, found=_first(error), remedy=remedy)
-    found = f"{version}: wrote a Delta table of {TRIAL_ROWS} rows and read {rows}"
-    return Check("engine spark", ok=rows == TRIAL_ROWS, found=found)
+        return Check("engine spark", ok=False, found=_first_line(error), remedy=remedy)
+    finding = f"{version}: wrote a Delta table of {TRIAL_ROWS} rows and read {rows}"
+    return Check("engine spark", ok=rows == TRIAL_ROWS, found=finding)
 
 
-def _first(error: Exception) -> str:
+def _first_line(error: Exception) -> str:
     """The first line of what an error says."""
     return next(iter(str(error).splitlines()), type(error).__name__)
 
 
-def _verdict(name: str, found: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
+def _verdict(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
     """A check whose remedy shows only where it is needed."""
-    return Check(name, ok=ok, found=found, remedy="" if ok else remedy)
+    return Check(name, ok=ok, found=finding, remedy="" if ok else remedy)
 
 
 def _line(check: Check, width: int) -> str:

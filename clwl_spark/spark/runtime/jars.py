@@ -244,10 +244,10 @@ def _complaint(output: str) -> str:
     return lines[-1] if lines else "the resolver said nothing"
 
 
-def _take(found: Iterable[Path], folder: Path) -> str:
-    """Move the sound copies among `found` to `folder`; return what was wrong with the others."""
+def _take(downloads: Iterable[Path], folder: Path) -> str:
+    """Move the sound copies among `downloads` to `folder`; return what was wrong with the rest."""
     faults = []
-    for file in found:
+    for file in downloads:
         for jar in DELTA_JARS:
             if not file.name.endswith(jar.file_name):
                 continue

@@ -98,10 +98,10 @@ def probe(executable: Path) -> tuple[str, str]:
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return "", f"does not start: {error}"
-    found = _VERSION.search(done.stderr + done.stdout)
-    if not found:
+    match = _VERSION.search(done.stderr + done.stdout)
+    if not match:
         return "", "does not tell its version"
-    version, major = found[1], int(found[2])
+    version, major = match[1], int(match[2])
     if OLDEST_JAVA <= major <= NEWEST_JAVA:
         return version, ""
     return version, f"Java {version}, but Spark needs {OLDEST_JAVA} to {NEWEST_JAVA}"

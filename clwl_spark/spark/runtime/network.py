@@ -20,11 +20,11 @@ def proxy_options(env: Mapping[str, str]) -> tuple[str, ...]:
     """Return Java options for the proxies that `https_proxy`, `http_proxy` and `no_proxy` name."""
     options = []
     for scheme in ("https", "http"):
-        address = urlsplit(_either(env, f"{scheme}_proxy"))
+        address = urlsplit(_variable(env, f"{scheme}_proxy"))
         if address.hostname:
             port = address.port or _PORTS.get(address.scheme, 80)
             options += [f"-D{scheme}.proxyHost={address.hostname}", f"-D{scheme}.proxyPort={port}"]
-    direct = _either(env, "no_proxy")
+    direct = _variable(env, "no_proxy")
     if options and direct:
         hosts = (host.strip() for host in direct.split(","))
         wild = (f"*{host}" if host.startswith(".") else host for host in hosts)
@@ -57,7 +57,7 @@ def trust_options(folder: Path, env: Mapping[str, str]) -> tuple[str, ...]:
     )
 
 
-def _either(env: Mapping[str, str], name: str) -> str:
+def _variable(env: Mapping[str, str], name: str) -> str:
     """The value of a variable, in small letters or in capitals."""
     return env.get(name) or env.get(name.upper()) or ""
 

@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.studies.conform.held import Longs, Sender
+from clwl_spark.studies.conform.held import Longs, ObservedSender
 from clwl_spark.studies.conform.trial import Trial
 from clwl_spark.tables import columns as c
 
@@ -45,7 +45,7 @@ class OtherWeight:
 
 
 def alterations(
-    sender: Sender, asis: NDArray[np.int32], others: Sequence[OtherWeight]
+    sender: ObservedSender, asis: NDArray[np.int32], others: Sequence[OtherWeight]
 ) -> Iterator[tuple[OtherWeight, Trial]]:
     """The alterations that explain most, as trials.
 
@@ -56,14 +56,14 @@ def alterations(
     """
     of_tier = _resets(sender)
     for resets in (of_tier, ~of_tier):
-        found = list(_alterations(sender, asis, others, resets))
-        yield from found
-        if any(not sender.held(x).wrong for _, x in found):
+        trials = list(_alterations(sender, asis, others, resets))
+        yield from trials
+        if any(not sender.held(x).wrong for _, x in trials):
             return
 
 
 def _alterations(
-    sender: Sender,
+    sender: ObservedSender,
     asis: NDArray[np.int32],
     others: Sequence[OtherWeight],
     resets: NDArray[np.bool_],
@@ -91,7 +91,7 @@ def _first(verdict: NDArray[np.int32]) -> int:
 
 
 def _sifted(
-    sender: Sender,
+    sender: ObservedSender,
     at: int,
     changes: Sequence[tuple[int, int, bool, OtherWeight]],
     size: int,
@@ -122,7 +122,7 @@ def _sifted(
     return [(int(rows[x, 0]), changes[x % len(changes)][3]) for x in left.tolist()]
 
 
-def _resets(sender: Sender) -> NDArray[np.bool_]:
+def _resets(sender: ObservedSender) -> NDArray[np.bool_]:
     """(channels,) whether an alteration of it sets all factors to 0: its status tier is 1."""
     rows = sender.evidence.candidates
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS_TIER)

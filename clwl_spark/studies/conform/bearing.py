@@ -12,9 +12,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.conform.causes import Hypothesis
-from clwl_spark.studies.conform.held import Sender
+from clwl_spark.studies.conform.held import ObservedSender
 from clwl_spark.studies.conform.model import Disagreement, Document
-from clwl_spark.studies.conform.suppose import Cause
+from clwl_spark.studies.conform.suppose import MismatchCause
 from clwl_spark.studies.conform.trial import Start
 from clwl_spark.studies.conform.wording import lacking, settles, words
 from clwl_spark.studies.explain.planned import candidate_order
@@ -34,36 +34,40 @@ _OF_CANDIDATE: Final = (
 )  # fmt: skip
 
 
-def with_events(lake: Lake, told: Sequence[Disagreement]) -> list[Disagreement]:
+def with_events(lake: Lake, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
     """Disagreements with the lake's status events that are near them."""
-    events = _events(lake, told)
-    return [replace(x, status_events=events.get(x.qmgr, ())) for x in told]
+    events = _events(lake, disagreements)
+    return [replace(x, status_events=events.get(x.qmgr, ())) for x in disagreements]
 
 
-def explained(told: Disagreement, sender: Sender, tried: Sequence[Hypothesis]) -> Disagreement:
+def explained(
+    disagreement: Disagreement, sender: ObservedSender, tried: Sequence[Hypothesis]
+) -> Disagreement:
     """A disagreement with what explains it; the best hypothesis is the first of those tried."""
     best = tried[0]
-    is_lost = best.cause == Cause.UNKNOWN
-    message = int(sender.evidence.puts[c.PUT_SEQ].searchsorted(told.put_seq))
+    is_lost = best.cause == MismatchCause.UNKNOWN
+    message = int(sender.evidence.puts[c.PUT_SEQ].searchsorted(disagreement.put_seq))
     rows = _candidates(sender, message)
     return replace(
-        told,
+        disagreement,
         cause=best.cause.value,
         why=words(best),
         fits=best.fits,
         of=best.seen,
         changes=best.changes,
         hypotheses=[_hypothesis(x) for x in tried[:_TOLD]],
-        settle=(lacking(told) if is_lost else "") or settles(best, told.qmgr),
+        settle=(lacking(disagreement) if is_lost else "") or settles(best, disagreement.qmgr),
         statuses=_statuses(rows),
         history=_history(sender, message, best),
         candidates=_judged(rows, sender),
-        start=_start(sender, best.trial.start) if best.cause == Cause.HISTORY_BEFORE_TRACE else (),
+        start=_start(sender, best.trial.start)
+        if best.cause == MismatchCause.HISTORY_BEFORE_TRACE
+        else (),
         suspects=_suspects(sender),
     )
 
 
-def _suspects(sender: Sender) -> list[Document] | None:
+def _suspects(sender: ObservedSender) -> list[Document] | None:
     keys = sender.evidence.suspects
     return None if keys is None else [{c.DEST_QMGR: x, c.CHANNEL: y} for x, y in sorted(keys)]
 
@@ -82,14 +86,14 @@ def _hypothesis(x: Hypothesis) -> Document:
     }
 
 
-def _candidates(sender: Sender, message: int) -> list[dict[str, Any]]:
+def _candidates(sender: ObservedSender, message: int) -> list[dict[str, Any]]:
     """The candidates of a message's plan, in route order."""
     rows = sender.evidence.candidates
     plan = int(sender.evidence.puts[c.PLAN_ID][message])
     return sorted(rows.filter(pc.equal(rows[c.PLAN_ID], plan)).to_pylist(), key=candidate_order)
 
 
-def _judged(rows: Sequence[dict[str, Any]], sender: Sender) -> list[Document]:
+def _judged(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Document]:
     """What each rule saw, and why it eliminated what it did."""
     x = sender.evidence
     whys = reasons_why(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
@@ -101,25 +105,25 @@ def _judged(rows: Sequence[dict[str, Any]], sender: Sender) -> list[Document]:
 
 def _statuses(rows: Sequence[Mapping[str, Any]]) -> list[Document]:
     """Grain: one row per channel of the candidates."""
-    found = {(x[c.DEST_QMGR], x[c.CHANNEL]): x for x in rows if not x[c.IS_LOCAL]}
+    by_channel = {(x[c.DEST_QMGR], x[c.CHANNEL]): x for x in rows if not x[c.IS_LOCAL]}
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS, c.STATUS_TIER)
-    return [{name: found[key][name] for name in names} for key in sorted(found)]
+    return [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
 
 
-def _history(sender: Sender, message: int, best: Hypothesis) -> list[Document]:
+def _history(sender: ObservedSender, message: int, best: Hypothesis) -> list[Document]:
     """What is remembered before the message, by what was seen until then."""
     balance = sender.balance_before(message, replace(best.trial, most=0, strays=None))
     return _counters(sender, balance.tolist())
 
 
-def _start(sender: Sender, start: Start | None) -> list[Document]:
+def _start(sender: ObservedSender, start: Start | None) -> list[Document]:
     if start is None:
         return []
     both = zip(start.number.tolist(), start.factor.tolist(), strict=True)
     return _counters(sender, list(both))
 
 
-def _counters(sender: Sender, values: Sequence[Sequence[int]]) -> list[Document]:
+def _counters(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[Document]:
     """Grain: one row per channel that has counters."""
     return [
         {
@@ -133,23 +137,23 @@ def _counters(sender: Sender, values: Sequence[Sequence[int]]) -> list[Document]
     ]
 
 
-def _events(lake: Lake, told: Sequence[Disagreement]) -> dict[str, list[Document]]:
+def _events(lake: Lake, disagreements: Sequence[Disagreement]) -> dict[str, list[Document]]:
     """By queue manager, changes of the statuses of its candidates' channels near the put."""
-    channels = {(x.qmgr, y[c.CHANNEL]) for x in told for y in x.statuses}
+    channels = {(x.qmgr, y[c.CHANNEL]) for x in disagreements for y in x.statuses}
     if not channels or not lake.exists(STATUS_EVENTS.name):
         return {}
-    of = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
-    rows = lake.read(STATUS_EVENTS.name).join(F.broadcast(of), [c.QMGR, c.CHANNEL], "left_semi")
-    put = {x.qmgr: x.put_time for x in told}
-    found: dict[str, list[Document]] = {}
+    keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
+    rows = lake.read(STATUS_EVENTS.name).join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+    put = {x.qmgr: x.put_time for x in disagreements}
+    by_qmgr: dict[str, list[Document]] = {}
     micros_of = F.unix_micros(AT).alias("micros")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
     for row in rows.select(micros_of, *names).orderBy("micros", *names).collect():
         at = moment_text(moment_at(row["micros"]))
         if _is_near(at, put[row[c.QMGR]]):
             event = {AT: at, **{x: row[x] for x in names[1:]}}
-            found.setdefault(row[c.QMGR], []).append(event)
-    return found
+            by_qmgr.setdefault(row[c.QMGR], []).append(event)
+    return by_qmgr
 
 
 def _is_near(at: str, put: str | None) -> bool:

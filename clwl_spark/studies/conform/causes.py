@@ -19,10 +19,10 @@ from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT
 from clwl_spark.studies.conform.altered import OtherWeight, alterations
 from clwl_spark.studies.conform.evidence import SEEN
-from clwl_spark.studies.conform.held import Sender
+from clwl_spark.studies.conform.held import ObservedSender
 from clwl_spark.studies.conform.start import least_start
-from clwl_spark.studies.conform.suppose import Cause, Supposed
-from clwl_spark.studies.conform.trial import Held, Trial
+from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
+from clwl_spark.studies.conform.trial import Trial, TrialResult
 from clwl_spark.tables import columns as c
 
 _SIFTED: Final = 2_000
@@ -36,15 +36,15 @@ what they do not explain has another cause."""
 _BITS_OF_AN_ERROR: Final = 8.0
 """What each message that went elsewhere costs beyond saying which: MQ does not err."""
 _BITS: Final = {
-    Cause.STATUS_KNOWN_LATE: 0.0,
-    Cause.HISTORY_BEFORE_TRACE: 1.0,
-    Cause.ADMINISTRATION: 1.0,
-    Cause.PARTIAL_VIEW: 0.0,
-    Cause.EXIT: 1.0,
-    Cause.WEIGHT: 3.0,
-    Cause.OTHER_PUTTERS: 3.0,
-    Cause.VERSION: 5.0,
-    Cause.UNKNOWN: 5.0,
+    MismatchCause.STATUS_KNOWN_LATE: 0.0,
+    MismatchCause.HISTORY_BEFORE_TRACE: 1.0,
+    MismatchCause.ADMINISTRATION: 1.0,
+    MismatchCause.PARTIAL_VIEW: 0.0,
+    MismatchCause.EXIT: 1.0,
+    MismatchCause.WEIGHT: 3.0,
+    MismatchCause.OTHER_PUTTERS: 3.0,
+    MismatchCause.VERSION: 5.0,
+    MismatchCause.UNKNOWN: 5.0,
 }
 """What each is thought of before anything is known, as -log2 of how likely it is, about."""
 
@@ -66,7 +66,7 @@ class Hypothesis:
         also: what would fit as well.
     """
 
-    cause: Cause
+    cause: MismatchCause
     told: str
     of: tuple[str, str] | None
     fits: int
@@ -81,31 +81,33 @@ class Hypothesis:
 class Trials:
     """All hypotheses on one queue manager."""
 
-    def __init__(self, sender: Sender) -> None:
+    def __init__(self, sender: ObservedSender) -> None:
         """Hold it against the plans as they are first."""
         self._sender = sender
         self._asis = sender.held(Trial())
         self._channels = max(len(sender.channels), 2)
 
     @property
-    def asis(self) -> Held:
+    def asis(self) -> TrialResult:
         """What the plans as they are come to."""
         return self._asis
 
     def ranked(self) -> list[Hypothesis]:
         """All, the best first; that nothing is known comes before those that explain no more."""
-        nothing = Supposed(Cause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
-        found = [
+        nothing = Supposition(MismatchCause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
+        hypotheses = [
             self._made(nothing, Trial(), self._asis, 0.0),
             *self._of_plans(),
             *self._of_start(),
             *self._of_strays(),
             *self._of_others(),
         ]
-        least = min(x.bits for x in found)
-        if least > _BITS[Cause.WEIGHT] + self._bits_of_weight() + log2(self._asis.compared + 1):
-            found += self._of_weights()
-        asis, *others = found
+        least = min(x.bits for x in hypotheses)
+        if least > _BITS[MismatchCause.WEIGHT] + self._bits_of_weight() + log2(
+            self._asis.compared + 1
+        ):
+            hypotheses += self._of_weights()
+        asis, *others = hypotheses
         idle = [x for x in others if x.fits <= asis.fits]
         better = [x for x in others if x.fits > asis.fits]
         return [*sorted([asis, *better], key=_by_bits), *sorted(idle, key=_by_bits)]
@@ -120,13 +122,13 @@ class Trials:
             cost = own * one.changes if one.of or one.changes > 1 else 1.0
             whole = self._sender.held(Trial(at))
             yield self._made(one, Trial(at), whole, cost)
-            if one.cause != Cause.STATUS_KNOWN_LATE or not whole.wrong:
+            if one.cause != MismatchCause.STATUS_KNOWN_LATE or not whole.wrong:
                 continue
             for span in _spans(self._asis.verdict, whole.verdict):
                 ends = (span[0] > 0) + (span[1] < len(whole.verdict))
                 trial = Trial(at, span)
-                held = self._sender.held(trial)
-                yield self._made(one, trial, held, cost + ends * log2(len(whole.verdict) + 1))
+                verdicts = self._sender.held(trial)
+                yield self._made(one, trial, verdicts, cost + ends * log2(len(whole.verdict) + 1))
 
     def _of_start(self) -> Iterator[Hypothesis]:
         """That the history before the first message was not the one that is known."""
@@ -136,11 +138,15 @@ class Trials:
         numbers = int(np.count_nonzero(start.number))
         factors = int(np.count_nonzero(start.factor))
         cost = numbers * log2(self._channels) + factors * log2(LARGEST_STEP)
-        told = "channels were used before the first message that is known"
+        claim = "channels were used before the first message that is known"
         if self._sender.evidence.memory.balance:
-            told = "the history before the first message was not the one that was imported"
-        one = Supposed(
-            Cause.HISTORY_BEFORE_TRACE, told, None, self._sender.variants[0].routes, start.counters
+            claim = "the history before the first message was not the one that was imported"
+        one = Supposition(
+            MismatchCause.HISTORY_BEFORE_TRACE,
+            claim,
+            None,
+            self._sender.variants[0].routes,
+            start.counters,
         )
         trial = Trial(start=start)
         yield self._made(one, trial, self._sender.held(trial), cost)
@@ -150,29 +156,33 @@ class Trials:
         strays = self._sender.evidence.strays
         is_system = strays[c.OBJECT_NAME].fillna("").str.startswith("SYSTEM.").to_numpy(dtype=bool)
         for which, cause, whose in (
-            (is_system, Cause.ADMINISTRATION, "to SYSTEM objects"),
-            (~is_system, Cause.OTHER_PUTTERS, "of other applications"),
+            (is_system, MismatchCause.ADMINISTRATION, "to SYSTEM objects"),
+            (~is_system, MismatchCause.OTHER_PUTTERS, "of other applications"),
         ):
             rows = strays[which].sort_values(c.PUT_TIME, kind="stable")
             if not len(rows):
                 continue
             records = zip(*(rows[x] for x in (*SEEN, c.PUT_TIME)), strict=True)
-            of = self._sender.pattern_of
-            patterns = np.array([of(x, at) for *x, at in records], np.int32)
+            pattern_of = self._sender.pattern_of
+            patterns = np.array([pattern_of(x, at) for *x, at in records], np.int32)
             trial = Trial(strays=(patterns, rows[c.PUT_TIME].to_numpy(dtype=np.int64)))
-            told = f"{len(rows):,} recorded puts {whose}, which messages lack, were chosen for, too"
-            one = Supposed(cause, told, None, self._sender.variants[0].routes)
+            claim = (
+                f"{len(rows):,} recorded puts {whose}, which messages lack, were chosen for, too"
+            )
+            one = Supposition(cause, claim, None, self._sender.variants[0].routes)
             yield self._made(one, trial, self._sender.held(trial), 0.0)
 
     def _of_others(self) -> Iterator[Hypothesis]:
         """That others put messages in between."""
         trial = Trial(most=_MOST_EXTRA)
-        held = self._sender.held(trial)
-        if held.extra.any() and held.wrong * _MOST_LEFT <= self._asis.wrong:
-            extra = int(held.extra.sum())
-            told = f"{extra:,} choices of puts that nobody recorded, or more, came in between"
-            one = Supposed(Cause.OTHER_PUTTERS, told, None, self._sender.variants[0].routes, extra)
-            yield self._made(one, trial, held, _bits_of_extra(held))
+        verdicts = self._sender.held(trial)
+        if verdicts.extra.any() and verdicts.wrong * _MOST_LEFT <= self._asis.wrong:
+            extra = int(verdicts.extra.sum())
+            claim = f"{extra:,} choices of puts that nobody recorded, or more, came in between"
+            one = Supposition(
+                MismatchCause.OTHER_PUTTERS, claim, None, self._sender.variants[0].routes, extra
+            )
+            yield self._made(one, trial, verdicts, _bits_of_extra(verdicts))
 
     def _of_weights(self) -> Iterator[Hypothesis]:
         """That a channel has another CLWLWGHT: all of the time, from a message on, or up to one."""
@@ -189,12 +199,12 @@ class Trials:
     def _weighted(self, other: OtherWeight, trial: Trial, cost: float) -> Hypothesis:
         """That a channel has another CLWLWGHT, all of the time or from or up to a message."""
         to, name = self._sender.channels[other.channel]
-        told = f"CLWLWGHT of {name} to {to} is {other.weight}, not {other.known}"
+        claim = f"CLWLWGHT of {name} to {to} is {other.weight}, not {other.known}"
         if trial.span is not None:
-            told = (
+            claim = (
                 f"CLWLWGHT of {name} to {to} was altered: it is {other.weight}, not {other.known},"
             )
-        one = Supposed(Cause.WEIGHT, told, (to, name), self._sender.variants[0].routes)
+        one = Supposition(MismatchCause.WEIGHT, claim, (to, name), self._sender.variants[0].routes)
         return self._made(one, trial, self._sender.held(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
@@ -206,19 +216,21 @@ class Trials:
             for at in np.flatnonzero(several)
             for x in choices.channel[choices.route_start[at] : choices.route_start[at + 1]]
         }
-        found = []
+        others = []
         for channel in sorted(x for x in used if sender.evidence.is_suspect(sender.channels[x])):
             known = int(choices.weight[np.flatnonzero(choices.channel == channel)[0]])
             for weight in _weights():
                 if LARGEST_STEP // weight != LARGEST_STEP // known:
-                    held = sender.held(Trial(weight=(channel, weight)), _SIFTED)
-                    found.append(OtherWeight(channel, weight, known, held.verdict))
-        return found
+                    verdicts = sender.held(Trial(weight=(channel, weight)), _SIFTED)
+                    others.append(OtherWeight(channel, weight, known, verdicts.verdict))
+        return others
 
-    def _made(self, one: Supposed, trial: Trial, held: Held, cost: float) -> Hypothesis:
-        size = held.compared
+    def _made(
+        self, one: Supposition, trial: Trial, verdicts: TrialResult, cost: float
+    ) -> Hypothesis:
+        size = verdicts.compared
         each = log2(self._channels) + _BITS_OF_AN_ERROR
-        left = _log2_ways(size, held.wrong) + held.wrong * each
+        left = _log2_ways(size, verdicts.wrong) + verdicts.wrong * each
         span = None
         if trial.span is not None:
             seq, first = self._sender.evidence.puts[c.PUT_SEQ], self._sender.begin
@@ -227,7 +239,7 @@ class Trials:
             cause=one.cause,
             told=one.told,
             of=one.of,
-            fits=size - held.wrong,
+            fits=size - verdicts.wrong,
             seen=size,
             changes=one.changes,
             bits=_BITS[one.cause] + cost + left,
@@ -252,18 +264,20 @@ def _weights() -> list[int]:
     return list({LARGEST_STEP // x: x for x in nearest}.values())
 
 
-def _log2_ways(of: int, some: int) -> float:
+def _log2_ways(total: int, some: int) -> float:
     """Bits that say which some of so many it is, and how many."""
-    some = min(some, of)
-    return log2(of + 1) + (lgamma(of + 1) - lgamma(some + 1) - lgamma(of - some + 1)) / log(2)
+    some = min(some, total)
+    return log2(total + 1) + (
+        lgamma(total + 1) - lgamma(some + 1) - lgamma(total - some + 1)
+    ) / log(2)
 
 
-def _bits_of_extra(held: Held) -> float:
+def _bits_of_extra(verdicts: TrialResult) -> float:
     """Where choices came in between: each one's place, or the places and how many at each."""
-    extra = held.extra[held.extra > 0]
-    one_by_one = _log2_ways(held.compared + int(extra.sum()), int(extra.sum()))
+    extra = verdicts.extra[verdicts.extra > 0]
+    one_by_one = _log2_ways(verdicts.compared + int(extra.sum()), int(extra.sum()))
     sizes = float(np.sum(2 * np.log2(extra) + 1))
-    return min(one_by_one, _log2_ways(held.compared, len(extra)) + sizes)
+    return min(one_by_one, _log2_ways(verdicts.compared, len(extra)) + sizes)
 
 
 def _spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tuple[int, int]]:

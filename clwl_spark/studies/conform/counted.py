@@ -7,7 +7,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.studies.conform.match import Wanted
+from clwl_spark.studies.conform.match import RecordFilter
 from clwl_spark.studies.conform.model import Document
 from clwl_spark.tables import OBSERVED_COUNTS, OUTCOMES
 from clwl_spark.tables import columns as c
@@ -19,7 +19,7 @@ _CHANNEL = "CHANNEL"
 _INTERVAL = (c.QMGR, c.CHANNEL, _FROM, _TO)
 
 
-def counted(lake: Lake, wanted: Wanted) -> list[Document]:
+def counted(lake: Lake, wanted: RecordFilter) -> list[Document]:
     """Counts of channels' messages, those that differ most first.
 
     Args:
@@ -44,7 +44,7 @@ def counted(lake: Lake, wanted: Wanted) -> list[Document]:
         F.sum(_MESSAGES).alias(_COUNTED)
     )
     both = _with_predicted(counts, lake.read(OUTCOMES.name))
-    found = [
+    documents = [
         {
             c.QMGR: row[c.QMGR],
             c.CHANNEL: row[c.CHANNEL],
@@ -55,7 +55,7 @@ def counted(lake: Lake, wanted: Wanted) -> list[Document]:
         }
         for row in both.collect()
     ]
-    return sorted(found, key=_order)
+    return sorted(documents, key=_order)
 
 
 def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
@@ -65,14 +65,14 @@ def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
 
     Grain: one row per count.
     """
-    of = [c.QMGR, c.CHANNEL]
-    sent = outcomes.select(*of, c.PUT_TIME).join(counts.select(*of).distinct(), of)
+    keys = [c.QMGR, c.CHANNEL]
+    sent = outcomes.select(*keys, c.PUT_TIME).join(counts.select(*keys).distinct(), keys)
     rows = sent.withColumn(_SIGN, F.lit(0))
     for end, sign in ((_FROM, -1), (_TO, 1)):
         ends = counts.withColumns({c.PUT_TIME: F.col(end), _SIGN: F.lit(sign)})
         rows = rows.unionByName(ends, allowMissingColumns=True)
     is_put = (F.col(_SIGN) == 0).cast("int")
-    order = Window.partitionBy(*of).orderBy(c.PUT_TIME, is_put)
+    order = Window.partitionBy(*keys).orderBy(c.PUT_TIME, is_put)
     before = F.sum(is_put).over(order.rowsBetween(Window.unboundedPreceding, Window.currentRow))
     signed = rows.withColumn(_PREDICTED, before * F.col(_SIGN)).where(F.col(_SIGN) != 0)
     return signed.groupBy(*_INTERVAL, _COUNTED).agg(F.sum(_PREDICTED).alias(_PREDICTED))

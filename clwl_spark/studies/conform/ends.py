@@ -35,7 +35,7 @@ def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[n
     return sets, np.array([number[x] for x in bucket.plans[c.SNAPSHOT_ID].to_pylist()], np.int64)
 
 
-def plain(record: Sequence[Any]) -> tuple[Any, ...]:
+def comparable(record: Sequence[Any]) -> tuple[Any, ...]:
     """What a record tells as values that compare; the first is the reason."""
     return tuple(None if pd.isna(x) else int(x) if at == 0 else x for at, x in enumerate(record))
 
@@ -44,20 +44,20 @@ def fitting(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDA
     """(kinds, ends) whether what a record tells, of a message with a set of queues, fits an end."""
     distinct: dict[tuple[Any, ...], int] = {}
     places = [distinct.setdefault(x, len(distinct)) for x in ends]
-    found = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
+    fits = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
     for kind, at in kinds.items():
         for place, end in enumerate(distinct):
-            found[at, place] = _is_it(kind, end)
-    return found.take(places, axis=1)
+            fits[at, place] = _may_mean(kind, end)
+    return fits.take(places, axis=1)
 
 
-def _is_it(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
+def _may_mean(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
     """Whether a record may mean an end; -1 is the reason of a choice without routes."""
-    own, (reason, *told) = kind
+    own, (reason, *recorded) = kind
     if reason or end[0]:
         return bool(reason in _NO_ROUTE if end[0] == -1 else reason == end[0])
     goes = (*end[1:3], end[3][own])
-    return all(x is None or x == there for x, there in zip(told, goes, strict=True))
+    return all(x is None or x == actual for x, actual in zip(recorded, goes, strict=True))
 
 
 def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:

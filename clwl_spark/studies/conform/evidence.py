@@ -22,7 +22,7 @@ from clwl_spark.planning.facts import PLAN_COLUMNS, senders
 from clwl_spark.routing.engines.batch import RouteOptions
 from clwl_spark.routing.ledger.verify import first_memories
 from clwl_spark.routing.state.history import Memory
-from clwl_spark.routing.state.plan_steps import InForce, in_force
+from clwl_spark.routing.state.plan_steps import SnapshotSchedule, in_force
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.changes import neighbours
@@ -79,7 +79,7 @@ class Evidence:
     snapshots: Sequence[str]
     resets: Sequence[str]
     semantics: Semantics
-    in_force: InForce | None = None
+    in_force: SnapshotSchedule | None = None
     binding_ttl: timedelta = TTL
     memory: Memory = field(default_factory=Memory)
     suspects: frozenset[tuple[str, str]] | None = None
@@ -119,13 +119,13 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
     snapshots = [*pins, *(x for x in used if x not in pins)]
     resets = resets_among(lake, neighbours(pins))
     memories = first_memories(lake)
-    told = puts.merge(
+    joined = puts.merge(
         _one_each(seen).assign(**{IS_SEEN: True}),
         on=[c.QMGR, c.PUT_SEQ],
         how="left",
     )
-    told[IS_SEEN] = told[IS_SEEN].notna()
-    by_qmgr = dict(list(told.groupby(c.QMGR)))
+    joined[IS_SEEN] = joined[IS_SEEN].notna()
+    by_qmgr = dict(list(joined.groupby(c.QMGR)))
     owner = dict(zip(plans[c.PLAN_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True))
     plan_rows, candidate_rows = _split(plans, owner), _split(candidates, owner)
     return [
@@ -156,32 +156,32 @@ def _bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
         .groupBy(c.QMGR)
         .agg(F.min(c.PUT_SEQ), F.max(c.PUT_SEQ), F.count(F.lit(1)))
     )
-    found = {}
+    bounds = {}
     for qmgr, least, greatest, count in spread.collect():
         pace = max((greatest - least) / count, 1)
-        found[qmgr] = int(min(first[qmgr] + BEHIND * pace, least + MOST * pace))
-    return found
+        bounds[qmgr] = int(min(first[qmgr] + BEHIND * pace, least + MOST * pace))
+    return bounds
 
 
 def _puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
     """The messages, each once, with what binds them."""
     near = within(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
-    there = [x for x in _BINDING if x in messages.columns]
-    of = messages.select(
+    present = [x for x in _BINDING if x in messages.columns]
+    bindings = messages.select(
         F.col(c.QMGR).cast("string").alias(c.QMGR),
         F.col(c.PUT_SEQ).cast("long").alias(c.PUT_SEQ),
-        *there,
+        *present,
     )
-    bound = [F.col(x).isNotNull() for x in there if x != c.BIND or semantics.shares_null_opens]
+    bound = [F.col(x).isNotNull() for x in present if x != c.BIND or semantics.shares_null_opens]
     if bound:
-        by = within(of.where(reduce(or_, bound)), bounds)
+        by = within(bindings.where(reduce(or_, bound)), bounds)
         near = near.join(by, [c.QMGR, c.PUT_SEQ], "left")
-    found = _pandas(near)
+    puts = _pandas(near)
     for name in _BINDING:
-        if name not in found:
-            found[name] = None
-    return _one_each(found)
+        if name not in puts:
+            puts[name] = None
+    return _one_each(puts)
 
 
 def _one_each(rows: pd.DataFrame) -> pd.DataFrame:
@@ -194,12 +194,12 @@ def _one_each(rows: pd.DataFrame) -> pd.DataFrame:
 
 def _strays(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
     """Records of puts that no message is known of, up to the last put that is looked at."""
-    of = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
-    told = of.where(F.col(SEEN[1]).isNotNull() | F.col(SEEN[2]).isNotNull())
-    found = _pandas(told.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN).limit(MOST))
-    found = found.sort_values([c.PUT_TIME, c.QMGR, c.OBJECT_NAME, *SEEN], kind="stable")
-    last = found[c.QMGR].map(puts.groupby(c.QMGR)[c.PUT_TIME].max())
-    return found[(found[c.PUT_TIME] <= last).fillna(value=False).astype(bool)]
+    unmatched = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
+    with_route = unmatched.where(F.col(SEEN[1]).isNotNull() | F.col(SEEN[2]).isNotNull())
+    strays = _pandas(with_route.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN).limit(MOST))
+    strays = strays.sort_values([c.PUT_TIME, c.QMGR, c.OBJECT_NAME, *SEEN], kind="stable")
+    last = strays[c.QMGR].map(puts.groupby(c.QMGR)[c.PUT_TIME].max())
+    return strays[(strays[c.PUT_TIME] <= last).fillna(value=False).astype(bool)]
 
 
 def _pandas(frame: DataFrame) -> pd.DataFrame:
@@ -216,9 +216,9 @@ def _pandas(frame: DataFrame) -> pd.DataFrame:
 
 def _plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
     """The rows of plans, and their candidates, in an order of their own."""
-    of = F.broadcast(frame_from_rows(lake.spark, [(x,) for x in ids], f"{c.PLAN_ID} long"))
-    plans = lake.read(ROUTE_PLANS.name).join(of, c.PLAN_ID, "left_semi")
-    rows = lake.read(ROUTE_CANDIDATES.name).join(of, c.PLAN_ID, "left_semi")
+    plan_ids = F.broadcast(frame_from_rows(lake.spark, [(x,) for x in ids], f"{c.PLAN_ID} long"))
+    plans = lake.read(ROUTE_PLANS.name).join(plan_ids, c.PLAN_ID, "left_semi")
+    rows = lake.read(ROUTE_CANDIDATES.name).join(plan_ids, c.PLAN_ID, "left_semi")
     of_each = to_arrow(rows.select(*ROUTE_CANDIDATES.names))
     return to_arrow(plans).sort_by(c.PLAN_ID), of_each.sort_by(BY_PLAN)
 
@@ -232,7 +232,9 @@ def _split(rows: pa.Table, owner: Mapping[int, str]) -> dict[str, pa.Table]:
 
 
 def _senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
-    of = {*zip(plans[c.SNAPSHOT_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True)}
-    asked = frame_from_rows(lake.spark, sorted(of), f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    topology = read_topology(lake, sorted({x for x, _ in of}))
-    return [x.asDict(recursive=True) for x in senders(asked, topology).collect()]
+    keys = {*zip(plans[c.SNAPSHOT_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True)}
+    key_frame = frame_from_rows(
+        lake.spark, sorted(keys), f"{c.SNAPSHOT_ID} string, {VIEWER} string"
+    )
+    topology = read_topology(lake, sorted({x for x, _ in keys}))
+    return [x.asDict(recursive=True) for x in senders(key_frame, topology).collect()]

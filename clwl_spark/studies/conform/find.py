@@ -12,7 +12,7 @@ from clwl_spark.studies.conform.bearing import explained, with_events
 from clwl_spark.studies.conform.causes import Trials
 from clwl_spark.studies.conform.counted import counted
 from clwl_spark.studies.conform.evidence import TTL, gathered
-from clwl_spark.studies.conform.held import Sender
+from clwl_spark.studies.conform.held import ObservedSender
 from clwl_spark.studies.conform.match import (
     AGREES,
     ALL,
@@ -22,8 +22,8 @@ from clwl_spark.studies.conform.match import (
     MESSAGES_OF,
     TOLD,
     WHY_NOT,
-    NotCompared,
-    Wanted,
+    RecordFilter,
+    SkipReason,
     lost,
     matched,
     tallied,
@@ -40,7 +40,7 @@ LOOKED_INTO: Final = 20
 
 
 def conform(
-    lake: Lake, wanted: Wanted, most: int = LOOKED_INTO, binding_ttl: timedelta = TTL
+    lake: Lake, wanted: RecordFilter, most: int = LOOKED_INTO, binding_ttl: timedelta = TTL
 ) -> Conformity:
     """Hold what was foretold against what was seen.
 
@@ -65,7 +65,7 @@ def conform(
     if not has_routes:
         return Conformity(0, 0, 0, [], [], [], [], [], counts)
     pairs = matched(lake, wanted)
-    tally = _plain(tallied(pairs).toPandas())
+    tally = _with_nones(tallied(pairs).toPandas())
     compared = tally[tally[WHY_NOT].isna()]
     return Conformity(
         seen=_sum(tally),
@@ -75,7 +75,7 @@ def conform(
         by_queue_manager=_agreeing(compared, [c.QMGR]),
         by_channel=_by_channel(compared),
         not_compared=_not_compared(tally, lambda: lost(lake, pairs)),
-        first_disagreements=_explained(lake, _first(compared), most, binding_ttl),
+        first_disagreements=_explained(lake, _first_per_qmgr(compared), most, binding_ttl),
         counts=counts,
     )
 
@@ -94,11 +94,11 @@ def agreement(lake: Lake) -> list[Document]:
     """
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return []
-    tally = _plain(tallied(matched(lake, ALL)).toPandas())
+    tally = _with_nones(tallied(matched(lake, ALL)).toPandas())
     return _agreeing(tally[tally[WHY_NOT].isna()], [c.QMGR])
 
 
-def _plain(tally: pd.DataFrame) -> pd.DataFrame:
+def _with_nones(tally: pd.DataFrame) -> pd.DataFrame:
     """Without the differences that Arrow's and pandas' nulls make."""
     columns = {x: [None if pd.isna(y) else y for y in tally[x]] for x in tally}
     return pd.DataFrame(columns, dtype=object)
@@ -113,40 +113,40 @@ def _agreeing(compared: pd.DataFrame, by: list[str]) -> list[Document]:
     rows = compared.assign(agree=compared[MESSAGES_OF].where(compared[AGREES].astype(bool), 0))
     sums = rows.groupby(by, dropna=False)[[MESSAGES_OF, "agree"]].sum().reset_index()
     sums = sums.rename(columns={MESSAGES_OF: "compared"})
-    found = [
-        {**{x: _none(row[x]) for x in by}, **{x: int(row[x]) for x in ("compared", "agree")}}
+    documents = [
+        {**{x: _none_if_na(row[x]) for x in by}, **{x: int(row[x]) for x in ("compared", "agree")}}
         for row in sums.to_dict("records")
     ]
-    return sorted(found, key=lambda x: (x["agree"] - x["compared"], *(str(x[y]) for y in by)))
+    return sorted(documents, key=lambda x: (x["agree"] - x["compared"], *(str(x[y]) for y in by)))
 
 
-def _none(value: Any) -> Any:  # noqa: ANN401
+def _none_if_na(value: Any) -> Any:  # noqa: ANN401
     return None if pd.isna(value) else value
 
 
 def _by_channel(compared: pd.DataFrame) -> list[Document]:
     """Grain: one row per queue manager and channel; a record that agrees has gone by its own."""
-    found: dict[tuple[str, str], Document] = {}
+    entries: dict[tuple[str, str], Document] = {}
     for row in compared.to_dict("records"):
         own = row[c.CHANNEL] if row[AGREES] else None
         seen = row[f"seen_{c.CHANNEL}"] or own
         for name, value in (("predicted", row[c.CHANNEL]), ("seen", seen), ("agree", own)):
             if value is not None:
                 key = {c.QMGR: row[c.QMGR], c.CHANNEL: value}
-                entry = found.setdefault(
+                entry = entries.setdefault(
                     (row[c.QMGR], value), {**key, "predicted": 0, "seen": 0, "agree": 0}
                 )
                 entry[name] += int(row[MESSAGES_OF])
-    return [found[key] for key in sorted(found)]
+    return [entries[key] for key in sorted(entries)]
 
 
 def _not_compared(tally: pd.DataFrame, without: Callable[[], int]) -> list[Document]:
     """Grain: one row per reason."""
     sums = tally[tally[WHY_NOT].notna()].groupby(WHY_NOT)[MESSAGES_OF].sum().to_dict()
-    missing = NotCompared.NO_OUTCOME.value
+    missing = SkipReason.NO_OUTCOME.value
     if missing in sums:
         unknown = without()
-        sums[NotCompared.NO_MESSAGE.value] = unknown
+        sums[SkipReason.NO_MESSAGE.value] = unknown
         sums[missing] -= unknown
     return [
         {c.REASON: reason, "n": int(sums[reason])}
@@ -155,7 +155,7 @@ def _not_compared(tally: pd.DataFrame, without: Callable[[], int]) -> list[Docum
     ]
 
 
-def _first(compared: pd.DataFrame) -> list[dict[str, Any]]:
+def _first_per_qmgr(compared: pd.DataFrame) -> list[dict[str, Any]]:
     """The first disagreement of each queue manager, of those with most of them first."""
     rows = compared[~compared[AGREES].astype(bool)]
     if rows.empty:
@@ -176,12 +176,12 @@ def _explained(
     looked_into = first[:most]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
     evidence = gathered(lake, seqs, binding_ttl) if seqs else []
-    told = {x[c.QMGR]: _ends(x) for x in first}
+    by_qmgr = {x[c.QMGR]: _ends(x) for x in first}
     for part in in_parts([with_suspects(x, seqs[x.qmgr]) for x in evidence]):
         for x, own in zip(part, supposed(lake.spark, part), strict=True):
-            sender = Sender(x, own, seqs[x.qmgr])
-            told[x.qmgr] = explained(told[x.qmgr], sender, Trials(sender).ranked())
-    return with_events(lake, [*told.values()])
+            sender = ObservedSender(x, own, seqs[x.qmgr])
+            by_qmgr[x.qmgr] = explained(by_qmgr[x.qmgr], sender, Trials(sender).ranked())
+    return with_events(lake, [*by_qmgr.values()])
 
 
 def _ends(row: Mapping[str, Any]) -> Disagreement:

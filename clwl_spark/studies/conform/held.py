@@ -28,10 +28,10 @@ from clwl_spark.planning.facts import (
 )
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
 from clwl_spark.routing.state.history import balance_array
-from clwl_spark.studies.conform.ends import fitting, plain, plan_ends, queue_sets, route_ends
+from clwl_spark.studies.conform.ends import comparable, fitting, plan_ends, queue_sets, route_ends
 from clwl_spark.studies.conform.evidence import IS_SEEN, SEEN, Evidence
-from clwl_spark.studies.conform.suppose import Supposed
-from clwl_spark.studies.conform.trial import Held, Trial
+from clwl_spark.studies.conform.suppose import Supposition
+from clwl_spark.studies.conform.trial import Trial, TrialResult
 from clwl_spark.tables import columns as c
 
 LOOKED_AT: Final = 10_000
@@ -44,7 +44,7 @@ _KINDS: Final = {"ON_OPEN": BY_OPEN, "NOT_FIXED": NO_BINDING, "ON_GROUP": BY_GRO
 
 
 @dataclass
-class Sender:
+class ObservedSender:
     """A queue manager as arrays: its puts, what was seen, and plans as they are supposed.
 
     Attributes:
@@ -55,7 +55,7 @@ class Sender:
     """
 
     evidence: Evidence
-    variants: Sequence[Supposed]
+    variants: Sequence[Supposition]
     first: int
     channels: list[tuple[str, str]] = field(init=False)
 
@@ -105,7 +105,7 @@ class Sender:
         in_force = self.evidence.in_force
         return self._bucket.snapshot[plan] if in_force is None else in_force.places(time)
 
-    def held(self, trial: Trial, most: int | None = None) -> Held:
+    def held(self, trial: Trial, most: int | None = None) -> TrialResult:
         """Hold the messages, or the first of them, against a trial."""
         size = min(most or LOOKED_AT, LOOKED_AT, len(self.plan) - self.begin)
         asis, pattern, key, time = self._messages(self.begin, self.begin + size)
@@ -125,7 +125,7 @@ class Sender:
             key, time = np.insert(key, at, NO_KEY), np.insert(time, at, strays[1])
             counted = np.flatnonzero(np.insert(np.ones(size, np.bool_), at, False))
         verdict, extra = self._follow(trial, plan.astype(np.int32), pattern, key, time)
-        return Held(verdict[counted], extra[counted])
+        return TrialResult(verdict[counted], extra[counted])
 
     def balance_before(self, message: int, trial: Trial) -> NDArray[np.int64]:
         """(channels, 2) what the queue manager remembers before a message."""
@@ -160,7 +160,7 @@ class Sender:
     ) -> tuple[NDArray[np.int32], NDArray[np.int64]]:
         size = len(plan)
         snapshot = self._snapshots(plan, time)
-        held = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
+        verdicts = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
         puts = Puts(plan, np.maximum.accumulate(snapshot), key, time, time)
         seen = Seen(pattern, self._fits, self._fits_end)
         before = history or self._history(trial)
@@ -168,10 +168,10 @@ class Sender:
             if number and trial.resets:
                 before.balance[:, 1] = 0
             some = Puts._make(x[begin:end] for x in puts)
-            told = seen._replace(pattern=pattern[begin:end])
-            results = Verdicts._make(x[begin:end] for x in held)
-            follow(some, choices, before, told, (self._ttl, trial.most), results)
-        return held.verdict, held.extra
+            seen_part = seen._replace(pattern=pattern[begin:end])
+            results = Verdicts._make(x[begin:end] for x in verdicts)
+            follow(some, choices, before, seen_part, (self._ttl, trial.most), results)
+        return verdicts.verdict, verdicts.extra
 
     def _stretches(self, trial: Trial, size: int) -> Iterator[tuple[int, int, Choices]]:
         """Messages that have the same weights, one behind the other."""
@@ -204,10 +204,10 @@ class Sender:
         choices = self.choices._replace(by_factor=self.by_factor_of(0))
         known = choices if weight is None else weighted(choices, *weight)
         own = altered - np.array([rows.start, 0, 0, 0])
-        found: Longs = wrong_of(
+        wrong: Longs = wrong_of(
             puts, known, history, Seen(pattern, self._fits, self._fits_end), (self._ttl, 0), own
         )
-        return found
+        return wrong
 
     def _history(self, trial: Trial) -> History:
         if self._before is not None:
@@ -255,22 +255,22 @@ class Sender:
         )
         kind = np.where(self._bucket.is_publication[self.plan], NO_BINDING, kind)
         names = (self._bucket.plans[y].to_pylist() for y in (c.OBJECT_NAME, c.OBJECT_QMGR))
-        asked = list(zip(*names, strict=True))
-        found: dict[tuple[Any, ...], int] = {}
+        objects = list(zip(*names, strict=True))
+        key_numbers: dict[tuple[Any, ...], int] = {}
         last: dict[tuple[Any, ...], int] = {}
         keys = np.full(len(puts), NO_KEY, np.int32)
         self.is_bound = np.zeros(len(puts), np.bool_)
         ids = {BY_OPEN: puts[c.OPEN_ID].tolist(), BY_GROUP: puts[c.GROUP_ID].tolist()}
         for at in np.flatnonzero(kind != NO_BINDING):
-            of = ids[int(kind[at])][at]
-            of = None if pd.isna(of) else of
-            if of is not None or (kind[at] == BY_OPEN and x.semantics.shares_null_opens):
-                key = (int(kind[at]), of, *asked[self.plan[at]])
+            bind_id = ids[int(kind[at])][at]
+            bind_id = None if pd.isna(bind_id) else bind_id
+            if bind_id is not None or (kind[at] == BY_OPEN and x.semantics.shares_null_opens):
+                key = (int(kind[at]), bind_id, *objects[self.plan[at]])
                 time = int(self.time[at])
                 self.is_bound[at] = key in last and time - last[key] <= self._ttl
                 last[key] = max(last.get(key, time), time)
-                keys[at] = found.setdefault(key, len(found))
-        self._key_count = len(found)
+                keys[at] = key_numbers.setdefault(key, len(key_numbers))
+        self._key_count = len(key_numbers)
         return keys
 
     def _patterns(self) -> dict[tuple[Any, ...], int]:
@@ -282,11 +282,11 @@ class Sender:
         self._pattern = np.full(len(puts), NOT_SEEN, np.int32)
         copies = np.diff(self.choices.choice_start)[self.plan]
         seen = puts[IS_SEEN].to_numpy(dtype=bool) & (copies == 1)
-        told = puts.loc[seen, list(SEEN)].assign(own=self._own_set[seen])
-        alike = told.groupby(list(told), dropna=False, sort=False).ngroup().to_numpy()
-        first = told.iloc[np.unique(alike, return_index=True)[1]]
+        records = puts.loc[seen, list(SEEN)].assign(own=self._own_set[seen])
+        alike = records.groupby(list(records), dropna=False, sort=False).ngroup().to_numpy()
+        first = records.iloc[np.unique(alike, return_index=True)[1]]
         for *record, one in zip(*(first[x] for x in first), strict=True):
-            kinds.setdefault((int(one), plain(record)), len(kinds))
+            kinds.setdefault((int(one), comparable(record)), len(kinds))
         self._pattern[seen] = alike
         for *record, at in zip(
             *(self.evidence.strays[x] for x in (*SEEN, c.PUT_TIME)), strict=True
@@ -301,7 +301,7 @@ class Sender:
     def _kind(self, record: Sequence[Any], at: int) -> tuple[int, tuple[Any, ...]]:
         """What a record of no message tells; its queues are those of the message before it."""
         before = max(int(np.searchsorted(self.time, at, side="right")) - 1, 0)
-        return int(self._own_set[before]), plain(record)
+        return int(self._own_set[before]), comparable(record)
 
     def pattern_of(self, record: Sequence[Any], at: int) -> int:
         """The number of what a record of no message tells, that was put then."""

@@ -35,14 +35,16 @@ def survive(spark: Any, rows: pa.Table, algorithm: Algorithm) -> pa.Table:  # no
         algorithm: which order of the rules.
     """
     rows = rows.sort_by([(x, "ascending") for x in CHOICE_KEY])
-    asked = rows.drop_columns([*_UNASKED])
-    stands_for = _first_alike(asked)
+    inputs = rows.drop_columns([*_UNASKED])
+    stands_for = _first_alike(inputs)
     judged = pa.array(np.unique(stands_for))
-    frame = frame_from_arrow(spark, asked.take(judged).append_column(_ROW, judged))
+    frame = frame_from_arrow(spark, inputs.take(judged).append_column(_ROW, judged))
     left = to_arrow(eliminate(frame, algorithm).where(in_play()).select(_ROW))
-    found = rows.filter(np.isin(stands_for, left[_ROW].to_numpy()))
-    at = found.schema.get_field_index(c.ELIMINATED_BY)
-    return found.set_column(at, found.field(at), pa.nulls(found.num_rows, found.field(at).type))
+    survivors = rows.filter(np.isin(stands_for, left[_ROW].to_numpy()))
+    at = survivors.schema.get_field_index(c.ELIMINATED_BY)
+    return survivors.set_column(
+        at, survivors.field(at), pa.nulls(survivors.num_rows, survivors.field(at).type)
+    )
 
 
 def _first_alike(rows: pa.Table) -> NDArray[np.int64]:
@@ -55,7 +57,7 @@ def _first_alike(rows: pa.Table) -> NDArray[np.int64]:
     seen = [x for x in cells if x not in CHOICE_KEY]
     kinds = cells.groupby(seen, sort=False, dropna=False, observed=True).ngroup().to_numpy()
     starts = [*np.flatnonzero(place == 0).tolist(), len(cells)]
-    met: dict[bytes, int] = {}
-    first = [met.setdefault(kinds[a:b].tobytes(), a) for a, b in pairwise(starts)]
-    found: NDArray[np.int64] = np.repeat(np.array(first, np.int64), np.diff(starts))
-    return found + place.to_numpy()
+    first_starts: dict[bytes, int] = {}
+    first = [first_starts.setdefault(kinds[a:b].tobytes(), a) for a, b in pairwise(starts)]
+    offsets: NDArray[np.int64] = np.repeat(np.array(first, np.int64), np.diff(starts))
+    return offsets + place.to_numpy()

@@ -46,7 +46,7 @@ GROUP: Final = (
 )
 
 
-class NotCompared(StrEnum):
+class SkipReason(StrEnum):
     """Why a record is counted as seen only."""
 
     UNTOLD = "the record does not tell where the message went"
@@ -57,7 +57,7 @@ class NotCompared(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class RecordFilter:
     """Which records are looked at.
 
     Attributes:
@@ -82,23 +82,27 @@ class Wanted:
 
     def condition(self) -> Column:
         """What a row fulfils; a name or a time that it does not tell is no obstacle."""
-        found = F.lit(True)
+        is_wanted = F.lit(True)
         if self.qmgr is not None:
-            found = found & (F.col(c.QMGR) == self.qmgr)
+            is_wanted = is_wanted & (F.col(c.QMGR) == self.qmgr)
         if self.object_name is not None:
-            found = found & F.coalesce(F.col(c.OBJECT_NAME) == self.object_name, F.lit(True))
+            is_wanted = is_wanted & F.coalesce(
+                F.col(c.OBJECT_NAME) == self.object_name, F.lit(True)
+            )
         put = F.col(c.PUT_TIME)
         if self.since is not None:
-            found = found & F.coalesce(put >= F.lit(moment_at(self.since)), F.lit(True))
+            is_wanted = is_wanted & F.coalesce(put >= F.lit(moment_at(self.since)), F.lit(True))
         if self.until is not None:
-            found = found & F.coalesce(put <= F.lit(moment_at(self.until)), F.lit(True))
-        return found
+            is_wanted = is_wanted & F.coalesce(put <= F.lit(moment_at(self.until)), F.lit(True))
+        return is_wanted
 
 
-ALL: Final = Wanted()
+ALL: Final = RecordFilter()
 
 
-def matched(lake: Lake, wanted: Wanted = ALL, bounds: Mapping[str, int] | None = None) -> DataFrame:
+def matched(
+    lake: Lake, wanted: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
+) -> DataFrame:
     """Records beside the outcomes of their messages.
 
     Args:
@@ -126,8 +130,8 @@ def matched(lake: Lake, wanted: Wanted = ALL, bounds: Mapping[str, int] | None =
         for part in (_by_seq(lake, records, outcomes) if how else _by_id(records, outcomes))
     ]
     parts.append(_apart(records))
-    found = reduce(DataFrame.unionByName, parts)
-    return found.where(wanted.condition())
+    pairs = reduce(DataFrame.unionByName, parts)
+    return pairs.where(wanted.condition())
 
 
 def tallied(pairs: DataFrame) -> DataFrame:
@@ -147,7 +151,7 @@ def tallied(pairs: DataFrame) -> DataFrame:
 
 def lost(lake: Lake, pairs: DataFrame) -> int:
     """How many of the records without outcome have no row of `messages` either."""
-    without = pairs.where(F.col(WHY_NOT) == NotCompared.NO_OUTCOME.value)
+    without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
     for name in (x for x in (c.PUT_SEQ, c.MESSAGE_ID) if x in messages.columns):
         known = messages.select(c.QMGR, name).dropna().distinct()
@@ -166,26 +170,28 @@ def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
     if len(bounds) <= _NAMED:
         each = [(qmgr == name) & (seq.isNull() | (seq <= up_to)) for name, up_to in bounds.items()]
         return rows.where(reduce(Column.__or__, each))
-    of = frame_from_rows(rows.sparkSession, list(bounds.items()), f"{c.QMGR} string, {UP_TO} long")
-    near = rows.join(F.broadcast(of), c.QMGR).where(seq.isNull() | (seq <= F.col(UP_TO)))
+    limits = frame_from_rows(
+        rows.sparkSession, list(bounds.items()), f"{c.QMGR} string, {UP_TO} long"
+    )
+    near = rows.join(F.broadcast(limits), c.QMGR).where(seq.isNull() | (seq <= F.col(UP_TO)))
     return near.drop(UP_TO)
 
 
-def _records(lake: Lake, wanted: Wanted) -> DataFrame:
+def _records(lake: Lake, wanted: RecordFilter) -> DataFrame:
     """The records; a blank name tells nothing."""
     rows = lake.read(OBSERVED_ROUTES.name).where(wanted.condition())
     blank = {x: F.nullif(F.col(x), F.lit("")) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
-    told = {_SEEN[x]: blank.get(x, F.col(x)) for x in TOLD}
+    seen_columns = {_SEEN[x]: blank.get(x, F.col(x)) for x in TOLD}
     return rows.select(
         c.QMGR,
         c.PUT_SEQ,
         c.MESSAGE_ID,
         *(F.col(name).alias(told_name) for name, told_name in _OF_PUT.items()),
-        *(cell.alias(name) for name, cell in told.items()),
+        *(cell.alias(name) for name, cell in seen_columns.items()),
     )
 
 
-def _is_told() -> Column:
+def _records_an_end() -> Column:
     """Whether a record says where its message went, or why nowhere."""
     failed = F.coalesce(F.col(_SEEN[c.REASON]) != 0, F.lit(False))
     ends = [F.col(_SEEN[x]).isNotNull() for x in TOLD[1:]]
@@ -195,22 +201,22 @@ def _is_told() -> Column:
 def _ways(records: DataFrame) -> Sequence[bool]:
     """By what records are matched: True = put_seq, False = message_id."""
     has_seq = F.col(c.PUT_SEQ).isNotNull()
-    named = records.where(_is_told() & F.col(c.QMGR).isNotNull()).where(
+    named = records.where(_records_an_end() & F.col(c.QMGR).isNotNull()).where(
         has_seq | F.col(c.MESSAGE_ID).isNotNull()
     )
     return [bool(x[0]) for x in named.select(has_seq).distinct().collect()]
 
 
 def _usable(records: DataFrame) -> DataFrame:
-    return records.where(_is_told() & F.col(c.QMGR).isNotNull())
+    return records.where(_records_an_end() & F.col(c.QMGR).isNotNull())
 
 
 def _by_seq(lake: Lake, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
     """Those that tell put_seq: a queue's as they are; with any outcome, where one has several."""
     known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull())
     known = known.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
-    of = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
-    routed = of.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
+    by_seq = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
+    routed = by_seq.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
     if _has_publications(lake) or not _repeated(routed, c.PUT_SEQ).isEmpty():
         return _each_once(known, routed, c.PUT_SEQ)
     return [_judged(known, routed, c.PUT_SEQ).select(*_COLUMNS)]
@@ -251,8 +257,8 @@ def _judged(known: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
     """Records beside outcomes, and whether the two agree; the message's own name and time win."""
     pairs = known.join(outcomes, [c.QMGR, key], "left")
     is_routed = F.col(_ROUTED_SEQ).isNotNull()
-    own = {x: F.coalesce(F.col(f"own_{x}"), F.col(told)) for x, told in _OF_PUT.items()}
-    why = F.when(~is_routed, F.lit(NotCompared.NO_OUTCOME.value))
+    own = {x: F.coalesce(F.col(f"own_{x}"), F.col(recorded)) for x, recorded in _OF_PUT.items()}
+    why = F.when(~is_routed, F.lit(SkipReason.NO_OUTCOME.value))
     return pairs.withColumns({**own, AGREES: F.when(is_routed, _agrees()), WHY_NOT: why})
 
 
@@ -282,13 +288,13 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
         F.max(copy).alias("copy"),
     )
     several = F.coalesce(F.col(_ROUTED_SEQ) != F.col(_LAST_SEQ), F.lit(False))
-    why = F.when(several, F.lit(NotCompared.AMBIGUOUS.value)).otherwise(F.col(f"copy.{WHY_NOT}"))
-    told = best.withColumn(WHY_NOT, why)
+    why = F.when(several, F.lit(SkipReason.AMBIGUOUS.value)).otherwise(F.col(f"copy.{WHY_NOT}"))
+    judged = best.withColumn(WHY_NOT, why)
     if key == c.MESSAGE_ID:
-        told = told.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
+        judged = judged.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
     columns = {x: F.col(f"copy.{x}") for x in (*TOLD, *_OF_PUT)} | {AGREES: agrees}
-    return told.withColumns(columns).select(*_COLUMNS)
+    return judged.withColumns(columns).select(*_COLUMNS)
 
 
 def _has_publications(lake: Lake) -> bool:
@@ -306,9 +312,11 @@ def _apart(records: DataFrame) -> DataFrame:
     is_named = F.col(c.QMGR).isNotNull() & (
         F.col(c.PUT_SEQ).isNotNull() | F.col(c.MESSAGE_ID).isNotNull()
     )
-    why = F.when(~_is_told(), NotCompared.UNTOLD.value).when(~is_named, NotCompared.NAMELESS.value)
+    why = F.when(~_records_an_end(), SkipReason.UNTOLD.value).when(
+        ~is_named, SkipReason.NAMELESS.value
+    )
     nothing = {x: F.lit(None).cast("int" if x == c.REASON else "string") for x in TOLD}
-    own = {x: F.col(told) for x, told in _OF_PUT.items()}
+    own = {x: F.col(recorded) for x, recorded in _OF_PUT.items()}
     apart = records.withColumn(WHY_NOT, why).where(F.col(WHY_NOT).isNotNull())
     return apart.withColumns({**nothing, **own, AGREES: F.lit(None).cast("boolean")}).select(
         *_COLUMNS

@@ -22,7 +22,7 @@ import numpy as np
 
 from clwl_spark.mq.algorithm.choose import Ints
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
-from clwl_spark.studies.conform.held import Longs, Sender
+from clwl_spark.studies.conform.held import Longs, ObservedSender
 from clwl_spark.studies.conform.trial import Start
 
 _LOOKED_AT: Final = 5_000
@@ -35,7 +35,7 @@ _FREE: Final = np.iinfo(np.int64).min // 4
 _UNUSED: Final = -1
 
 
-def least_start(sender: Sender) -> Start | None:
+def least_start(sender: ObservedSender) -> Start | None:
     """The least start that as many of the first choices fit as can be; None = the known, empty one.
 
     Args:
@@ -69,16 +69,16 @@ class _Choice(NamedTuple):
     is_seen: bool
 
 
-def _choices(sender: Sender) -> Iterator[_Choice]:
+def _choices(sender: ObservedSender) -> Iterator[_Choice]:
     """The choices up to the first reset, but those that were seen to take none of their routes."""
-    of = sender.choices
+    choices = sender.choices
     for message in range(sender.resets_before(min(len(sender.plan), _LOOKED_AT))):
         if sender.is_bound[message]:
             continue
         plan, pattern = sender.plan[message], sender.pattern[message]
-        for choice in range(of.choice_start[plan], of.choice_start[plan + 1]):
-            routes = slice(*of.route_start[choice : choice + 2])
-            channels, weights = of.channel[routes], of.weight[routes]
+        for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
+            routes = slice(*choices.route_start[choice : choice + 2])
+            channels, weights = choices.channel[routes], choices.weight[routes]
             may = sender.fits[pattern, routes] if pattern >= 0 else np.ones(len(channels), np.bool_)
             taken = sorted({channels[x]: x for x in np.flatnonzero(may)[::-1].tolist()}.values())
             by_factor = sender.by_factor_of(0) or bool((weights != DEFAULT_WEIGHT).any())
@@ -89,7 +89,9 @@ def _choices(sender: Sender) -> Iterator[_Choice]:
 def _furthest(choices: list[_Choice], channels: int, *, has_ties: bool) -> tuple[int, Start]:
     """How many choices are left behind those that a start fits, and the least such start."""
     zeros = np.zeros(channels, np.int64)
-    pasts = [_Past(_Counters(zeros, {}), _Counters(zeros, {}), zeros + _UNUSED, zeros, has_ties)]
+    pasts = [
+        _StartCounters(_Counters(zeros, {}), _Counters(zeros, {}), zeros + _UNUSED, zeros, has_ties)
+    ]
     done = tried = 0
     for at, choice in enumerate(choices):
         tried += len(pasts) * len(choice.taken)
@@ -99,7 +101,7 @@ def _furthest(choices: list[_Choice], channels: int, *, has_ties: bool) -> tuple
         fitting = [x for x in each if x is not None]
         if not fitting:
             break
-        pasts, done = sorted(fitting, key=_Past.asked)[:_PASTS], at + 1
+        pasts, done = sorted(fitting, key=_StartCounters.asked)[:_PASTS], at + 1
     return len(choices) - done, Start(pasts[0].numbers.least, pasts[0].factors.least)
 
 
@@ -122,18 +124,18 @@ class _Counters:
             return self
         row = np.full(len(self.least), _FREE) if before is None else before.copy()
         np.maximum.at(row, others, by)
-        said, least, grown = {**self.said, one: row}, self.least, [one]
+        gaps, least, grown = {**self.said, one: row}, self.least, [one]
         while grown:
-            asked = np.max([least, *(least[x] + said[x] for x in grown)], axis=0)
-            if asked[one] > least[one]:  # it would have to be greater than itself
+            required = np.max([least, *(least[x] + gaps[x] for x in grown)], axis=0)
+            if required[one] > least[one]:  # it would have to be greater than itself
                 return None
-            grown = [x for x in np.flatnonzero(asked > least).tolist() if x in said]
-            least = asked
-        return _Counters(least, said)
+            grown = [x for x in np.flatnonzero(required > least).tolist() if x in gaps]
+            least = required
+        return _Counters(least, gaps)
 
 
 @dataclass(frozen=True, slots=True)
-class _Past:
+class _StartCounters:
     """What one way of the choices so far says of the channels' counters at the start.
 
     Attributes:
@@ -154,7 +156,7 @@ class _Past:
         """How much it asks of the start."""
         return int(self.numbers.least.sum() + self.factors.least.sum())
 
-    def after(self, at: int, choice: _Choice, taken: int) -> "_Past | None":
+    def after(self, at: int, choice: _Choice, taken: int) -> "_StartCounters | None":
         """The past after one more choice, which took that route; None = no start leads to it."""
         one = int(choice.channels[taken])
         places = np.flatnonzero(choice.channels != one)
@@ -175,4 +177,4 @@ class _Past:
         used, added = self.used.copy(), self.added.copy()
         used[one] = at
         added[one] += choice.steps[taken]
-        return _Past(numbers, factors, used, added, self.has_ties)
+        return _StartCounters(numbers, factors, used, added, self.has_ties)

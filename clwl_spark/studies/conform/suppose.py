@@ -24,7 +24,7 @@ from clwl_spark.studies.conform.left import survive
 from clwl_spark.tables import columns as c
 
 
-class Cause(StrEnum):
+class MismatchCause(StrEnum):
     """Why what was seen is not what was foretold."""
 
     STATUS_KNOWN_LATE = "STATUS_KNOWN_LATE"
@@ -56,7 +56,7 @@ _CHANGED: Final = (c.STATUS_TIER, *_LIFTED, *_FLAGS)
 
 
 @dataclass(frozen=True, slots=True)
-class Supposed:
+class Supposition:
     """What is supposed of a queue manager's plans.
 
     Attributes:
@@ -69,7 +69,7 @@ class Supposed:
         also: what would leave the same routes.
     """
 
-    cause: Cause
+    cause: MismatchCause
     told: str
     of: Key | None
     routes: pa.Table
@@ -79,16 +79,16 @@ class Supposed:
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
+class _CellChange:
     """A change of candidates: sets cells of the attributes' arrays where rows are its."""
 
-    cause: Cause
+    cause: MismatchCause
     told: str
     of: Key
     make: Callable[[dict[str, NDArray[Any]]], None]
 
 
-def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposed]]:  # noqa: ANN401
+def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposition]]:  # noqa: ANN401
     """What can be supposed of each queue manager's plans.
 
     Args:
@@ -111,42 +111,50 @@ def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposed]]: 
             first += size * x.plans.num_rows
     judged = survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
     other = _judged_by_other(spark, evidence)
-    found, first = [], 0
+    per_qmgr, first = [], 0
     for x, own, new, version in zip(evidence, changes, unknown, other, strict=True):
         size = x.plans.num_rows
         routes = [_cut(judged, first + at * size, size) for at in range(len(own) + 2)]
         first += size * (len(own) + 2)
-        partial = Supposed(Cause.PARTIAL_VIEW, _partial_text(new), None, routes[-2], len(new))
-        rest = [Supposed(y.cause, y.told, y.of, z) for y, z in zip(own, routes[:-2], strict=True)]
+        partial = Supposition(
+            MismatchCause.PARTIAL_VIEW, _partial_text(new), None, routes[-2], len(new)
+        )
+        rest = [
+            Supposition(y.cause, y.told, y.of, z) for y, z in zip(own, routes[:-2], strict=True)
+        ]
         rest += [partial] if new else []
-        rest.append(Supposed(Cause.EXIT, "the exit takes nothing away", None, routes[-1]))
+        rest.append(
+            Supposition(MismatchCause.EXIT, "the exit takes nothing away", None, routes[-1])
+        )
         rest.append(_by_other_version(x, version))
-        found.append(_distinct(x, rest))
-    return found
+        per_qmgr.append(_distinct(x, rest))
+    return per_qmgr
 
 
-def _by_other_version(x: Evidence, routes: pa.Table) -> Supposed:
+def _by_other_version(x: Evidence, routes: pa.Table) -> Supposition:
     """That it chooses by the other order of the rules."""
     is_v7 = x.semantics.algorithm == Algorithm.V9
-    told = f"the queue manager chooses by the order of {'v7' if is_v7 else 'v9'}"
-    by_factor = replace(x.semantics, algorithm=_other(x.semantics.algorithm)).by_factor
-    return Supposed(Cause.VERSION, told, None, routes, by_factor=by_factor)
+    claim = f"the queue manager chooses by the order of {'v7' if is_v7 else 'v9'}"
+    by_factor = replace(x.semantics, algorithm=_other_algorithm(x.semantics.algorithm)).by_factor
+    return Supposition(MismatchCause.VERSION, claim, None, routes, by_factor=by_factor)
 
 
-def _other(algorithm: Algorithm) -> Algorithm:
+def _other_algorithm(algorithm: Algorithm) -> Algorithm:
     return Algorithm.V7 if algorithm == Algorithm.V9 else Algorithm.V9
 
 
-def _distinct(x: Evidence, each: Sequence[Supposed]) -> list[Supposed]:
+def _distinct(x: Evidence, each: Sequence[Supposition]) -> list[Supposition]:
     """The plans as they are, and what leaves other routes than they and one another."""
-    asis = Supposed(Cause.UNKNOWN, "", None, _numbered(_survivors(x.candidates), x, 0, 1))
+    asis = Supposition(
+        MismatchCause.UNKNOWN, "", None, _numbered(_survivors(x.candidates), x, 0, 1)
+    )
     own = x.semantics.by_factor
-    met = {(_signature(asis.routes), own): asis}
+    by_signature = {(_signature(asis.routes), own): asis}
     for one in each:
         key = _signature(one.routes), own if one.by_factor is None else one.by_factor
-        if met.setdefault(key, one) not in (asis, one):
-            met[key].also.append(one.told)
-    return list(met.values())
+        if by_signature.setdefault(key, one) not in (asis, one):
+            by_signature[key].also.append(one.told)
+    return list(by_signature.values())
 
 
 def _signature(routes: pa.Table) -> tuple[Any, ...]:
@@ -159,23 +167,25 @@ def _survivors(rows: pa.Table) -> pa.Table:
     return rows.filter(pc.is_null(rows[c.ELIMINATED_BY]))
 
 
-def _changes(x: Evidence) -> Iterator[_Change]:
+def _changes(x: Evidence) -> Iterator[_CellChange]:
     """Statuses first, then attributes, of each channel and instance that a plan knows."""
-    asked = _asked(x.candidates)
-    rows = asked.filter(pc.invert(asked[c.IS_LOCAL]))
+    candidates = _left_by_exit(x.candidates)
+    rows = candidates.filter(pc.invert(candidates[c.IS_LOCAL]))
     names = (c.DEST_QMGR, c.CHANNEL, c.ELIMINATED_BY)
-    met: dict[Key, set[int | None]] = {}
+    eliminated_by: dict[Key, set[int | None]] = {}
     for dest, channel, by in zip(*(rows[n].to_pylist() for n in names), strict=True):
-        met.setdefault((dest, channel), set()).add(by)
-    keys = sorted(filter(x.is_suspect, met))
-    dest = np.array(asked[c.DEST_QMGR].to_pylist(), dtype=object)
-    channel = np.array(asked[c.CHANNEL].to_pylist(), dtype=object)
-    is_queue = _are_of_queues(x, asked)
+        eliminated_by.setdefault((dest, channel), set()).add(by)
+    keys = sorted(filter(x.is_suspect, eliminated_by))
+    dest = np.array(candidates[c.DEST_QMGR].to_pylist(), dtype=object)
+    channel = np.array(candidates[c.CHANNEL].to_pylist(), dtype=object)
+    is_queue = _are_of_queues(x, candidates)
     for key in keys:
         own = (dest == key[0]) & (channel == key[1])
-        yield from _of_status(key, own, met[key])
+        yield from _of_status(key, own, eliminated_by[key])
     for host, key in {x[0]: x for x in reversed(keys)}.items():
-        yield from _of_suspension(key, dest == host, [met[x] for x in keys if x[0] == host])
+        yield from _of_suspension(
+            key, dest == host, [eliminated_by[x] for x in keys if x[0] == host]
+        )
     for key in keys:
         own = (dest == key[0]) & (channel == key[1])
         yield from _of_attributes(key, own, dest == key[0], is_queue)
@@ -184,25 +194,25 @@ def _changes(x: Evidence) -> Iterator[_Change]:
 def _are_of_queues(x: Evidence, candidates: pa.Table) -> NDArray[np.bool_]:
     """Which candidates are instances of a queue: rules 4 and 14 see no others."""
     kinds = dict(zip(*(x.plans[n].to_pylist() for n in (c.PLAN_ID, c.KIND)), strict=True))
-    of = candidates[c.PLAN_ID].to_pylist()
-    return np.array([kinds[y] == PlanKind.QUEUE.value for y in of], dtype=np.bool_)
+    plan_ids = candidates[c.PLAN_ID].to_pylist()
+    return np.array([kinds[y] == PlanKind.QUEUE.value for y in plan_ids], dtype=np.bool_)
 
 
-def _of_status(key: Key, own: NDArray[np.bool_], by: set[int | None]) -> Iterator[_Change]:
+def _of_status(key: Key, own: NDArray[np.bool_], by: set[int | None]) -> Iterator[_CellChange]:
     name = f"{key[1]} to {key[0]}"
 
     def tier(value: int) -> Callable[[dict[str, NDArray[Any]]], None]:
         return lambda cells: cells[c.STATUS_TIER].__setitem__(own, value)
 
     if None in by:
-        yield _Change(Cause.STATUS_KNOWN_LATE, f"{name} was not up", key, tier(_WORST))
+        yield _CellChange(MismatchCause.STATUS_KNOWN_LATE, f"{name} was not up", key, tier(_WORST))
     if by - {None}:
-        yield _Change(Cause.STATUS_KNOWN_LATE, f"{name} was up", key, tier(1))
+        yield _CellChange(MismatchCause.STATUS_KNOWN_LATE, f"{name} was up", key, tier(1))
 
 
 def _of_suspension(
     key: Key, host: NDArray[np.bool_], each: Sequence[set[int | None]]
-) -> Iterator[_Change]:
+) -> Iterator[_CellChange]:
     """A queue manager is suspended with all of its channels."""
     by = set().union(*each)
 
@@ -210,16 +220,16 @@ def _of_suspension(
         return lambda cells: cells[c.SUSPENDED].__setitem__(host, value)
 
     if by - {None}:
-        told = f"{key[0]} was not suspended"
-        yield _Change(Cause.STATUS_KNOWN_LATE, told, key, suspended(value=False))
+        claim = f"{key[0]} was not suspended"
+        yield _CellChange(MismatchCause.STATUS_KNOWN_LATE, claim, key, suspended(value=False))
     if None in by:
-        told = f"{key[0]} was suspended"
-        yield _Change(Cause.STATUS_KNOWN_LATE, told, key, suspended(value=True))
+        claim = f"{key[0]} was suspended"
+        yield _CellChange(MismatchCause.STATUS_KNOWN_LATE, claim, key, suspended(value=True))
 
 
 def _of_attributes(
     key: Key, own: NDArray[np.bool_], host: NDArray[np.bool_], is_queue: NDArray[np.bool_]
-) -> Iterator[_Change]:
+) -> Iterator[_CellChange]:
     def lift(attribute: str, at: NDArray[np.bool_], *, up: bool) -> Callable[..., None]:
         def make(cells: dict[str, NDArray[Any]]) -> None:
             cells[attribute] += 1
@@ -231,40 +241,45 @@ def _of_attributes(
         return lambda cells: cells[attribute].__setitem__(at, value)
 
     for word, is_enabled in (("enabled", True), ("disabled", False)):
-        told = f"PUT is {word} on {key[0]}"
-        yield _Change(Cause.WEIGHT, told, key, flag(c.PUT_ENABLED, host, value=is_enabled))
+        claim = f"PUT is {word} on {key[0]}"
+        yield _CellChange(
+            MismatchCause.WEIGHT, claim, key, flag(c.PUT_ENABLED, host, value=is_enabled)
+        )
     for attribute in _LIFTED:
         of_queue = attribute in _OF_QUEUE
         at, whose = (host & is_queue, key[0]) if of_queue else (own, f"{key[1]} to {key[0]}")
         for up in (True, False):
-            told = f"{_NAMES[attribute]} {whose} is {'greater' if up else 'less'} than known"
-            yield _Change(Cause.WEIGHT, told, key, lift(attribute, at, up=up))
+            claim = f"{_NAMES[attribute]} {whose} is {'greater' if up else 'less'} than known"
+            yield _CellChange(MismatchCause.WEIGHT, claim, key, lift(attribute, at, up=up))
     every = slice(None)
-    yield _Change(
-        Cause.WEIGHT, "CLWLUSEQ takes remote ones, too", key, flag(c.USES_LOCAL, every, value=False)
+    yield _CellChange(
+        MismatchCause.WEIGHT,
+        "CLWLUSEQ takes remote ones, too",
+        key,
+        flag(c.USES_LOCAL, every, value=False),
     )
 
 
-def _changed(x: Evidence, changes: Sequence[_Change]) -> pa.Table:
+def _changed(x: Evidence, changes: Sequence[_CellChange]) -> pa.Table:
     """The candidates once for each change, with it, one behind the other."""
-    base = _asked(x.candidates)
+    base = _left_by_exit(x.candidates)
     size = base.num_rows
     arrays = {name: np.array(base[name].to_pylist()) for name in _CHANGED}
-    made: dict[str, list[NDArray[Any]]] = {name: [] for name in _CHANGED}
+    columns: dict[str, list[NDArray[Any]]] = {name: [] for name in _CHANGED}
     for change in changes:
         cells = {name: values.copy() for name, values in arrays.items()}
         change.make(cells)
         for name in _CHANGED:
-            made[name].append(cells[name])
+            columns[name].append(cells[name])
     table = base.take(pa.array(np.tile(np.arange(size), len(changes))))
     for name in _CHANGED:
-        values = np.concatenate(made[name]) if changes else np.empty(0, dtype=object)
+        values = np.concatenate(columns[name]) if changes else np.empty(0, dtype=object)
         at = table.schema.get_field_index(name)
         table = table.set_column(at, name, pa.array(values, table.schema.field(name).type))
     return table
 
 
-def _asked(candidates: pa.Table) -> pa.Table:
+def _left_by_exit(candidates: pa.Table) -> pa.Table:
     """Candidates that rules look at: the exit's verdict stays, others are made anew."""
     by = candidates[c.ELIMINATED_BY]
     return candidates.filter(pc.or_kleene(pc.is_null(by), pc.not_equal(by, EXIT)).fill_null(True))
@@ -276,14 +291,14 @@ def _unknown(x: Evidence) -> list[tuple[int, str, str]]:
     known = set(zip(*(x.candidates[n].to_pylist() for n in names), strict=True))
     hosts = {(plan, dest) for plan, dest, _ in known}
     plans = {plan for plan, _ in hosts}
-    told = zip(*(x.puts[n].tolist() for n in (c.PLAN_ID, SEEN[1], SEEN[2])), strict=True)
-    seen = {y for y in told if isinstance(y[1], str) and y[0] in plans and y[1] != x.qmgr}
-    found = []
+    recorded = zip(*(x.puts[n].tolist() for n in (c.PLAN_ID, SEEN[1], SEEN[2])), strict=True)
+    seen = {y for y in recorded if isinstance(y[1], str) and y[0] in plans and y[1] != x.qmgr}
+    unknown = []
     for plan, dest, channel in sorted(seen, key=repr):
         named = channel if isinstance(channel, str) else ""
         if (plan, dest) not in hosts or (named and (plan, dest, named) not in known):
-            found.append((int(plan), dest, named or f"(to {dest})"))
-    return found
+            unknown.append((int(plan), dest, named or f"(to {dest})"))
+    return unknown
 
 
 def _partial_text(unknown: Sequence[tuple[int, str, str]]) -> str:
@@ -293,7 +308,7 @@ def _partial_text(unknown: Sequence[tuple[int, str, str]]) -> str:
 
 def _with_unknown(x: Evidence, unknown: Sequence[tuple[int, str, str]]) -> pa.Table:
     """The candidates, and each destination that was seen like the best one that is known."""
-    base = _asked(x.candidates)
+    base = _left_by_exit(x.candidates)
     by_plan: dict[int, dict[str, Any]] = {}
     for row in base.to_pylist() if unknown else ():
         best = by_plan.get(row[c.PLAN_ID])
@@ -321,8 +336,10 @@ def _judged_by_other(spark: Any, evidence: Sequence[Evidence]) -> list[pa.Table]
     """What the other order of the rules leaves of each queue manager's candidates."""
     sizes = np.cumsum([0, *(x.plans.num_rows for x in evidence)])
     numbers = zip(evidence, sizes.tolist(), strict=False)
-    tables = [_numbered(_asked(x.candidates), x, first, 1) for x, first in numbers]
-    rows = survive(spark, pa.concat_tables(tables), _other(evidence[0].semantics.algorithm))
+    tables = [_numbered(_left_by_exit(x.candidates), x, first, 1) for x, first in numbers]
+    rows = survive(
+        spark, pa.concat_tables(tables), _other_algorithm(evidence[0].semantics.algorithm)
+    )
     return [_cut(rows, int(a), int(b - a)) for a, b in pairwise(sizes)]
 
 

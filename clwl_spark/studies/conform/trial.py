@@ -50,7 +50,7 @@ class Trial:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class TrialResult:
     """What a trial comes to.
 
     Attributes:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.mq.algorithm.resolve import Knowledge, Resolution, resolve
+from clwl_spark.mq.algorithm.resolve import QmgrView, Resolution, resolve
 from clwl_spark.mq.vocabulary import DefBind, Edition, ObjectType, PlanKind, Via, WildcardSchema
 from clwl_spark.planning.topic_strings import topic_matches
 from clwl_spark.tables import columns as c
@@ -30,7 +30,7 @@ _LEVEL: Final = "-"
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class SnapshotNames:
     """Names of a snapshot, whoever sees them.
 
     Attributes:
@@ -57,8 +57,8 @@ class Viewpoint:
         asks: it may ask for names that its own view lacks (S2a).
     """
 
-    knowledge: Knowledge
-    names: Names = field(default_factory=Names)
+    knowledge: QmgrView
+    names: SnapshotNames = field(default_factory=SnapshotNames)
     patterns: frozenset[tuple[str, str]] = frozenset()
     edition: Edition = Edition.FIRST
     asks: bool = False
@@ -78,18 +78,22 @@ def end_of(request: Request, viewpoint: Viewpoint) -> End | None:
     """
     if request.object_type == ObjectType.TOPIC:
         return _topic_end(request, viewpoint)
-    found = resolution_of(request, viewpoint)
-    if found.reason:
+    resolution = resolution_of(request, viewpoint)
+    if resolution.reason:
         # Whether it asks for the name in vain is told by what there is of that name (P36).
-        name = found.resolved_qmgr if found.kind == PlanKind.QMGR else found.resolved_object
-        if viewpoint.asks and (found.kind, name) in viewpoint.names.chosen:
-            return (found.kind, name, str(found.reason))
+        name = (
+            resolution.resolved_qmgr
+            if resolution.kind == PlanKind.QMGR
+            else resolution.resolved_object
+        )
+        if viewpoint.asks and (resolution.kind, name) in viewpoint.names.chosen:
+            return (resolution.kind, name, str(resolution.reason))
         return None
-    if found.kind == PlanKind.QUEUE:
+    if resolution.kind == PlanKind.QUEUE:
         # Only an instance of its own may win because of the way that a message came.
-        has_own = found.resolved_object in viewpoint.knowledge.definitions
-        return (found.kind, found.resolved_object, request.via if has_own else "")
-    return (found.kind, found.resolved_qmgr) if found.kind == PlanKind.QMGR else None
+        has_own = resolution.resolved_object in viewpoint.knowledge.definitions
+        return (resolution.kind, resolution.resolved_object, request.via if has_own else "")
+    return (resolution.kind, resolution.resolved_qmgr) if resolution.kind == PlanKind.QMGR else None
 
 
 def _topic_end(request: Request, viewpoint: Viewpoint) -> End | None:
@@ -106,7 +110,7 @@ def _topic_end(request: Request, viewpoint: Viewpoint) -> End | None:
     return (ObjectType.TOPIC.value, defined, frozenset(matching), alone, request.scope)
 
 
-def as_asked(plan: Row, standing: Request, request: Request, viewpoint: Viewpoint) -> Row:
+def plan_row_for(plan: Row, standing: Request, request: Request, viewpoint: Viewpoint) -> Row:
     """The row of `route_plans` of a put, less its id, from that of another put with the same end.
 
     Args:
@@ -115,27 +119,33 @@ def as_asked(plan: Row, standing: Request, request: Request, viewpoint: Viewpoin
         request: the put.
         viewpoint: what its queue manager knows.
     """
-    asked = request._asdict()
+    fields = request._asdict()
     if request.object_type != ObjectType.TOPIC:
-        return {**plan, **asked, **_resolved(resolution_of(request, viewpoint)), **_judged(plan)}
+        return {**plan, **fields, **_resolved(resolution_of(request, viewpoint)), **_judged(plan)}
     name = request.object_name
     meets_none = (
         plan[c.RESOLVED_OBJECT] == standing.object_name and name not in viewpoint.names.topics
     )
     resolved = name if meets_none else plan[c.RESOLVED_OBJECT]
-    return {**plan, **asked, c.RESOLVED_OBJECT: resolved, c.RESOLUTION_PATH: [name]}
+    return {**plan, **fields, c.RESOLVED_OBJECT: resolved, c.RESOLUTION_PATH: [name]}
 
 
 def without_choice(request: Request, viewpoint: Viewpoint) -> Row:
     """The row of `route_plans`, less its id, of a put that chooses from nothing."""
-    asked = request._asdict()
+    fields = request._asdict()
     name = request.object_name
     if request.object_type == ObjectType.TOPIC:
-        found = Resolution(PlanKind.LOCAL, 0, name, "", (name,), DefBind.OPEN)
+        resolution = Resolution(PlanKind.LOCAL, 0, name, "", (name,), DefBind.OPEN)
     else:
-        found = resolution_of(request, viewpoint)
+        resolution = resolution_of(request, viewpoint)
     first_open = None if viewpoint.edition == Edition.FIRST else False
-    return {**asked, **_resolved(found), "choices": 1, c.FIRST_OPEN: first_open, c.CLROUTE: None}
+    return {
+        **fields,
+        **_resolved(resolution),
+        "choices": 1,
+        c.FIRST_OPEN: first_open,
+        c.CLROUTE: None,
+    }
 
 
 def _judged(plan: Row) -> Row:
@@ -143,15 +153,15 @@ def _judged(plan: Row) -> Row:
     return {c.REASON: plan[c.REASON], "choices": plan["choices"]}
 
 
-def _resolved(found: Resolution) -> Row:
+def _resolved(resolution: Resolution) -> Row:
     return {
-        c.KIND: str(found.kind),
-        c.REASON: found.reason,
-        c.RESOLVED_OBJECT: found.resolved_object,
-        c.RESOLVED_QMGR: found.resolved_qmgr,
-        c.RESOLUTION_PATH: list(found.path),
-        c.BIND_DEFAULT: str(found.bind_default),
-        c.XMITQ: found.xmitq,
+        c.KIND: str(resolution.kind),
+        c.REASON: resolution.reason,
+        c.RESOLVED_OBJECT: resolution.resolved_object,
+        c.RESOLVED_QMGR: resolution.resolved_qmgr,
+        c.RESOLUTION_PATH: list(resolution.path),
+        c.BIND_DEFAULT: str(resolution.bind_default),
+        c.XMITQ: resolution.xmitq,
     }
 
 

@@ -15,7 +15,7 @@ from typing import Final
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import States, states_of
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.mq.algorithm.resolve import Knowledge
+from clwl_spark.mq.algorithm.resolve import QmgrView
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.planning.plans import Ladder
@@ -27,24 +27,24 @@ from clwl_spark.snapshots.views import EVERYBODY, Topology, observers_of
 from clwl_spark.studies.explain.authority import authority_note
 from clwl_spark.studies.explain.ends import (
     End,
-    Names,
+    SnapshotNames,
     Viewpoint,
-    as_asked,
     end_of,
+    plan_row_for,
     puts_of,
     without_choice,
 )
-from clwl_spark.studies.explain.planned import Planned, planned
+from clwl_spark.studies.explain.planned import PutPlan, planned
 from clwl_spark.studies.explain.request import (
     ExplainRequest,
     Explanation,
-    Sender,
+    SenderDetails,
     as_history_stands,
     asked_by,
-    asked_of,
     check_words,
     explain,
     explained,
+    put_of,
     reset_epoch,
     words_of,
 )
@@ -90,14 +90,14 @@ class Page:
     snapshot_id: str
     ladder: Ladder
     topology: Topology
-    names: Names
+    names: SnapshotNames
     owners: frozenset[str]
     viewers: frozenset[str]
     viewpoints: dict[str, Viewpoint] = field(default_factory=dict)
     epochs: dict[str, int] = field(default_factory=dict)
     views: dict[str, dict[str, str]] = field(default_factory=dict)
     partly: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    plans: dict[tuple[str, End], tuple[Request, Planned]] = field(default_factory=dict)
+    plans: dict[tuple[str, End], tuple[Request, PutPlan]] = field(default_factory=dict)
     stays: dict[Request, str] = field(default_factory=dict)
     is_begun: bool = False
 
@@ -150,8 +150,8 @@ def explain_by(plan_cache: PlanCache, lake: Lake, request: ExplainRequest) -> Ex
     if versions != plan_cache.versions or plan_cache.plans > MOST_PLANS:
         plan_cache.begin(versions)
     heads = plan_cache.heads = plan_cache.heads or snapshot_catalog(lake)
-    asked = asked_of(request, heads.chosen(request.snapshot_id))
-    qmgr, key = request.qmgr, (request.semantics, asked[0])
+    put = put_of(request, heads.chosen(request.snapshot_id))
+    qmgr, key = request.qmgr, (request.semantics, put[0])
     if key not in plan_cache.pages:
         plan_cache.pages[key] = opened(lake, *key)
     page = plan_cache.pages[key]
@@ -159,14 +159,14 @@ def explain_by(plan_cache: PlanCache, lake: Lake, request: ExplainRequest) -> Ex
         page.epochs[qmgr] = reset_epoch(lake, qmgr, heads.valid_up_to(page.snapshot_id))
         view = page.views[qmgr] = observers_of(qmgr, page.snapshot_id, page.topology)
         page.partly[qmgr] = partly_shown(qmgr, page.snapshot_id, page.topology, view)
-    found = as_history_stands(lake, request, found_on(page, asked, spark_hash(asked)))
-    asks = asked_by(found, page.topology)
-    authority = authority_note(lake, asked, found)
-    if asked not in page.stays:
-        page.stays[asked] = stays_note(asked, found, page.topology, request.semantics.edition)
-    told = (asks, page.views[qmgr], authority, page.partly[qmgr], page.stays[asked])
-    sender = Sender(page.epochs[qmgr], qmgr in page.owners, *told)
-    return explained(request, found, sender)
+    answer = as_history_stands(lake, request, answer_on(page, put, spark_hash(put)))
+    asks = asked_by(answer, page.topology)
+    authority = authority_note(lake, put, answer)
+    if put not in page.stays:
+        page.stays[put] = stays_note(put, answer, page.topology, request.semantics.edition)
+    details = (asks, page.views[qmgr], authority, page.partly[qmgr], page.stays[put])
+    sender = SenderDetails(page.epochs[qmgr], qmgr in page.owners, *details)
+    return explained(request, answer, sender)
 
 
 def opened(lake: Lake, semantics: Semantics, snapshot_id: str) -> Page:
@@ -204,32 +204,32 @@ def _gather(page: Page, qmgrs: Collection[str]) -> None:
 def _viewpoint(page: Page, qmgr: str) -> Viewpoint:
     """What the queue manager knows."""
     if qmgr not in page.viewers:
-        return Viewpoint(Knowledge(qmgr), edition=page.ladder.semantics.edition)
+        return Viewpoint(QmgrView(qmgr), edition=page.ladder.semantics.edition)
     if qmgr not in page.viewpoints:
         _gather(page, [qmgr])
     return page.viewpoints[qmgr]
 
 
-def found_on(page: Page, asked: Request, number: int) -> Planned:
+def answer_on(page: Page, put: Request, number: int) -> PutPlan:
     """What a put comes to.
 
     Args:
         page: of the put's snapshot; it is changed where the put's end has no plan yet.
-        asked: the put.
+        put: the put.
         number: its plan_id.
     """
-    qmgr, viewpoint = asked.qmgr, _viewpoint(page, asked.qmgr)
-    end = end_of(asked, viewpoint)
+    qmgr, viewpoint = put.qmgr, _viewpoint(page, put.qmgr)
+    end = end_of(put, viewpoint)
     # The first question plans even where it needs no plan itself: the next one will.
     if not page.is_begun or (end is not None and (qmgr, end) not in page.plans):
-        _plan(page, asked, viewpoint)
+        _plan(page, put, viewpoint)
     if end is None:
-        return Planned({**without_choice(asked, viewpoint), c.PLAN_ID: number}, [], [])
+        return PutPlan({**without_choice(put, viewpoint), c.PLAN_ID: number}, [], [])
     standing, plan = page.plans[qmgr, end]
-    row = {**as_asked(plan.plan, standing, asked, viewpoint), c.PLAN_ID: number}
+    row = {**plan_row_for(plan.plan, standing, put, viewpoint), c.PLAN_ID: number}
     # A put to another queue manager takes its queue's name there with it.
     named = {c.DEST_OBJECT: row[c.RESOLVED_OBJECT]} if end[0] == PlanKind.QMGR else {}
-    return Planned(
+    return PutPlan(
         row,
         [{**x, **named, c.PLAN_ID: number} for x in plan.candidates],
         [{**x, **named} for x in plan.routes],
@@ -237,16 +237,16 @@ def found_on(page: Page, asked: Request, number: int) -> Planned:
     )
 
 
-def _plan(page: Page, asked: Request, viewpoint: Viewpoint) -> None:
+def _plan(page: Page, request: Request, viewpoint: Viewpoint) -> None:
     """Plan the end of a put; the first time, as many other ends as there are, own ones first.
 
     The same put of the other queue managers is planned with it: it is often the next question.
     """
     senders = [viewpoint] if page.is_begun else [viewpoint, *page.viewpoints.values()]
     others = chain.from_iterable(puts_of(page.snapshot_id, x) for x in senders)
-    alike = (asked._replace(qmgr=qmgr) for qmgr in page.viewpoints)
+    alike = (request._replace(qmgr=qmgr) for qmgr in page.viewpoints)
     missing: dict[tuple[str, End], Request] = {}
-    for put in chain([asked], others, alike):
+    for put in chain([request], others, alike):
         qmgr = put.qmgr
         end = end_of(put, page.viewpoints.get(qmgr, viewpoint))
         if end is not None and (qmgr, end) not in page.plans:
@@ -255,5 +255,5 @@ def _plan(page: Page, asked: Request, viewpoint: Viewpoint) -> None:
             break
     page.is_begun = True
     if missing:
-        found = planned(list(missing.values()), page.topology, page.ladder)
-        page.plans |= {key: (standing, found[standing]) for key, standing in missing.items()}
+        answers = planned(list(missing.values()), page.topology, page.ladder)
+        page.plans |= {key: (standing, answers[standing]) for key, standing in missing.items()}

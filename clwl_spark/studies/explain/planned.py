@@ -14,7 +14,7 @@ from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.facts import senders_among, transmission_queues
-from clwl_spark.planning.plans import Ladder, Unjudged, judged_by, unjudged
+from clwl_spark.planning.plans import DraftPlans, Ladder, judged_by, unjudged
 from clwl_spark.routing.intake.splits import spark_hash
 from clwl_spark.routing.plans.plan_maker import REQUESTS
 from clwl_spark.rules.routes import ROUTE_ORDER
@@ -32,7 +32,7 @@ CANDIDATE_ORDER: Final = (c.CHOICE, *ROUTE_ORDER, c.INSTANCE_CLUSTER, c.CHANNEL_
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PutPlan:
     """What one put comes to.
 
     Attributes:
@@ -51,7 +51,7 @@ class Planned:
 
 def planned(
     requests: Collection[Request], topology: Topology, ladder: Ladder
-) -> dict[Request, Planned]:
+) -> dict[Request, PutPlan]:
     """Plan puts in one pass.
 
     Args:
@@ -60,28 +60,28 @@ def planned(
         ladder: which rules.
     """
     spark = topology.queues.sparkSession
-    asked = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
-    met = _as_met(requests, topology)
+    request_rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
+    relevant = _relevant_part(requests, topology)
     types = {request.object_type for request in requests}
     keep = fitting(len(requests))
-    found = unjudged(asked, met, ladder, keep, types)
-    made = judged_by(ladder, found, keep)
-    plans = [row.asDict() for row in made.plans.collect()]
+    prepared = unjudged(request_rows, relevant, ladder, keep, types)
+    judged = judged_by(ladder, prepared, keep)
+    plans = [row.asDict() for row in judged.plans.collect()]
     candidates: dict[int, list[Row]] = defaultdict(list)
-    for row in made.candidates.collect():
+    for row in judged.candidates.collect():
         candidates[row[c.PLAN_ID]].append(row.asDict())
-    known = _senders(found) if candidates else {}
+    known = _senders(prepared) if candidates else {}
     come_to = {}
     for plan in plans:
         rows = sorted(candidates[plan[c.PLAN_ID]], key=candidate_order)
         sender = known.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
         routes = _routes(rows, sender) if plan[c.REASON] == 0 else []
         limit = sender.get(c.CLWLMRUC) if rows else None
-        come_to[Request(*(plan[name] for name in REQUEST))] = Planned(plan, rows, routes, limit)
+        come_to[Request(*(plan[name] for name in REQUEST))] = PutPlan(plan, rows, routes, limit)
     return come_to
 
 
-def _as_met(requests: Collection[Request], topology: Topology) -> Topology:
+def _relevant_part(requests: Collection[Request], topology: Topology) -> Topology:
     """What these puts can meet; all of the topology where they are many, or it is a few rows."""
     tables = [rows_at_hand(getattr(topology, x.name)) for x in fields(topology)]
     if len(requests) > _NAMED or all(x is not None and x.num_rows <= FEW for x in tables):
@@ -96,9 +96,9 @@ def candidate_order(row: Row) -> tuple[Any, ...]:
     return tuple(row[name] for name in CANDIDATE_ORDER)
 
 
-def _senders(found: Unjudged) -> dict[tuple[str, str], Row]:
+def _senders(prepared: DraftPlans) -> dict[tuple[str, str], Row]:
     """What the senders have to do with routes beyond the plans, by (snapshot_id, qmgr)."""
-    rows = senders_among(found.known, found.topology).collect()
+    rows = senders_among(prepared.known, prepared.topology).collect()
     return {(row[c.SNAPSHOT_ID], row[VIEWER]): row.asDict(recursive=True) for row in rows}
 
 
@@ -107,13 +107,13 @@ def _routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
     surviving = [row for row in candidates if row[c.ELIMINATED_BY] is None]
     copies = [list(copy) for _, copy in groupby(surviving, key=lambda row: row[c.CHOICE])]
     queues = transmission_queues(sender)
-    found = []
+    routes = []
     for copy in copies:
         seen = [Route(r[c.DEST_QMGR], r[c.CHANNEL], r[c.IS_LOCAL], r[c.CLWLWGHT]) for r in copy]
         shares = long_run_shares(seen, sender[c.CLWLMRUC])
         for row, share in zip(copy, shares, strict=True):
-            found.append(_route(row, queues, float(share / len(copies))))
-    return found
+            routes.append(_route(row, queues, float(share / len(copies))))
+    return routes
 
 
 def _route(row: Row, queues: TransmissionQueues, share: float) -> Row:

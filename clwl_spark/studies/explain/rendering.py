@@ -41,10 +41,10 @@ _DEFBINDS: Final = {
 def headline(explanation: Explanation) -> str:
     """One sentence: what the request resolves to, or the reason that it ends with."""
     plan = explanation.plan
-    asked = _name(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
+    target = _name(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
     verb = "publishes to" if plan[c.OBJECT_TYPE] == ObjectType.TOPIC else "puts to"
     via = " (over a cluster channel)" if plan[c.VIA] == Via.CLUSTER else ""
-    start = f"{plan[c.QMGR]} {verb} {asked}{via}: "
+    start = f"{plan[c.QMGR]} {verb} {target}{via}: "
     if plan[c.REASON] != 0:
         meaning = _MEANINGS.get(plan[c.REASON], "")
         by_exit = any(x[c.ELIMINATED_BY] == EXIT for x in explanation.candidates)

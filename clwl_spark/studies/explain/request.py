@@ -29,7 +29,7 @@ from clwl_spark.snapshots.first_opens import clusters_held, partly_shown, reposi
 from clwl_spark.snapshots.views import Topology, observers_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.authority import authority_note
-from clwl_spark.studies.explain.planned import Planned, candidate_order, planned
+from clwl_spark.studies.explain.planned import PutPlan, candidate_order, planned
 from clwl_spark.studies.explain.stays import stays_note
 from clwl_spark.studies.explain.wording import reasons_why
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
@@ -111,7 +111,7 @@ class Explanation:
 
 
 @dataclass(frozen=True, slots=True)
-class Sender:
+class SenderDetails:
     """What an explanation tells of the queue manager that puts, beyond the plan.
 
     Attributes:
@@ -148,22 +148,24 @@ def explain(lake: Lake, request: ExplainRequest) -> Explanation:
     check_words(words_of(request))
     heads = snapshot_catalog(lake)
     snapshot_id = heads.chosen(request.snapshot_id)
-    asked = asked_of(request, snapshot_id)
+    put = put_of(request, snapshot_id)
     topology = consistent_topology(lake, [snapshot_id])
-    found = planned([asked], topology, Ladder(request.semantics, request.exit_function))[asked]
-    found = as_history_stands(lake, request, found)
+    answer = planned([put], topology, Ladder(request.semantics, request.exit_function))[put]
+    answer = as_history_stands(lake, request, answer)
     epoch = reset_epoch(lake, request.qmgr, heads.valid_up_to(snapshot_id))
     # Whether the sender is defined is told only of puts that fail.
-    defined = found.plan[c.REASON] == 0 or is_defined(request.qmgr, snapshot_id, topology)
+    defined = answer.plan[c.REASON] == 0 or is_defined(request.qmgr, snapshot_id, topology)
     view = observers_of(request.qmgr, snapshot_id, topology)
-    authority = authority_note(lake, asked, found)
+    authority = authority_note(lake, put, answer)
     partly = partly_shown(request.qmgr, snapshot_id, topology, view)
-    stays = stays_note(asked, found, topology, request.semantics.edition)
-    sender = Sender(epoch, defined, asked_by(found, topology), view, authority, partly, stays)
-    return explained(request, found, sender)
+    stays = stays_note(put, answer, topology, request.semantics.edition)
+    sender = SenderDetails(
+        epoch, defined, asked_by(answer, topology), view, authority, partly, stays
+    )
+    return explained(request, answer, sender)
 
 
-def as_history_stands(lake: Lake, request: ExplainRequest, found: Planned) -> Planned:
+def as_history_stands(lake: Lake, request: ExplainRequest, answer: PutPlan) -> PutPlan:
     """What the request comes to, with rule 15 as its queue manager's history has it.
 
     Routes and their shares in the long run stay as they are.
@@ -171,27 +173,27 @@ def as_history_stands(lake: Lake, request: ExplainRequest, found: Planned) -> Pl
     Source: SEMANTICS R4.
     """
     remote = Counter(
-        x[c.CHOICE] for x in found.candidates if x[c.ELIMINATED_BY] is None and not x[c.IS_LOCAL]
+        x[c.CHOICE] for x in answer.candidates if x[c.ELIMINATED_BY] is None and not x[c.IS_LOCAL]
     )
-    limit = found.clwlmruc
+    limit = answer.clwlmruc
     if limit is None or max(remote.values(), default=0) <= limit:
-        return found
+        return answer
     history = lake.read_or_empty(BALANCE_HISTORY.name, c.QMGR, [request.qmgr])
     if request.empty_history:
         history = frame_from_rows(lake.spark, [], BALANCE_HISTORY.schema)
-    rows = [{**x, c.QMGR: request.qmgr, c.CLWLMRUC: limit} for x in found.candidates]
+    rows = [{**x, c.QMGR: request.qmgr, c.CLWLMRUC: limit} for x in answer.candidates]
     types = StructType([*ROUTE_CANDIDATES.schema, *_SENT_BY])
     shown = keep_most_recently_used(frame_from_rows(lake.spark, rows, types), history)
     candidates = [row.asDict() for row in shown.select(*ROUTE_CANDIDATES.names).collect()]
-    return replace(found, candidates=sorted(candidates, key=candidate_order))
+    return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
-def asked_by(found: Planned, topology: Topology) -> list[str]:
+def asked_by(answer: PutPlan, topology: Topology) -> list[str]:
     """The full repositories that tell of what a plan found by a first open; [] = it had none.
 
     A full repository of the clusters that it is found in asks nobody: it is its own.
     """
-    plan, found_in = found.plan, {x[c.INSTANCE_CLUSTER] for x in found.candidates}
+    plan, found_in = answer.plan, {x[c.INSTANCE_CLUSTER] for x in answer.candidates}
     if not plan[c.FIRST_OPEN]:
         return []
     if found_in and found_in <= clusters_held(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology):
@@ -199,27 +201,27 @@ def asked_by(found: Planned, topology: Topology) -> list[str]:
     return repositories_asked(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology)
 
 
-def explained(request: ExplainRequest, found: Planned, sender: Sender) -> Explanation:
+def explained(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> Explanation:
     """The explanation of a request that is planned.
 
     Args:
         request: the request.
-        found: what it comes to.
+        answer: what it comes to.
         sender: of the request; `is_defined` counts only where the plan's reason is not 0, `asks`
             only where the plan has a first open.
     """
-    plan = {**found.plan, c.RESET_EPOCH: sender.reset_epoch}
-    whys = reasons_why(found.candidates, request.qmgr, request.via, request.semantics.algorithm)
+    plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
+    whys = reasons_why(answer.candidates, request.qmgr, request.via, request.semantics.algorithm)
     return Explanation(
         request=request,
         plan={name: plan[name] for name in ROUTE_PLANS.names},
         candidates=[
             {**{name: row[name] for name in ROUTE_CANDIDATES.names}, "why": why}
-            for row, why in zip(found.candidates, whys, strict=True)
+            for row, why in zip(answer.candidates, whys, strict=True)
         ],
-        routes=found.routes,
+        routes=answer.routes,
         warnings=_warnings(request.qmgr, plan, sender),
-        notes=_notes(request, found, sender),
+        notes=_notes(request, answer, sender),
         view=sender.view,
     )
 
@@ -253,7 +255,7 @@ def check_words(given: Mapping[str, str]) -> None:
             raise UsageError(f"{name} '{word}' is not one of {known}")
 
 
-def asked_of(request: ExplainRequest, snapshot_id: str) -> Request:
+def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
     """What stands for a request in a snapshot."""
     is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
@@ -270,14 +272,14 @@ def asked_of(request: ExplainRequest, snapshot_id: str) -> Request:
 def reset_epoch(lake: Lake, qmgr: str, snapshot_ids: Sequence[str]) -> int:
     """Resets of the queue manager's history that routing knows of, within valid snapshots."""
     pairs = neighbours(snapshot_ids)
-    found = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
+    resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
     )
-    known = {(row[0], row[1]) for row in found.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()}
+    known = {(row[0], row[1]) for row in resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()}
     return len(known.intersection(pairs))
 
 
-def _warnings(qmgr: str, plan: Row, sender: Sender) -> list[str]:
+def _warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
     """What makes the answer less useful than it looks."""
     if plan[c.REASON] == 0 or sender.is_defined:
         return []
@@ -288,7 +290,7 @@ def _warnings(qmgr: str, plan: Row, sender: Sender) -> list[str]:
     return [words]
 
 
-def _told(request: ExplainRequest, plan: Row, sender: Sender) -> str:
+def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
     """What comes of a first open; what is in other clusters makes no name known (P35)."""
     if plan[c.REASON] in UNKNOWN_NAMES:
         return f"asking does not help: it is in clusters that {request.qmgr} is not in"
@@ -297,7 +299,7 @@ def _told(request: ExplainRequest, plan: Row, sender: Sender) -> str:
     return "nobody tells it, so this is what others show"
 
 
-def _first_open(request: ExplainRequest, name: str, plan: Row, sender: Sender) -> str:
+def _first_open(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
     """Why a name counts that the sender's own view lacks."""
     if [*sender.asks] == [request.qmgr]:
         return (
@@ -306,26 +308,26 @@ def _first_open(request: ExplainRequest, name: str, plan: Row, sender: Sender) -
         )
     return (
         f"{request.qmgr} has not asked for {name}, or for a queue manager that has it, yet; "
-        f"{_told(request, plan, sender)}"
+        f"{_first_open_result(request, plan, sender)}"
     )
 
 
-def _notes(request: ExplainRequest, found: Planned, sender: Sender) -> list[str]:
+def _notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
     """What the answer rests on."""
-    plan, said = found.plan, []
+    plan, notes = answer.plan, []
     if plan[c.FIRST_OPEN]:
         name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
-        said.append(f"first open: {_first_open(request, name, plan, sender)}")
+        notes.append(f"first open: {_first_open(request, name, plan, sender)}")
     if sender.stays:
-        said.append(sender.stays)
-    if any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in found.candidates):
+        notes.append(sender.stays)
+    if any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in answer.candidates):
         history = "an empty history" if request.empty_history else _LAST_HISTORY
-        said.append(f"rule {RECENTLY_USED} as of {history}; shares are those in the long run")
+        notes.append(f"rule {RECENTLY_USED} as of {history}; shares are those in the long run")
     own = [table for table, observer in sender.view.items() if observer == request.qmgr]
     shown = f"{' and '.join(own)} of others as {request.qmgr} itself shows them"
     if sender.partly:
         shown += f"; of {' and '.join(sender.partly)} not all that it knows"
-    said.append(f"view: {shown}" if own else "view: others as they are defined")
+    notes.append(f"view: {shown}" if own else "view: others as they are defined")
     if sender.authority:
-        said.append(sender.authority)
-    return said
+        notes.append(sender.authority)
+    return notes

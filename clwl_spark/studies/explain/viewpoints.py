@@ -31,7 +31,7 @@ from clwl_spark.snapshots.views import VIEWER, Topology, viewers
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import inline
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.studies.explain.ends import Names, Viewpoint
+from clwl_spark.studies.explain.ends import SnapshotNames, Viewpoint
 from clwl_spark.tables import columns as c
 
 _OBJECTS: Final = (c.TOPIC, c.TOPICSTR)
@@ -42,7 +42,7 @@ def viewpoints(
     qmgrs: Collection[str],
     snapshot_id: str,
     topology: Topology,
-    names: Names,
+    names: SnapshotNames,
     edition: Edition,
 ) -> dict[str, Viewpoint]:
     """What each of some queue managers knows.
@@ -56,8 +56,8 @@ def viewpoints(
     """
     spark = topology.queues.sparkSession
     keys = f"{c.SNAPSHOT_ID} string, {VIEWER} string"
-    of = frame_from_rows(spark, [(snapshot_id, qmgr) for qmgr in qmgrs], keys)
-    known = inline(with_first_opens(viewers(of, topology), topology, edition))
+    viewer_rows = frame_from_rows(spark, [(snapshot_id, qmgr) for qmgr in qmgrs], keys)
+    known = inline(with_first_opens(viewers(viewer_rows, topology), topology, edition))
     looking = without_asking(known)
     frames = (
         known.select(VIEWER, c.DEFXMITQ, _asks().alias(_ASKS)),
@@ -79,12 +79,12 @@ def viewpoints(
     }
 
 
-def names_of(topology: Topology, edition: Edition) -> Names:
+def names_of(topology: Topology, edition: Edition) -> SnapshotNames:
     """The names of a snapshot; of the first edition, in which nobody asks for names, its topics."""
     rows = topology.topics.select(*_OBJECTS).distinct().collect()
     topics, strings = (frozenset(row[at] for row in rows) for at in range(len(_OBJECTS)))
     if edition == Edition.FIRST:
-        return Names(topics, strings)
+        return SnapshotNames(topics, strings)
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
     queues, channels = topology.queues, topology.cluster_channels
     of_kinds = (
@@ -92,9 +92,9 @@ def names_of(topology: Topology, edition: Edition) -> Names:
         (PlanKind.QMGR, queues.where(is_alias).select(c.QUEUE)),
         (PlanKind.QMGR, channels.select(c.QMGR)),
     )
-    found = (frame.select(F.lit(kind.value), "*") for kind, frame in of_kinds)
-    chosen = reduce(DataFrame.union, found).distinct().collect()
-    return Names(topics, strings, frozenset((kind, name) for kind, name in chosen))
+    frames = (frame.select(F.lit(kind.value), "*") for kind, frame in of_kinds)
+    chosen = reduce(DataFrame.union, frames).distinct().collect()
+    return SnapshotNames(topics, strings, frozenset((kind, name) for kind, name in chosen))
 
 
 def _asks() -> Column:
@@ -103,20 +103,20 @@ def _asks() -> Column:
 
 
 def _by_viewer(frame: DataFrame) -> dict[str, list[Row]]:
-    found = defaultdict(list)
+    by_viewer = defaultdict(list)
     for row in to_arrow(frame).to_pylist():
-        found[row[VIEWER]].append(row)
-    return found
+        by_viewer[row[VIEWER]].append(row)
+    return by_viewer
 
 
 def _patterns(known: DataFrame, topology: Topology, edition: Edition) -> DataFrame:
     """(viewer, topicstr, wschema) of the subscriptions that tell who wants publications."""
     proxies = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value)
-    held = proxies.select(F.col(c.QMGR).alias(VIEWER), c.TOPICSTR, c.WSCHEMA).distinct()
-    found = held.join(known.select(VIEWER), VIEWER, "left_semi")
+    proxied = proxies.select(F.col(c.QMGR).alias(VIEWER), c.TOPICSTR, c.WSCHEMA).distinct()
+    by_proxy = proxied.join(known.select(VIEWER), VIEWER, "left_semi")
     if edition == Edition.FIRST:
-        return found
+        return by_proxy
     users = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.USER.value)
     strings = users.select(c.TOPICSTR, c.WSCHEMA).distinct()
-    without = known.select(VIEWER).join(held, VIEWER, "left_anti")
-    return found.union(without.crossJoin(strings))
+    without = known.select(VIEWER).join(proxied, VIEWER, "left_anti")
+    return by_proxy.union(without.crossJoin(strings))

@@ -26,7 +26,7 @@ _OF_A_ROUTE: Final = (None, RECENTLY_USED)
 
 
 @dataclass(frozen=True, slots=True)
-class _Verdict:
+class _Elimination:
     """A losing row, the rows that were in play when it lost, and who asked.
 
     `rivals` come in route order, those that win in the end first.
@@ -76,7 +76,7 @@ def reasons_why(rows: Sequence[Row], qmgr: str, via: str, algorithm: Algorithm) 
             if at >= own and rival[c.CHOICE] == row[c.CHOICE]
         ]
         fellows.sort(key=lambda pair: pair[0])
-        verdict = _Verdict(row, [rival for _, rival in fellows], qmgr, via)
+        verdict = _Elimination(row, [rival for _, rival in fellows], qmgr, via)
         words.append(_WORDS[row[c.ELIMINATED_BY]](verdict))
     return words
 
@@ -85,7 +85,7 @@ def _last(place: dict[int, int], number: int | None) -> int:
     return len(place) if number is None else place[number]
 
 
-def _not_shared(verdict: _Verdict) -> str:
+def _not_shared(verdict: _Elimination) -> str:
     row = verdict.row
     flags = ((c.INSTANCE_CLUSTER, c.INSTANCE_SHARED), (c.CHANNEL_CLUSTER, c.CHANNEL_SHARED))
     foreign = list(dict.fromkeys(row[name] for name, shared in flags if not row[shared]))
@@ -94,23 +94,23 @@ def _not_shared(verdict: _Verdict) -> str:
     return f"clusters {' and '.join(foreign)} are not {verdict.qmgr}'s"
 
 
-def _other_cluster(verdict: _Verdict) -> str:
+def _other_cluster(verdict: _Elimination) -> str:
     row = verdict.row
     instance = _INSTANCES[row[c.KIND]]
     return f"channel is in {row[c.CHANNEL_CLUSTER]}, the {instance} in {row[c.INSTANCE_CLUSTER]}"
 
 
-def _disabled(verdict: _Verdict) -> str:
+def _disabled(verdict: _Elimination) -> str:
     return "PUB(DISABLED)" if verdict.row[c.KIND] == PlanKind.TOPIC else "PUT(DISABLED)"
 
 
-def _local_preferred(verdict: _Verdict) -> str:
+def _local_preferred(verdict: _Elimination) -> str:
     if verdict.via == Via.CLUSTER:
         return "local queue preferred: it came over a cluster channel"
     return "local queue preferred: CLWLUSEQ(LOCAL)"
 
 
-def _suspended(verdict: _Verdict) -> str:
+def _suspended(verdict: _Elimination) -> str:
     row = verdict.row
     resumed = [rival for rival in verdict.rivals if not rival[c.SUSPENDED]]
     words = f"suspended in cluster {row[c.CHANNEL_CLUSTER]}"
@@ -120,7 +120,7 @@ def _suspended(verdict: _Verdict) -> str:
     return f"{words}, but not in {resumed[0][c.CHANNEL_CLUSTER]}"
 
 
-def _status(verdict: _Verdict) -> str:
+def _status(verdict: _Elimination) -> str:
     row = verdict.row
     best = min(verdict.rivals, key=lambda rival: rival[c.STATUS_TIER])
     winner = best[c.CHANNEL]
@@ -129,13 +129,13 @@ def _status(verdict: _Verdict) -> str:
     return f"channel {row[c.STATUS]}, while {winner} is {best[c.STATUS]}"
 
 
-def _netprty(verdict: _Verdict) -> str:
+def _netprty(verdict: _Elimination) -> str:
     row = verdict.row
     best = max(x[c.NETPRTY] for x in verdict.rivals if x[c.DEST_QMGR] == row[c.DEST_QMGR])
     return f"NETPRTY {row[c.NETPRTY]} < {best} on {row[c.DEST_QMGR]}"
 
 
-def _same_route(verdict: _Verdict) -> str:
+def _same_route(verdict: _Elimination) -> str:
     row = verdict.row
     key = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
     clusters = (
@@ -146,21 +146,21 @@ def _same_route(verdict: _Verdict) -> str:
     return f"same route as by cluster {min(clusters)}"
 
 
-def _less_recently_used(verdict: _Verdict) -> str:
-    kept = sum(x[c.ELIMINATED_BY] is None and not x[c.IS_LOCAL] for x in verdict.rivals)
-    others = "another route was" if kept == 1 else f"{kept} other routes were"
-    return f"CLWLMRUC({kept}) of {verdict.qmgr}: {others} used more recently, or come first"
+def _less_recently_used(verdict: _Elimination) -> str:
+    limit = sum(x[c.ELIMINATED_BY] is None and not x[c.IS_LOCAL] for x in verdict.rivals)
+    others = "another route was" if limit == 1 else f"{limit} other routes were"
+    return f"CLWLMRUC({limit}) of {verdict.qmgr}: {others} used more recently, or come first"
 
 
 def _on_qmgr(winner: Row) -> str:
     return f"on {winner[c.DEST_QMGR]}"
 
 
-def _attribute_of(verdict: _Verdict, name: str) -> str:
+def _attribute_of(verdict: _Elimination, name: str) -> str:
     return f"alias {name}" if verdict.row[c.IS_ALIAS] else name
 
 
-_WORDS: Final[dict[int, Callable[[_Verdict], str]]] = {
+_WORDS: Final[dict[int, Callable[[_Elimination], str]]] = {
     1: _not_shared,
     2: _other_cluster,
     EXIT: lambda _: "taken away by the exit",

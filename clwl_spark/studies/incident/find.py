@@ -22,15 +22,15 @@ from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, 
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.snapshots.views import Topology
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE, Planned, planned
+from clwl_spark.studies.explain.planned import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.studies.explain.wording import reasons_why, verdict_text
 from clwl_spark.studies.incident.disabled import disabled_types, in_mqsc
-from clwl_spark.studies.incident.model import Bound, Incident, Put, Way
+from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentPut, IncidentWay
 from clwl_spark.studies.incident.on_the_way import on_the_way
 from clwl_spark.studies.incident.seen import (
     Asked,
-    Count,
     Span,
+    WayCount,
     WhichPuts,
     counts,
     down_channels,
@@ -46,7 +46,7 @@ _Key = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class IncidentQuestion:
     """What an incident is about.
 
     Attributes:
@@ -60,7 +60,9 @@ class Question:
     until: int | None = None
 
 
-def question_of(lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None) -> Question:
+def question_of(
+    lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None
+) -> IncidentQuestion:
     """What is asked; a time of day is the last one before `until` or the object's last message.
 
     Raises:
@@ -69,10 +71,10 @@ def question_of(lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None
     end = micros_if("--until", until)
     last = last_put(lake, puts) if end is None else end
     begin = micros_before("--since", since, micros(datetime.now(UTC)) if last is None else last)
-    return Question(puts, begin, end)
+    return IncidentQuestion(puts, begin, end)
 
 
-def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:
+def incident(lake: Lake, question: IncidentQuestion, ladder: Ladder) -> Incident:
     """Study it.
 
     Args:
@@ -92,12 +94,12 @@ def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:
     before, between = _snapshots(catalog, span)
     after = between[-1] if between else before
     object_name = question.puts.object_name
-    found = counts(lake, question.puts, span)
-    asked = _asked(found, question.puts)
+    put_counts = counts(lake, question.puts, span)
+    by_request = _counts_by_request(put_counts, question.puts)
     topology = consistent_topology(lake, sorted({before, after}))
-    sides = _sides(topology, asked, (before, after), ladder)
+    sides = _sides(topology, by_request, (before, after), ladder)
     types = disabled_types(topology, after, [x for _, x in sides.values()])
-    puts = [_put(x, sides[x], seen, types, ladder) for x, seen in asked.items()]
+    puts = [_put(x, sides[x], seen, types, ladder) for x, seen in by_request.items()]
     lost = {
         (x.qmgr, x.object_name, y.dest_qmgr, y.channel) for x in puts for y in x.ways if y.is_lost
     }
@@ -108,7 +110,7 @@ def incident(lake: Lake, question: Question, ladder: Ladder) -> Incident:
     plans = [plan for pair in sides.values() for plan in pair]
     ways = on_the_way(topology, object_name, puts, plans, changes)
     near = [x for x in changes if ways.concerns(x)]
-    bound = _bound(found, lost)
+    bound = _bound(put_counts, lost)
     return Incident(
         object_name=object_name,
         since=_text(span.since),
@@ -129,7 +131,7 @@ def _text(at: int) -> str:
     return moment_text(moment_at(at))
 
 
-def _until(lake: Lake, question: Question) -> int:
+def _until(lake: Lake, question: IncidentQuestion) -> int:
     """The end of the time: of lakes with yesterday's messages the last of them."""
     if question.until is not None:
         return question.until
@@ -152,10 +154,12 @@ def _snapshots(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
     return before, between
 
 
-def _asked(found: Sequence[Count], puts: WhichPuts) -> dict[Asked, list[Count]]:
+def _counts_by_request(
+    put_counts: Sequence[WayCount], puts: WhichPuts
+) -> dict[Asked, list[WayCount]]:
     """The puts with their counts, the most frequent first."""
-    seen: dict[Asked, list[Count]] = {}
-    for x in found:
+    seen: dict[Asked, list[WayCount]] = {}
+    for x in put_counts:
         seen.setdefault(x.asked, []).append(x)
     if seen:
         return dict(sorted(seen.items(), key=lambda x: (-sum(y.messages for y in x[1]), x[0])))
@@ -169,30 +173,30 @@ def _asked(found: Sequence[Count], puts: WhichPuts) -> dict[Asked, list[Count]]:
 
 
 def _sides(
-    topology: Topology, asked: Collection[Asked], snapshots: tuple[str, str], ladder: Ladder
-) -> dict[Asked, tuple[Planned, Planned]]:
+    topology: Topology, puts: Collection[Asked], snapshots: tuple[str, str], ladder: Ladder
+) -> dict[Asked, tuple[PutPlan, PutPlan]]:
     """Each put in both snapshots, planned in one pass."""
-    requests = {(x, name): Request(name, *x, None) for x in asked for name in snapshots}
+    requests = {(x, name): Request(name, *x, None) for x in puts for name in snapshots}
     plans = planned(sorted(set(requests.values())), topology, ladder)
     before, after = snapshots
-    return {x: (plans[requests[x, before]], plans[requests[x, after]]) for x in asked}
+    return {x: (plans[requests[x, before]], plans[requests[x, after]]) for x in puts}
 
 
 def _put(
-    asked: Asked,
-    sides: tuple[Planned, Planned],
-    found: Sequence[Count],
+    request: Asked,
+    sides: tuple[PutPlan, PutPlan],
+    put_counts: Sequence[WayCount],
     types: Mapping[tuple[str, str], str],
     ladder: Ladder,
-) -> Put:
-    before, after = (_shares(x, asked[0]) for x in sides)
+) -> IncidentPut:
+    before, after = (_shares(x, request[0]) for x in sides)
     plans = [x.plan for x in sides]
-    new = not_a_candidate(plans[0], plans[1], asked[0], is_now=False)
-    gone = not_a_candidate(plans[1], plans[0], asked[0], is_now=True)
-    verdicts = [_verdicts(x, asked[0], ladder) for x in sides]
+    new = not_a_candidate(plans[0], plans[1], request[0], is_now=False)
+    gone = not_a_candidate(plans[1], plans[0], request[0], is_now=True)
+    verdicts = [_verdicts(x, request[0], ladder) for x in sides]
     rules = _rules(sides[1])
     seen: Counter[tuple[_Key, bool]] = Counter()
-    for x in found:
+    for x in put_counts:
         seen[(x.dest_qmgr, x.channel), x.is_after] += x.messages
     ways = []
     for key in {*before, *after, *(key for key, _ in seen)}:
@@ -200,7 +204,7 @@ def _put(
         was, now = (new, gone) if key[1] else ("", "")
         row = rules.get(key)
         ways.append(
-            Way(
+            IncidentWay(
                 *key,
                 expected_before=before.get(key, 0.0),
                 expected_after=after.get(key, 0.0),
@@ -210,19 +214,19 @@ def _put(
                 verdict_after=verdicts[1].get(key, now) if key[0] and key not in after else "",
                 remedy=""
                 if key in after
-                else remedy(row, key, asked[0], in_mqsc(sides[1], row, types)),
+                else remedy(row, key, request[0], in_mqsc(sides[1], row, types)),
             )
         )
     ways.sort(key=_order)
-    return Put(*asked[:-1], plans[0][c.REASON], plans[1][c.REASON], ways, via=asked[-1])
+    return IncidentPut(*request[:-1], plans[0][c.REASON], plans[1][c.REASON], ways, via=request[-1])
 
 
-def _order(way: Way) -> tuple[bool, float, float, str, str]:
+def _order(way: IncidentWay) -> tuple[bool, float, float, str, str]:
     """What is lost first, then by share."""
     return not way.is_lost, -way.expected_before, -way.expected_after, way.dest_qmgr, way.channel
 
 
-def _shares(side: Planned, qmgr: str) -> dict[_Key, float]:
+def _shares(side: PutPlan, qmgr: str) -> dict[_Key, float]:
     """The share of each way; where nothing is chosen, all go one way by no channel."""
     plan = side.plan
     if plan[c.REASON] != 0:
@@ -230,18 +234,18 @@ def _shares(side: Planned, qmgr: str) -> dict[_Key, float]:
     if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
         return {(to, ""): 1.0} if to else {}
-    found: dict[_Key, float] = {}
+    shares: dict[_Key, float] = {}
     for x in side.routes:
         key = _key(x)
-        found[key] = found.get(key, 0.0) + x[EXPECTED_SHARE]
-    return found
+        shares[key] = shares.get(key, 0.0) + x[EXPECTED_SHARE]
+    return shares
 
 
 def _key(row: Mapping[str, Any]) -> _Key:
     return row[c.DEST_QMGR] or "", "" if row[c.IS_LOCAL] else row[c.CHANNEL] or ""
 
 
-def _verdicts(side: Planned, qmgr: str, ladder: Ladder) -> dict[_Key, str]:
+def _verdicts(side: PutPlan, qmgr: str, ladder: Ladder) -> dict[_Key, str]:
     """Why candidates are no routes; of several with one destination and channel the last to go."""
     whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], ladder.algorithm)
     return {
@@ -251,14 +255,18 @@ def _verdicts(side: Planned, qmgr: str, ladder: Ladder) -> dict[_Key, str]:
     }
 
 
-def _rules(side: Planned) -> dict[_Key, Mapping[str, Any]]:
+def _rules(side: PutPlan) -> dict[_Key, Mapping[str, Any]]:
     return {_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
 
 
-def _bound(found: Sequence[Count], lost: Collection[tuple[str, str, str, str]]) -> list[Bound]:
+def _bound(
+    put_counts: Sequence[WayCount], lost: Collection[tuple[str, str, str, str]]
+) -> list[BoundMessages]:
     totals: dict[tuple[str, str, str, str], int] = {}
-    for x in found:
+    for x in put_counts:
         key = (x.asked[0], x.asked[2], x.dest_qmgr, x.channel)
         if x.bound and x.is_after and key in lost:
             totals[key] = totals.get(key, 0) + x.messages
-    return [Bound(*key, totals[key]) for key in sorted(totals, key=lambda x: (-totals[x], x))]
+    return [
+        BoundMessages(*key, totals[key]) for key in sorted(totals, key=lambda x: (-totals[x], x))
+    ]

@@ -9,7 +9,7 @@ from clwl_spark.studies.reallocate.who_waits import UP
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class IncidentWay:
     """One way of a put's messages, before and after.
 
     Attributes:
@@ -41,7 +41,7 @@ class Way:
 
 
 @dataclass(frozen=True, slots=True)
-class Put:
+class IncidentPut:
     """What one queue manager puts to the object by one name.
 
     Attributes:
@@ -61,12 +61,12 @@ class Put:
     object_qmgr: str
     reason_before: int
     reason_after: int
-    ways: Sequence[Way]
+    ways: Sequence[IncidentWay]
     via: str = Via.LOCAL.value
 
 
 @dataclass(frozen=True, slots=True)
-class Bound:
+class BoundMessages:
     """Messages since the moment that followed an earlier choice to a way that is lost."""
 
     qmgr: str
@@ -77,7 +77,7 @@ class Bound:
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class WaitingMessages:
     """What waits for a channel that is down, or is still on its way to one that is up.
 
     Attributes:
@@ -127,11 +127,11 @@ class Incident:
     before: str
     after: str
     between: Sequence[str]
-    puts: Sequence[Put]
+    puts: Sequence[IncidentPut]
     changes: Sequence[dict[str, Any]] = ()
     other_changes: int = 0
-    bound: Sequence[Bound] = ()
-    waiting: Sequence[Waiting] = ()
+    bound: Sequence[BoundMessages] = ()
+    waiting: Sequence[WaitingMessages] = ()
     advice: Sequence[str] = field(default_factory=tuple)
 
     def to_json(self) -> dict[str, Any]:

@@ -11,8 +11,8 @@ from clwl_spark.planning.topic_strings import PATTERN, matching
 from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.explain.planned import Planned
-from clwl_spark.studies.incident.model import Put
+from clwl_spark.studies.explain.planned import PutPlan
+from clwl_spark.studies.incident.model import IncidentPut
 from clwl_spark.tables import SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 
@@ -20,7 +20,7 @@ Change = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class OnTheWay:
+class WayObjects:
     """What the ways of puts lead over.
 
     Attributes:
@@ -56,10 +56,10 @@ class OnTheWay:
 def on_the_way(
     topology: Topology,
     object_name: str,
-    puts: Sequence[Put],
-    plans: Sequence[Planned],
+    puts: Sequence[IncidentPut],
+    plans: Sequence[PutPlan],
     changes: Sequence[Change],
-) -> OnTheWay:
+) -> WayObjects:
     """What puts lead over, in either snapshot.
 
     Args:
@@ -71,7 +71,7 @@ def on_the_way(
     """
     strings = {x.object_name for x in puts if x.object_type == ObjectType.TOPIC.value}
     is_asked = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
-    return OnTheWay(
+    return WayObjects(
         qmgrs=frozenset({x.qmgr for x in puts} | {y.dest_qmgr for x in puts for y in x.ways}),
         channels=frozenset(y.channel for x in puts for y in x.ways),
         queues=frozenset({object_name, *(y for x in plans for y in _queues(x))}),
@@ -82,7 +82,7 @@ def on_the_way(
     )
 
 
-def _queues(planned: Planned) -> Iterator[str]:
+def _queues(planned: PutPlan) -> Iterator[str]:
     """The names that a put's resolution passes, the queue manager's among them, and instances'."""
     for place in planned.plan[c.RESOLUTION_PATH] or ():
         yield from place.split("@")
@@ -93,9 +93,9 @@ def _subscriptions(topology: Topology, strings: Collection[str]) -> frozenset[tu
     """Subscriptions that match one of the topic strings."""
     if not strings:
         return frozenset()
-    there = topology.subscriptions
-    patterns = there.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
+    subs = topology.subscriptions
+    patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
     rows = [(x,) for x in sorted(strings)]
-    published = frame_from_rows(there.sparkSession, rows, f"{c.OBJECT_NAME} string")
-    found = matching(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
-    return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in found.distinct().collect())
+    published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
+    matches = matching(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
+    return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in matches.distinct().collect())

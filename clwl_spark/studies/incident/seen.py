@@ -9,7 +9,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType, Edition, Via
-from clwl_spark.studies.incident.model import Waiting
+from clwl_spark.studies.incident.model import WaitingMessages
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
 from clwl_spark.studies.reallocate.who_waits import UP, senders_frame
@@ -37,7 +37,7 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class Count:
+class WayCount:
     """Messages that took one way."""
 
     asked: Asked
@@ -66,12 +66,12 @@ class WhichPuts:
 
 def last_put(lake: Lake, puts: WhichPuts) -> int | None:
     """When the object's last message was put anywhere, in microseconds; None = there is none."""
-    found = _outcomes_of(lake, puts)
-    last: int | None = found.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
+    outcomes = _outcomes_of(lake, puts)
+    last: int | None = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
     return last
 
 
-def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
+def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
     """The object's messages by their ways, before and after the moment.
 
     Args:
@@ -86,7 +86,7 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[Count]:
     keys = [*ASKED, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
     grouped = rows.groupBy(*keys, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
-        Count(
+        WayCount(
             tuple(row[x] for x in ASKED),
             row[c.DEST_QMGR] or "",
             row[c.CHANNEL] or "",
@@ -142,11 +142,11 @@ def down_channels(
         .where(F.col(c.QMGR).isin(qmgrs))
         .select(c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
     )
-    found: dict[tuple[str, str], list[tuple[str, int | None]]] = {}
+    by_sender: dict[tuple[str, str], list[tuple[str, int | None]]] = {}
     for row in rows.collect():
         key = (row[c.QMGR], row[c.CHANNEL])
-        found.setdefault(key, []).append((row[c.STATUS] or DEFAULT_STATUS, row[c.BACKLOG]))
-    all_ = {key: _together(x) for key, x in found.items() if key in wanted}
+        by_sender.setdefault(key, []).append((row[c.STATUS] or DEFAULT_STATUS, row[c.BACKLOG]))
+    all_ = {key: _together(x) for key, x in by_sender.items() if key in wanted}
     return {key: x for key, x in all_.items() if STATUS_TIERS[x[0]] != UP or x[1]}
 
 
@@ -162,14 +162,14 @@ def waiting(
     puts: WhichPuts,
     until: int,
     edition: Edition,
-) -> list[Waiting]:
+) -> list[WaitingMessages]:
     """What waits for channels that are down at a moment, the most first.
 
     Source: SEMANTICS 8 ("Who waits").
     """
     events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
-    told = zip(down, who_waits_at(lake, events, edition), strict=True)
-    waits = {sender: x for sender, x in told if x.is_known}
+    who_waits = zip(down, who_waits_at(lake, events, edition), strict=True)
+    waits = {sender: x for sender, x in who_waits if x.is_known}
     if not waits:
         return []
     channels = senders_frame(lake.spark, waits)
@@ -179,8 +179,8 @@ def waiting(
         .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
         .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_of(puts)).alias("own"))
     )
-    found = [
-        Waiting(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
+    backlogs = [
+        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
         for qmgr, channel, xmitq, messages, own in rows.collect()
     ]
-    return sorted(found, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))
+    return sorted(backlogs, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))

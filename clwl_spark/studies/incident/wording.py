@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from clwl_spark.mq.algorithm.ladder import PUT_ENABLED
 from clwl_spark.mq.vocabulary import PlanKind
-from clwl_spark.studies.incident.model import Bound, Put, Waiting
+from clwl_spark.studies.incident.model import BoundMessages, IncidentPut, WaitingMessages
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_at, moment_text
 
@@ -71,27 +71,27 @@ def not_a_candidate(
 
 def advice(
     root: str,
-    puts: Sequence[Put],
-    bound: Sequence[Bound],
-    waiting: Sequence[Waiting],
+    puts: Sequence[IncidentPut],
+    bound: Sequence[BoundMessages],
+    waiting: Sequence[WaitingMessages],
     until: int,
     option: str = "--lake",
 ) -> list[str]:
     """What to do, in order, each once; a command names the lake by `option` and `root`."""
     lost = [way for put in puts for way in put.ways if way.is_lost]
-    told = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
-    if more := told[_MOST_REMEDIES:]:
-        told[_MOST_REMEDIES:] = [f"and {len(more):,} more: --json has the remedy of each way"]
+    steps = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
+    if more := steps[_MOST_REMEDIES:]:
+        steps[_MOST_REMEDIES:] = [f"and {len(more):,} more: --json has the remedy of each way"]
     if any(way.is_lost and not way.remedy for put in puts for way in put.ways):
-        told.append("see what changed: a definition took a route away, not a status")
+        steps.append("see what changed: a definition took a route away, not a status")
     at = moment_text(moment_at(until))
     for x in [y for y in waiting if y.is_down][:_MOST]:
         words = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
         command = shlex.join(["clwl", "reallocate", *words, "--at", at])
-        told.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")
-    told += [
+        steps.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")
+    steps += [
         f"close and open {y.object_name} again in the applications on {y.qmgr}: "
         f"{y.messages:,} messages were bound to {y.dest_qmgr} by {y.channel}"
         for y in bound[:_MOST]
     ]
-    return list(dict.fromkeys(told))
+    return list(dict.fromkeys(steps))

@@ -31,7 +31,7 @@ _MOMENTS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Bounds:
+class TimeBounds:
     """What is loaded.
 
     Attributes:
@@ -45,8 +45,8 @@ class Bounds:
     @property
     def name(self) -> str:
         """What tells these bounds from others; "" = there are none."""
-        told = [x.isoformat() if x else "" for x in (self.since, self.until)]
-        return "/".join(told) if any(told) else ""
+        moments = [x.isoformat() if x else "" for x in (self.since, self.until)]
+        return "/".join(moments) if any(moments) else ""
 
     def within(self, table: str, rows: pa.Table) -> pa.Table:
         """The rows between the bounds; a count whole in them; those without a moment are not."""
@@ -63,13 +63,13 @@ class Bounds:
     def _hold(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
         """(rows,) whether each is between the bounds."""
         begin, end = _MOMENTS[table]
-        kept = pc.is_valid(rows[begin])
+        inside = pc.is_valid(rows[begin])
         if self.since is not None:
-            kept = pc.and_kleene(kept, pc.greater_equal(rows[begin], _scalar(self.since)))
+            inside = pc.and_kleene(inside, pc.greater_equal(rows[begin], _scalar(self.since)))
         if self.until is not None:
             before = pc.less if begin == end else pc.less_equal
-            kept = pc.and_kleene(kept, before(rows[end], _scalar(self.until)))
-        return kept
+            inside = pc.and_kleene(inside, before(rows[end], _scalar(self.until)))
+        return inside
 
 
 def _scalar(moment: datetime) -> pa.Scalar:

@@ -93,7 +93,7 @@ def messages_of(rows: pa.Table, fields: Mapping[str, str], how: Reading) -> Cell
 
     Grain: one row per row.
     """
-    wrong = _Wrong(rows.num_rows)
+    wrong = _RejectReasons(rows.num_rows)
     columns: dict[str, pa.Array] = {}
     for name in MESSAGES.names:
         kind = MESSAGES.arrow((name,)).field(0).type
@@ -114,7 +114,7 @@ def _lacks(why: str, _at: int) -> str:
     return f"it has {why}"
 
 
-class _Wrong:
+class _RejectReasons:
     """Why rows cannot be used; the first reason of each counts."""
 
     def __init__(self, rows: int) -> None:
@@ -129,26 +129,28 @@ class _Wrong:
             self.reasons[at] = self.reasons[at] or why(at)
 
 
-def _column(name: str, cells: pa.Array, kind: pa.DataType, how: Reading, wrong: _Wrong) -> pa.Array:
+def _column(
+    name: str, cells: pa.Array, kind: pa.DataType, how: Reading, wrong: _RejectReasons
+) -> pa.Array:
     """Cells as a column."""
-    cells = _plain(cells)
+    cells = _unwrapped(cells)
     if not _means(cells.type, kind):
         cells = _as_texts(cells)
     if pa.types.is_timestamp(kind):
-        found = _moments(cells, how.zone)
+        column = _moments(cells, how.zone)
     elif pa.types.is_binary(kind):
-        found = cells.cast(kind) if _is_bytes(cells.type) else _identifiers(cells)
+        column = cells.cast(kind) if _is_bytes(cells.type) else _identifiers(cells)
     elif pa.types.is_boolean(kind):
-        found = cells if pa.types.is_boolean(cells.type) else _flags(cells)
+        column = cells if pa.types.is_boolean(cells.type) else _flags(cells)
     elif pa.types.is_integer(kind):
-        found = _numbers(cells, kind)
+        column = _numbers(cells, kind)
     else:
         texts, _ = in_type(cells, pa.string())
-        found = pc.utf8_trim_whitespace(texts)
+        column = pc.utf8_trim_whitespace(texts)
         if name in _WORDS:
-            return _words(name, found, wrong)
-        return found
-    lost = pc.and_(pc.is_null(found), pc.is_valid(_blank_is_null(cells)))
+            return _words(name, column, wrong)
+        return column
+    lost = pc.and_(pc.is_null(column), pc.is_valid(_blank_is_null(cells)))
     shown = cells
     wrong.note(
         lost.to_numpy(zero_copy_only=False),
@@ -156,7 +158,7 @@ def _column(name: str, cells: pa.Array, kind: pa.DataType, how: Reading, wrong: 
             f"{name} {shown[at].as_py()!r} {_NO[_kind(kind)]}{_hint(shown[at].as_py(), kind, how)}"
         ),
     )
-    return found
+    return column
 
 
 _NO: Final = {
@@ -188,7 +190,7 @@ def _has_thousands(cell: object) -> bool:
     return isinstance(cell, str) and bool(_THOUSANDS.fullmatch(cell.strip().strip('="')))
 
 
-def _plain(cells: pa.Array) -> pa.Array:
+def _unwrapped(cells: pa.Array) -> pa.Array:
     """Cells without what stands around them: words, another's type; NaN is none that is there."""
     if isinstance(cells, pa.ExtensionArray):
         cells = cells.storage
@@ -243,9 +245,9 @@ def _blank_is_null(cells: pa.Array) -> pa.Array:
     return pc.if_else(pc.equal(pc.utf8_trim_whitespace(cells), ""), None, cells)
 
 
-def _words(name: str, found: pa.Array, wrong: _Wrong) -> pa.Array:
+def _words(name: str, texts: pa.Array, wrong: _RejectReasons) -> pa.Array:
     """Words of MQ in upper case; others are refused."""
-    upper = pc.utf8_upper(_blank_is_null(found))
+    upper = pc.utf8_upper(_blank_is_null(texts))
     known = pc.is_in(upper, pa.array(sorted(_WORDS[name])))
     unknown = pc.and_(pc.is_valid(upper), pc.invert(known))
     wrong.note(
@@ -259,8 +261,8 @@ def _identifiers(cells: pa.Array) -> pa.Array:
     """Identifiers in hexadecimal, as MQ shows them."""
     texts, _ = in_type(cells, pa.string())
     words = texts.dictionary_encode()
-    found = [_bytes(x) for x in words.dictionary.to_pylist()]
-    return pa.array(found, pa.binary()).take(words.indices)
+    identifiers = [_bytes(x) for x in words.dictionary.to_pylist()]
+    return pa.array(identifiers, pa.binary()).take(words.indices)
 
 
 def _bytes(text: str) -> bytes | None:
@@ -297,9 +299,9 @@ def _numbers(cells: pa.Array, kind: pa.DataType) -> pa.Array:
 def _whole(value: object, kind: pa.DataType) -> int | None:
     """A whole number of the type; None where it is none."""
     text = str(value).strip().strip('="')
-    found = re.fullmatch(r"([+-]?\d+)(?:[.,]0*)?", text)
+    match = re.fullmatch(r"([+-]?\d+)(?:[.,]0*)?", text)
     most = 2 ** (kind.bit_width - 1)
-    number = int(found[1]) if found and not _has_thousands(value) else most
+    number = int(match[1]) if match and not _has_thousands(value) else most
     return number if -most <= number < most else None
 
 
@@ -315,43 +317,43 @@ def _moments(cells: pa.Array, zone: ZoneInfo | None) -> pa.Array:
         return _in_zone(plain, zone)
     if pa.types.is_integer(kind) or pa.types.is_floating(kind):
         return pa.array([_since_1970(x) for x in cells.to_pylist()], _MOMENT)
-    return _told_moments(pc.utf8_trim_whitespace(cells.cast(pa.string())), zone)
+    return _parsed_moments(pc.utf8_trim_whitespace(cells.cast(pa.string())), zone)
 
 
-def _told_moments(texts: pa.Array, zone: ZoneInfo | None) -> pa.Array:
+def _parsed_moments(texts: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     """Moments of texts; those without a zone are in the zone given, else none."""
     texts = pc.replace_substring(texts, ",", ".")
     zoned = pc.match_substring_regex(texts, _ZONED.pattern)
-    found = in_type(texts, _MOMENT)[0]
+    moments = in_type(texts, _MOMENT)[0]
     if pc.any(pc.fill_null(pc.match_substring_regex(texts, _NUMBER.pattern), False)).as_py():
-        return _with_numbers(texts, found, zone)
-    if found.null_count > texts.null_count:
+        return _with_numbers(texts, moments, zone)
+    if moments.null_count > texts.null_count:
         for spelled, as_iso in _DATES.items():
             texts = pc.replace_substring_regex(texts, spelled, as_iso)
-        found = in_type(texts, _MOMENT)[0]
+        moments = in_type(texts, _MOMENT)[0]
     if pc.all(pc.fill_null(zoned, True)).as_py():
-        return found
-    plain = _in_zone(found, zone) if zone is not None else pa.nulls(len(texts), _MOMENT)
-    return pc.if_else(zoned, found, plain)
+        return moments
+    plain = _in_zone(moments, zone) if zone is not None else pa.nulls(len(texts), _MOMENT)
+    return pc.if_else(zoned, moments, plain)
 
 
-def _with_numbers(texts: pa.Array, found: pa.Array, zone: ZoneInfo | None) -> pa.Array:
+def _with_numbers(texts: pa.Array, moments: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     """Moments of texts of which some are numbers since 1970."""
     is_number = pc.fill_null(pc.match_substring_regex(texts, _NUMBER.pattern), False)
     words = texts.filter(pc.invert(is_number))
     numbers = [_since_1970(float(x)) for x in texts.filter(is_number).to_pylist()]
-    found = pc.replace_with_mask(found, is_number, pa.array(numbers, _MOMENT))
-    return pc.replace_with_mask(found, pc.invert(is_number), _told_moments(words, zone))
+    moments = pc.replace_with_mask(moments, is_number, pa.array(numbers, _MOMENT))
+    return pc.replace_with_mask(moments, pc.invert(is_number), _parsed_moments(words, zone))
 
 
-def _in_zone(found: pa.Array, zone: ZoneInfo) -> pa.Array:
+def _in_zone(moments: pa.Array, zone: ZoneInfo) -> pa.Array:
     """Moments that were read as if in UTC, as moments of a zone; null beyond the calendar.
 
     A clock that is not put forward goes on through the hour that the zone leaves out, so that what
     it says then keeps its distance from what it said before. Of an hour that comes twice, it is the
     first.
     """
-    local = found.cast(pa.timestamp("us"))
+    local = moments.cast(pa.timestamp("us"))
     zoned = pc.assume_timezone(local, zone.key, ambiguous="earliest", nonexistent="earliest")
     left_out = pc.subtract(local, pc.local_timestamp(zoned))
     return in_type(pc.add(zoned.cast(_MOMENT), left_out), _MOMENT)[0]

@@ -53,18 +53,18 @@ def out_of_order(moments: Sequence[datetime]) -> list[OutOfOrder]:
     Args:
         moments: of one queue manager's events, in the order in which it put them.
     """
-    kept = _longest_in_order(moments)
-    found = []
+    in_order = _longest_in_order(moments)
+    faults = []
     for at, moment in enumerate(moments):
-        place = bisect_left(kept, at)
-        if place < len(kept) and kept[place] == at:
+        place = bisect_left(in_order, at)
+        if place < len(in_order) and in_order[place] == at:
             continue
-        later = moments[kept[place]] if place < len(kept) else None
+        later = moments[in_order[place]] if place < len(in_order) else None
         if later is not None and moment > later:
-            found.append(OutOfOrder(at, is_ahead=True, other=later))
+            faults.append(OutOfOrder(at, is_ahead=True, other=later))
         else:
-            found.append(OutOfOrder(at, is_ahead=False, other=moments[kept[place - 1]]))
-    return found
+            faults.append(OutOfOrder(at, is_ahead=False, other=moments[in_order[place - 1]]))
+    return faults
 
 
 def _longest_in_order(moments: Sequence[datetime]) -> list[int]:
@@ -80,12 +80,12 @@ def _longest_in_order(moments: Sequence[datetime]) -> list[int]:
             ends.append(at)
         else:
             tails[length], ends[length] = moment, at
-    kept = []
+    places = []
     at = ends[-1] if ends else -1
     while at >= 0:
-        kept.append(at)
+        places.append(at)
         at = before[at]
-    return kept[::-1]
+    return places[::-1]
 
 
 def clock_differences(
@@ -99,7 +99,7 @@ def clock_differences(
 
     A start is the same as the other end's if both have as many, and all are as far apart.
     """
-    found = []
+    differences = []
     for qmgr, other, channel in sorted(senders):
         mine, theirs = starts.get((qmgr, channel), ()), starts.get((other, channel), ())
         if len(mine) != len(theirs) or len(mine) < _PAIRS:
@@ -107,5 +107,5 @@ def clock_differences(
         apart = [(y - x).total_seconds() for x, y in zip(mine, theirs, strict=True)]
         middle = median(apart)
         if abs(middle) >= _TOLD_FROM and all(abs(x - middle) <= _AS_ONE for x in apart):
-            found.append(ClockDifference(qmgr, other, middle, len(apart)))
-    return found
+            differences.append(ClockDifference(qmgr, other, middle, len(apart)))
+    return differences

@@ -42,18 +42,18 @@ class Connections:
 
 
 def _indices(words: pa.DictionaryArray) -> Longs:
-    found: Longs = pc.fill_null(words.indices, -1).to_numpy().astype(np.int64)
-    return found
+    indices: Longs = pc.fill_null(words.indices, -1).to_numpy().astype(np.int64)
+    return indices
 
 
-def filled(of: pa.Table, name: str, absent: int = 0) -> Longs:
+def filled(table: pa.Table, name: str, absent: int = 0) -> Longs:
     """A column of whole numbers, with another one for null."""
-    found: Longs = pc.fill_null(of[name], absent).to_numpy().astype(np.int64)
-    return found
+    numbers: Longs = pc.fill_null(table[name], absent).to_numpy().astype(np.int64)
+    return numbers
 
 
 def begins(ordered: Longs) -> NDArray[np.bool_]:
     """Where rows in an order have another number than the one before."""
-    found = np.ones(len(ordered), dtype=np.bool_)
-    found[1:] = np.diff(ordered) != 0
-    return found
+    is_first = np.ones(len(ordered), dtype=np.bool_)
+    is_first[1:] = np.diff(ordered) != 0
+    return is_first

@@ -30,7 +30,7 @@ _COUNTER: Final = (*_OBJECT, t.COUNTER)
 
 
 @dataclass(frozen=True, slots=True)
-class Counted:
+class ReadingCounts:
     """What readings give.
 
     Attributes:
@@ -56,14 +56,14 @@ def added_up(rows: pa.Table) -> pa.Table:
 
     Grain: one row per row, or per key where accounting has several.
     """
-    found: dict[tuple[Any, ...], dict[str, Any]] = {}
+    by_key: dict[tuple[Any, ...], dict[str, Any]] = {}
     for at, row in enumerate(rows.to_pylist()):
         own = _count_of(row) if _is_part(row) else (at,)
-        before = found.setdefault(own, {**row, COUNT: 0})
+        before = by_key.setdefault(own, {**row, COUNT: 0})
         before[COUNT] = min(before[COUNT] + (row[COUNT] or 0), MOST)
-    if len(found) == rows.num_rows:
+    if len(by_key) == rows.num_rows:
         return rows
-    return pa.Table.from_pylist([*found.values()], rows.schema)
+    return pa.Table.from_pylist([*by_key.values()], rows.schema)
 
 
 def settled(lake: Lake, rows: pa.Table, grown: Container[str]) -> pa.Table:
@@ -83,15 +83,15 @@ def settled(lake: Lake, rows: pa.Table, grown: Container[str]) -> pa.Table:
     own = rows.to_pylist()
     qmgrs = sorted({x[c.QMGR] for x in own if _is_part(x)})
     old = lake.in_memory(OBSERVED_COUNTS.name, c.QMGR, qmgrs).to_pylist() if qmgrs else []
-    there = {_count_of(x): x for x in old}
-    found: dict[tuple[Any, ...], dict[str, Any]] = {}
+    existing = {_count_of(x): x for x in old}
+    by_key: dict[tuple[Any, ...], dict[str, Any]] = {}
     for row in own:
         name = _count_of(row)
-        if name in found:
-            found[name] = _standing(found[name], row)
+        if name in by_key:
+            by_key[name] = _standing(by_key[name], row)
         else:
-            found[name] = _standing(there.get(name), row, grown)
-    return pa.Table.from_pylist([*found.values()], rows.schema)
+            by_key[name] = _standing(existing.get(name), row, grown)
+    return pa.Table.from_pylist([*by_key.values()], rows.schema)
 
 
 def _standing(
@@ -113,14 +113,14 @@ def _standing(
     return row
 
 
-def _is_part(of: Row) -> bool:
+def _is_part(row: Row) -> bool:
     """Whether a count is one of accounting."""
-    return str(of[c.SOURCE]).endswith(_PART)
+    return str(row[c.SOURCE]).endswith(_PART)
 
 
-def _count_of(of: Row) -> tuple[Any, ...]:
+def _count_of(row: Row) -> tuple[Any, ...]:
     """The key of a count."""
-    return tuple(of[x] for x in OBSERVED_COUNTS.keys)
+    return tuple(row[x] for x in OBSERVED_COUNTS.keys)
 
 
 def _file_of(part: Row) -> str:
@@ -128,7 +128,7 @@ def _file_of(part: Row) -> str:
     return str(part[c.SOURCE]).removesuffix(_PART).rpartition(":")[0]
 
 
-def counted(lake: Lake, fresh: pa.Table) -> Counted:
+def counted(lake: Lake, fresh: pa.Table) -> ReadingCounts:
     """The counts that new readings give, with those before and after them in the lake.
 
     Args:
@@ -144,16 +144,16 @@ def counted(lake: Lake, fresh: pa.Table) -> Counted:
     alone = restarted = 0
     changed = set()
     for own in _by_counter(readings | new):
-        found, breaks = _differences(own, new)
-        changed |= {_count_of(x) for x in found}
+        counts, breaks = _differences(own, new)
+        changed |= {_count_of(x) for x in counts}
         restarted += breaks
-        alone += len(own) == 1 and not found and _key(own[0]) in new
+        alone += len(own) == 1 and not counts and _key(own[0]) in new
     # A count takes the place of the lake's, so it is of all counters, whenever these were loaded.
     before, after = _counts(readings), _counts(readings | new)
     rows = [y for x, y in after.items() if x in changed or before.get(x) != y]
     split = tuple(y for x, y in before.items() if x not in after)
-    kept = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names)
-    return Counted(pa.Table.from_pylist(rows, kept), alone, restarted, split)
+    schema = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names)
+    return ReadingCounts(pa.Table.from_pylist(rows, schema), alone, restarted, split)
 
 
 def _by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
@@ -167,12 +167,12 @@ def _counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]
     return {_count_of(x): x for x in _summed(rows)}
 
 
-def _counter(of: Row) -> tuple[str, ...]:
-    return tuple(of[x] for x in _COUNTER)
+def _counter(reading: Row) -> tuple[str, ...]:
+    return tuple(reading[x] for x in _COUNTER)
 
 
-def _key(of: Row) -> tuple[Any, ...]:
-    return (*_counter(of), of[t.AT])
+def _key(reading: Row) -> tuple[Any, ...]:
+    return (*_counter(reading), reading[t.AT])
 
 
 def _differences(own: list[Row], fresh: Container[Any]) -> tuple[list[dict[str, Any]], int]:
@@ -201,13 +201,13 @@ def _goes_on(before: Row, after: Row) -> bool:
     return bool(before[t.BEGAN] == after[t.BEGAN] and before[t.VALUE] <= after[t.VALUE])
 
 
-def _row(of: Row, begin: datetime, messages: int, source: str) -> Iterator[dict[str, Any]]:
+def _row(reading: Row, begin: datetime, messages: int, source: str) -> Iterator[dict[str, Any]]:
     """A count; none where no time passed."""
-    if begin < of[t.AT]:
+    if begin < reading[t.AT]:
         yield {
-            **{x: of[x] for x in _OBJECT},
+            **{x: reading[x] for x in _OBJECT},
             FROM: begin,
-            TO: of[t.AT],
+            TO: reading[t.AT],
             COUNT: messages,
             c.SOURCE: source,
         }
@@ -215,11 +215,11 @@ def _row(of: Row, begin: datetime, messages: int, source: str) -> Iterator[dict[
 
 def _summed(rows: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     """Counts of several counters of one object in the same time as one row."""
-    found: dict[tuple[Any, ...], dict[str, Any]] = {}
+    by_key: dict[tuple[Any, ...], dict[str, Any]] = {}
     for row in rows:
         key = tuple(row[x] for x in (*_OBJECT, FROM, TO))
-        if key in found:
-            found[key][COUNT] = min(found[key][COUNT] + row[COUNT], MOST)
+        if key in by_key:
+            by_key[key][COUNT] = min(by_key[key][COUNT] + row[COUNT], MOST)
         else:
-            found[key] = row
-    yield from found.values()
+            by_key[key] = row
+    yield from by_key.values()

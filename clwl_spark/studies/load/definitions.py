@@ -48,39 +48,39 @@ class Definitions:
             receivers: the CLUSRCVRs that the line began with. They tell what no event does: where
                 a queue manager is suspended, and of which clusters it is a full repository.
         """
-        told = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
+        own = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
         self._standing = {
             (x[c.QMGR], x[c.CLUSTER]): {y: x[y] for y in _NEWCOMER}
-            for x in sorted(told, key=lambda x: x[c.OBSERVER] != EVERYBODY)
+            for x in sorted(own, key=lambda x: x[c.OBSERVER] != EVERYBODY)
         }
         self.rows: dict[Object, dict[Key, Row]] = defaultdict(dict)
         self._earlier: dict[Object, dict[Key, Row]] = {}
-        for table, found in rows.items():
-            for row in found:
+        for table, table_rows in rows.items():
+            for row in table_rows:
                 self._put(table, {x: row[x] for x in TABLES[table].names if x != c.SNAPSHOT_ID})
 
     def take(self, event: Row) -> None:
         """Take an event, a row of `config_events`."""
         table, name = TABLE_OF[event["object_type"]]
-        of = (table, event[c.QMGR], event["object_name"])
-        rows = self.rows[of]
-        self._earlier.setdefault(of, dict(rows))
+        object_key = (table, event[c.QMGR], event["object_name"])
+        rows = self.rows[object_key]
+        self._earlier.setdefault(object_key, dict(rows))
         keys = [x for x, row in rows.items() if row[c.OBSERVER] in (EVERYBODY, event[c.QMGR])]
         before = [rows.pop(x) for x in keys]
         if event["change"] == DELETED:
             return
-        told = json.loads(event["attributes"])
+        attributes = json.loads(event["attributes"])
         mine = before or [self._new(table, name, event)]
-        if c.CLUSTER in told:
+        if c.CLUSTER in attributes:
             # One row for each that sees it so: its clusters are now this one.
             mine = [*{row[c.OBSERVER]: row for row in mine}.values()]
         for row in mine:
-            known = {x: y for x, y in told.items() if x in row}
+            known = {x: y for x, y in attributes.items() if x in row}
             self._change(table, row, {**known, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
 
-    def _change(self, table: str, row: Row, told: Row) -> None:
+    def _change(self, table: str, row: Row, attributes: Row) -> None:
         """Put a row with other values; a CLUSRCVR of no cluster has none."""
-        now = {**row, **told}
+        now = {**row, **attributes}
         if table == CLUSTER_CHANNELS.name:
             if not now[c.CLUSTER]:
                 return
@@ -96,7 +96,9 @@ class Definitions:
     def changes(self) -> list[RowChange]:
         """The rows that differ from those of the call before, in the order of objects and keys."""
         earlier, self._earlier = self._earlier, {}
-        return [x for of in sorted(earlier) for x in _changes(of[0], earlier[of], self.rows[of])]
+        return [
+            x for key in sorted(earlier) for x in _changes(key[0], earlier[key], self.rows[key])
+        ]
 
     @staticmethod
     def _new(table: str, name: str, event: Row) -> Row:
@@ -108,8 +110,8 @@ class Definitions:
 
     def _put(self, table: str, row: Row) -> None:
         keys = (x for x in TABLES[table].keys if x != c.SNAPSHOT_ID)
-        of = (table, row[c.QMGR], row.get(_NAMED_BY[table], ""))
-        self.rows[of][tuple(row[x] for x in keys)] = row
+        object_key = (table, row[c.QMGR], row.get(_NAMED_BY[table], ""))
+        self.rows[object_key][tuple(row[x] for x in keys)] = row
 
 
 def _changes(

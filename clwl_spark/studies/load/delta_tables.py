@@ -17,9 +17,9 @@ from pyarrow.dataset import Fragment
 
 from clwl_spark.delta.files import actions_of
 from clwl_spark.delta.protocol import rows_of
-from clwl_spark.studies.load.files import Found, UnreadableFileError
-from clwl_spark.studies.load.known import Known, Part
-from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
+from clwl_spark.studies.load.files import FileTable, UnreadableFileError
+from clwl_spark.studies.load.known import LoadedContents, NewPart
+from clwl_spark.studies.load.load_file import FileOptions, LoadFile, LoadReject
 from clwl_spark.studies.load.one_file import take_table
 from clwl_spark.studies.load.spool import spooled
 
@@ -48,7 +48,7 @@ def _table_above(folder: Path, seen: dict[Path, Path | None]) -> Path | None:
     return seen[folder]
 
 
-def table_of(folder: Path, known: Known, options: LoadOptions) -> LoadFile | None:
+def table_of(folder: Path, known: LoadedContents, options: FileOptions) -> LoadFile | None:
     """What is new in a Delta table; None = nothing.
 
     Args:
@@ -64,13 +64,13 @@ def table_of(folder: Path, known: Known, options: LoadOptions) -> LoadFile | Non
         start = max((x for x, y in contents.items() if known.has(y, x, bounds)), default=0)
         if start == size:
             return None
-        found = LoadFile(name, known.part_from(start, contents[size], bounds), size)
-        take_table(found, Found(_rows(table, folder, range(start, found.size))), options)
+        file = LoadFile(name, known.part_from(start, contents[size], bounds), size)
+        take_table(file, FileTable(_rows(table, folder, range(start, file.size))), options)
     except (DeltaError, UnreadableFileError, OSError, ValueError) as error:
-        found = LoadFile(name, Part(0, name), 0)
-        found.rejects.append(LoadReject(name, 0, "", f"a Delta table that cannot be read: {error}"))
-    found.leave_written()
-    return found
+        file = LoadFile(name, NewPart(0, name), 0)
+        file.rejects.append(LoadReject(name, 0, "", f"a Delta table that cannot be read: {error}"))
+    file.leave_written()
+    return file
 
 
 def _content(table: DeltaTable, size: int) -> str:

@@ -10,9 +10,9 @@ import pyarrow as pa
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.spark.machine import machine_memory_mib
-from clwl_spark.studies.load.counting import FROM, TO, Counted, Row, counted
-from clwl_spark.studies.load.known import Known
-from clwl_spark.studies.load.load_file import LoadOptions
+from clwl_spark.studies.load.counting import FROM, TO, ReadingCounts, Row, counted
+from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.load_file import FileOptions
 from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
 from clwl_spark.tables import COUNTER_READINGS, MESSAGES, OBSERVED_COUNTS, TABLES
 from clwl_spark.tables import columns as c
@@ -22,7 +22,7 @@ _PUTS_OF_A_MEBIBYTE: Final = 4_000
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
+class DerivedPuts:
     """Messages made of counts.
 
     Attributes:
@@ -34,24 +34,26 @@ class Made:
     counts: Mapping[str, int]
 
 
-def with_counts(lake: Lake, tables: Mapping[str, pa.Table]) -> tuple[dict[str, pa.Table], Counted]:
+def with_counts(
+    lake: Lake, tables: Mapping[str, pa.Table]
+) -> tuple[dict[str, pa.Table], ReadingCounts]:
     """The rows of a load by table, with the counts that its readings of counters give."""
-    found = dict(tables)
-    if COUNTER_READINGS.name not in found:
-        return found, Counted(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
-    counts = counted(lake, found[COUNTER_READINGS.name])
-    rows = [found[OBSERVED_COUNTS.name]] if OBSERVED_COUNTS.name in found else []
-    found[OBSERVED_COUNTS.name] = pa.concat_tables([*rows, counts.rows])
-    return found, counts
+    by_table = dict(tables)
+    if COUNTER_READINGS.name not in by_table:
+        return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
+    counts = counted(lake, by_table[COUNTER_READINGS.name])
+    rows = [by_table[OBSERVED_COUNTS.name]] if OBSERVED_COUNTS.name in by_table else []
+    by_table[OBSERVED_COUNTS.name] = pa.concat_tables([*rows, counts.rows])
+    return by_table, counts
 
 
 def made_of_counts(
     lake: Lake,
     tables: Mapping[str, pa.Table],
-    known: Known,
-    options: LoadOptions,
+    known: LoadedContents,
+    options: FileOptions,
     split: Sequence[Row] = (),
-) -> Made:
+) -> DerivedPuts:
     """Puts of the counts of a load and of the lake, of each once.
 
     Args:
@@ -67,15 +69,15 @@ def made_of_counts(
     rows = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
     done = {identity(x): 0 for x in _within([x for x in split if known.has(identity(x), 0)], rows)}
     if options.seed is None:
-        return Made(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
-    there = lake.in_memory(OBSERVED_COUNTS.name)
-    rows = [*options.bounds.within(OBSERVED_COUNTS.name, there).to_pylist(), *rows]
+        return DerivedPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
+    existing = lake.in_memory(OBSERVED_COUNTS.name)
+    rows = [*options.bounds.within(OBSERVED_COUNTS.name, existing).to_pylist(), *rows]
     left_out = {*done, *map(identity, split)}
     usable = {identity(x): x for x in rows if is_usable(x)}
     fresh = {x: y for x, y in usable.items() if x not in left_out and not known.has(x, 0)}
     counts = {name: x["messages"] for name, x in fresh.items()}
     _refuse_too_many(sum(counts.values()))
-    return Made(puts_of(fresh.values(), options.seed), done | counts)
+    return DerivedPuts(puts_of(fresh.values(), options.seed), done | counts)
 
 
 def _within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
@@ -101,7 +103,7 @@ def _refuse_too_many(puts: int) -> None:
 def last_of_keys(rows: pa.Table, name: str) -> pa.Table:
     """One row per key, the last one: records that say the same again are one."""
     keys = TABLES[name].keys
-    found: dict[tuple[Any, ...], int] = {
+    last_at: dict[tuple[Any, ...], int] = {
         tuple(row[x] for x in keys): at for at, row in enumerate(rows.to_pylist())
     }
-    return rows.take(pa.array(sorted(found.values()), pa.int64()))
+    return rows.take(pa.array(sorted(last_at.values()), pa.int64()))

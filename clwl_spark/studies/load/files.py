@@ -36,7 +36,7 @@ class UnreadableFileError(InputError):
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class RefusedPiece:
     """A piece of a file that could not be read: its line, its text, why."""
 
     line: int
@@ -50,7 +50,7 @@ def writable(text: str) -> str:
 
 
 @dataclass(slots=True)
-class Found:
+class FileTable:
     """What a file holds.
 
     Attributes:
@@ -61,10 +61,10 @@ class Found:
 
     rows: pa.Table
     first_line: int = 1
-    refused: list[Refused] = field(default_factory=list)
+    refused: list[RefusedPiece] = field(default_factory=list)
 
 
-def read_table(data: bytes, head: bytes | None = None, first_line: int = 1) -> Found:
+def read_table(data: bytes, head: bytes | None = None, first_line: int = 1) -> FileTable:
     """The table that a file holds.
 
     Args:
@@ -79,11 +79,11 @@ def read_table(data: bytes, head: bytes | None = None, first_line: int = 1) -> F
         if data[:4] == PARQUET:
             rows = pq.read_table(pa.BufferReader(data), coerce_int96_timestamp_unit="us")
             rows = with_readable_texts(rows)
-            return Found(rows.rename_columns(rows.column_names))
+            return FileTable(rows.rename_columns(rows.column_names))
         if data[:6] == ARROW:
             rows = pa.ipc.open_file(pa.BufferReader(data)).read_all()
             rows.validate(full=True)  # what is damaged would end the process, not raise
-            return Found(rows.rename_columns(rows.column_names))
+            return FileTable(rows.rename_columns(rows.column_names))
     except (pa.ArrowException, OSError, UnicodeError) as error:
         raise UnreadableFileError(f"it breaks off or is damaged ({error})") from error
     text = plain_text(data)
@@ -112,7 +112,7 @@ def whole_lines(data: bytes) -> int:
     return len(text[: text.rfind("\n") + 1].encode(codec))
 
 
-def read_rest(data: bytes, start: int, line: int) -> Found:
+def read_rest(data: bytes, start: int, line: int) -> FileTable:
     """The table of what a file of lines grew by.
 
     A line that was there in part when it was loaded cannot be told from a whole one then; what came
@@ -138,12 +138,12 @@ def read_rest(data: bytes, start: int, line: int) -> Found:
         line += 1
     if cut.strip():
         why = "its line was loaded before it was whole"
-        refused.append(Refused(line - 1, _shown(cut), why))
+        refused.append(RefusedPiece(line - 1, _excerpt(cut), why))
     if not rest.strip():
-        return Found(pa.table({}), line, refused)
-    found = read_table(rest, head, line)
-    found.refused[:0] = refused
-    return found
+        return FileTable(pa.table({}), line, refused)
+    table = read_table(rest, head, line)
+    table.refused[:0] = refused
+    return table
 
 
 def plain_text(data: bytes) -> bytes:
@@ -167,18 +167,18 @@ def _is_utf8(data: bytes) -> bool:
     return True
 
 
-def _csv(text: bytes, head: bytes | None, first_line: int) -> Found:
+def _csv(text: bytes, head: bytes | None, first_line: int) -> FileTable:
     """Comma separated values, whatever the comma is; every cell a text."""
     if head is not None:
         text = head + text
         first_line -= 1
     if not text[:_BEGINNING].strip() and not text.strip():
         raise UnreadableFileError("it is empty")
-    refused: list[Refused] = []
+    refused: list[RefusedPiece] = []
 
     def refuse(row: pa.csv.InvalidRow) -> str:
         why = f"it has {row.actual_columns} fields, not {row.expected_columns}"
-        refused.append(Refused(row.number or 1, row.text[:SHOWN_TEXT], why))
+        refused.append(RefusedPiece(row.number or 1, row.text[:SHOWN_TEXT], why))
         return "skip"
 
     header = header_of(text)
@@ -210,12 +210,12 @@ def _csv(text: bytes, head: bytes | None, first_line: int) -> Found:
     return _with_lines(rows, np.delete(lines, [0, *numbers]), refused)
 
 
-def _with_lines(rows: pa.Table, lines: Longs, refused: Sequence[Refused] = ()) -> Found:
+def _with_lines(rows: pa.Table, lines: Longs, refused: Sequence[RefusedPiece] = ()) -> FileTable:
     """Rows with a field of their lines, where these do not follow one another."""
     first = int(lines[0]) if len(lines) else 1
     if not np.array_equal(lines, np.arange(first, first + len(lines))):
         rows = rows.append_column(LINES, pa.array(lines))
-    return Found(rows, first, [*refused])
+    return FileTable(rows, first, [*refused])
 
 
 def _names(header: Header) -> list[str]:
@@ -230,7 +230,7 @@ def _names(header: Header) -> list[str]:
     return [f"{name} ({at})" if name in twice else name.strip() for at, name in enumerate(names, 1)]
 
 
-def _json(text: bytes, first_line: int) -> Found:
+def _json(text: bytes, first_line: int) -> FileTable:
     """A document per line, or one list of them."""
     if text.lstrip()[:1] == b"{":
         try:
@@ -239,7 +239,7 @@ def _json(text: bytes, first_line: int) -> Found:
             rows = None
         if rows is not None and all(map(_is_whole, rows.itercolumns())):
             return _with_lines(rows, lines_of_json(text, rows.num_rows) + first_line - 1)
-    refused: list[Refused] = []
+    refused: list[RefusedPiece] = []
     rows = [
         (line, {writable(name): _cell(value) for name, value in row.items()})
         for line, row in _documents(text, first_line, refused)
@@ -282,7 +282,7 @@ LINES: Final = "\0line"
 
 
 def _documents(
-    text: bytes, first_line: int, refused: list[Refused]
+    text: bytes, first_line: int, refused: list[RefusedPiece]
 ) -> Iterator[tuple[int, dict[str, Any]]]:
     """The documents of lines, or of one list; what cannot be read is refused."""
     if text.lstrip()[:1] == b"[":
@@ -294,31 +294,31 @@ def _documents(
         try:
             row = json.loads(line)
         except ValueError as error:
-            refused.append(Refused(number, _shown(line), f"it is no JSON ({error})"))
+            refused.append(RefusedPiece(number, _excerpt(line), f"it is no JSON ({error})"))
             continue
         if row and isinstance(row, dict):
             yield number, row
         else:
-            refused.append(Refused(number, _shown(line), _NO_ROW))
+            refused.append(RefusedPiece(number, _excerpt(line), _NO_ROW))
 
 
 def _listed(
-    text: bytes, first_line: int, refused: list[Refused]
+    text: bytes, first_line: int, refused: list[RefusedPiece]
 ) -> Iterator[tuple[int, dict[str, Any]]]:
     """The documents of one list."""
     try:
         rows = json.loads(text)
     except ValueError as error:
-        refused.append(Refused(first_line, _shown(text), f"JSON that breaks off ({error})"))
+        refused.append(RefusedPiece(first_line, _excerpt(text), f"JSON that breaks off ({error})"))
         return
     for number, row in enumerate(rows, 1):
         if row and isinstance(row, dict):
             yield number, row
         else:
-            refused.append(Refused(number, str(row)[:SHOWN_TEXT], _NO_ROW))
+            refused.append(RefusedPiece(number, str(row)[:SHOWN_TEXT], _NO_ROW))
 
 
-def _shown(text: bytes) -> str:
+def _excerpt(text: bytes) -> str:
     return text[:SHOWN_TEXT].decode(errors="replace")
 
 

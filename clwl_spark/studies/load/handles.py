@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.mq.traffic.activity import Kind
+from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.studies.load import operations as o
 from clwl_spark.studies.load.connections import Connections, begins, filled
 from clwl_spark.studies.load.repeats import Flags, looked_through, several
@@ -54,7 +54,7 @@ def handles_of(operations: pa.Table) -> Handles:
     """
     connections = Connections()
     again, is_ordered = looked_through(operations, connections)
-    walk = _Walk(connections, again)
+    walk = _HandleWalk(connections, again)
     if is_ordered:
         for start, part in slices(operations.select(_COLUMNS)):
             walk.go(part, np.arange(start, start + part.num_rows))
@@ -75,7 +75,7 @@ def _in_order(operations: pa.Table) -> Longs:
     return order
 
 
-class _Walk:
+class _HandleWalk:
     """Goes through operations in the order of their connections."""
 
     def __init__(self, connections: Connections, again: Flags) -> None:
@@ -95,14 +95,16 @@ class _Walk:
             rows: their numbers.
         """
         code = self._connections.codes(part)
-        kept = ~self._again[rows]
+        is_new = ~self._again[rows]
         kind = filled(part, o.KIND)
         is_bad = filled(part, "reasoncode") != 0
-        is_mark = kept & ((kind == Kind.CLOSE) | ((kind == Kind.OPEN) & ~is_bad))
+        is_mark = is_new & (
+            (kind == OperationKind.CLOSE) | ((kind == OperationKind.OPEN) & ~is_bad)
+        )
         handle = (code << 32) | (filled(part, "hobj", _NONE) & 0xFFFF_FFFF)
         opened = self._open(handle, np.where(is_mark, kind, _NONE), rows)
-        self.opened[rows] = np.where(kept & (kind == Kind.PUT), opened, _NONE)
-        is_taken = kept & taken_of(part)
+        self.opened[rows] = np.where(is_new & (kind == OperationKind.PUT), opened, _NONE)
+        is_taken = is_new & taken_of(part)
         moment = pc.fill_null(part[o.TIME].cast(pa.int64()), 0).to_numpy()
         if is_taken.any():
             self._look_back(code[is_taken], moment[is_taken])
@@ -118,11 +120,11 @@ class _Walk:
         before = [self._open_at.get(x, _NONE) for x in handle[starts].tolist()]
         is_known = last >= np.repeat(starts, sizes)
         at = np.maximum(last, 0)
-        now = np.where(mark[at] == Kind.OPEN, row[at], _NONE)
-        found = np.where(is_known, now, np.repeat(np.array(before, dtype=np.int64), sizes))
-        self._keep(handle[starts].tolist(), found[starts + sizes - 1].tolist())
-        opened = np.empty_like(found)
-        opened[order] = found
+        now = np.where(mark[at] == OperationKind.OPEN, row[at], _NONE)
+        open_rows = np.where(is_known, now, np.repeat(np.array(before, dtype=np.int64), sizes))
+        self._keep(handle[starts].tolist(), open_rows[starts + sizes - 1].tolist())
+        opened = np.empty_like(open_rows)
+        opened[order] = open_rows
         return opened
 
     def _keep(self, handles: list[int], rows: list[int]) -> None:
@@ -152,11 +154,11 @@ class _Walk:
 def taken_of(operations: pa.Table) -> Flags:
     """Puts, and MQOPENs for output that failed: the put that was meant never came."""
     kind = filled(operations, o.KIND)
-    failed: Flags = (kind == Kind.OPEN) & (filled(operations, "reasoncode") != 0)
+    failed: Flags = (kind == OperationKind.OPEN) & (filled(operations, "reasoncode") != 0)
     failed &= (filled(operations, "openoptions") & _OUTPUT) != 0
     failed &= operations[o.TIME].is_valid().to_numpy()
-    found: Flags = failed | (kind >= Kind.PUT)
-    return found
+    is_taken: Flags = failed | (kind >= OperationKind.PUT)
+    return is_taken
 
 
 def _ids(operations: pa.Table, opened: Longs) -> Longs:
@@ -164,38 +166,38 @@ def _ids(operations: pa.Table, opened: Longs) -> Longs:
     is_used = np.zeros(len(opened), dtype=np.bool_)
     for at in ranges(len(opened)):
         is_used[opened[at][opened[at] >= 0]] = True
-    found: Longs = scratch(len(opened))
+    ids: Longs = scratch(len(opened))
     ordered: Longs = scratch(int(np.count_nonzero(is_used)))
     columns = operations.select((*_WORDS, o.OPENED_AT))
     done = 0
     for start, part in slices(columns):
         rows = np.flatnonzero(is_used[start : start + part.num_rows])
         numbers = [number_of(*x, 0) for x in words_of(part, rows)]
-        found[start + rows] = numbers
+        ids[start + rows] = numbers
         ordered[done : done + len(rows)] = numbers
         done += len(rows)
     ordered.sort()
     twice = several(ordered)
     if len(twice):
-        _count_alike(columns, found, is_used, twice)
-    return found
+        _count_alike(columns, ids, is_used, twice)
+    return ids
 
 
-def _count_alike(columns: pa.Table, found: Longs, is_used: Flags, twice: Longs) -> None:
+def _count_alike(columns: pa.Table, ids: Longs, is_used: Flags, twice: Longs) -> None:
     """Give MQOPENs of the same moment and handle numbers of their own."""
     seen: Counter[tuple[Any, ...]] = Counter()
     for start, part in slices(columns):
         at = slice(start, start + part.num_rows)
-        rows = np.flatnonzero(is_used[at] & np.isin(found[at], twice))
+        rows = np.flatnonzero(is_used[at] & np.isin(ids[at], twice))
         for row, words in zip(rows.tolist(), words_of(part, rows), strict=True):
-            found[start + row] = number_of(*words, seen[words])
+            ids[start + row] = number_of(*words, seen[words])
             seen[words] += 1
 
 
 def words_of(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any, ...]]:
     """The cells of rows."""
-    found = operations.take(pa.array(rows))
-    return list(zip(*(x.to_pylist() for x in found.columns), strict=True))
+    selected = operations.take(pa.array(rows))
+    return list(zip(*(x.to_pylist() for x in selected.columns), strict=True))
 
 
 def lone_ids(operations: pa.Table, rows: Longs) -> list[int]:

@@ -50,8 +50,8 @@ def header_of(text: bytes) -> Header:
     It is one where a line below names the fields that a put needs, and has more cells filled than
     each line above. So no row is taken for the header of fields that only `--map` can tell.
     """
-    found = enumerate(_LINE.finditer(text))
-    every = (Header(x[1].decode(errors="replace"), at, x.start()) for at, x in found)
+    matches = enumerate(_LINE.finditer(text))
+    every = (Header(x[1].decode(errors="replace"), at, x.start()) for at, x in matches)
     lines = [*islice((x for x in every if not _NO_HEADER.fullmatch(x.text)), _LOOKED_AT)]
     most = 0
     for line in lines:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.delta.spark_writes import is_appended
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.tables import LOADS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
@@ -23,7 +23,7 @@ def once(load_id: str) -> Transaction:
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class NewPart:
     """What of a file is new.
 
     Attributes:
@@ -40,11 +40,11 @@ class Part:
     written: frozenset[str] = frozenset()
     within: str = ""
     whole: str = ""
-    earlier: Sequence[tuple[str, Bounds]] = ()
+    earlier: Sequence[tuple[str, TimeBounds]] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class LoadedContents:
     """What a lake has loaded.
 
     Attributes:
@@ -55,11 +55,11 @@ class Known:
 
     contents: Mapping[int, frozenset[str]] = field(default_factory=dict)
     written: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    bounded: Mapping[str, Sequence[tuple[str, Bounds]]] = field(default_factory=dict)
+    bounded: Mapping[str, Sequence[tuple[str, TimeBounds]]] = field(default_factory=dict)
 
     def part(
         self, data: bytes | mmap, *, grows: bool, size: int | None = None, bounds: str = ""
-    ) -> Part:
+    ) -> NewPart:
         """What of a file's bytes is new; `start` is their number where nothing is.
 
         Args:
@@ -70,25 +70,25 @@ class Known:
         """
         with memoryview(data) as whole, whole[:size] as view:
             digest, at, start = hashlib.sha256(), 0, 0
-            for there in sorted(x for x in self.contents if x <= len(view)):
-                digest.update(view[at:there])
-                at = there
-                is_known = self.has(digest.hexdigest(), there, bounds)
-                if is_known and (grows or there == len(view)):
-                    start = there
+            for length in sorted(x for x in self.contents if x <= len(view)):
+                digest.update(view[at:length])
+                at = length
+                is_known = self.has(digest.hexdigest(), length, bounds)
+                if is_known and (grows or length == len(view)):
+                    start = length
             digest.update(view[at:])
         return self.part_from(start, digest.hexdigest(), bounds)
 
-    def part_from(self, start: int, content: str, bounds: str) -> Part:
+    def part_from(self, start: int, content: str, bounds: str) -> NewPart:
         """What is new of a content from a place on."""
         within = _within(content, bounds)
         written = self.written.get(content, frozenset()) | self.written.get(within, frozenset())
-        return Part(start, content, written, within, content, self.bounded.get(content, ()))
+        return NewPart(start, content, written, within, content, self.bounded.get(content, ()))
 
     def has(self, content: str, size: int, bounds: str = "") -> bool:
         """Whether a content of this size is loaded: all of it, or its rows between these bounds."""
-        there = self.contents.get(size, ())
-        return content in there or _within(content, bounds) in there
+        digests = self.contents.get(size, ())
+        return content in digests or _within(content, bounds) in digests
 
 
 def _within(content: str, bounds: str) -> str:
@@ -96,7 +96,7 @@ def _within(content: str, bounds: str) -> str:
     return hashlib.sha256(f"{content} {bounds}".encode()).hexdigest() if bounds else ""
 
 
-def known_contents(lake: Lake) -> Known:
+def known_contents(lake: Lake) -> LoadedContents:
     """What the lake has loaded.
 
     A content is whole when each of its tables has the run's transaction: a run that was killed is
@@ -104,24 +104,24 @@ def known_contents(lake: Lake) -> Known:
     write: it is put only for rows that a run has left without `loaded_at`.
     """
     if not lake.exists(LOADS.name):
-        return Known()
+        return LoadedContents()
     rows = lake.rows(LOADS.name)
     missing = _not_written(lake, rows)
-    there = [x for x in rows if (x[c.TABLE], x[t.LOAD_ID]) not in missing]
+    loaded = [x for x in rows if (x[c.TABLE], x[t.LOAD_ID]) not in missing]
     broken = {x[t.CONTENT] for x in rows if (x[c.TABLE], x[t.LOAD_ID]) in missing}
-    found: dict[int, set[str]] = {}
+    by_size: dict[int, set[str]] = {}
     written: dict[str, set[str]] = {}
-    bounded: dict[str, list[tuple[str, Bounds]]] = {}
-    for row in there:
+    bounded: dict[str, list[tuple[str, TimeBounds]]] = {}
+    for row in loaded:
         if row[t.CONTENT] in broken:
             written.setdefault(row[t.CONTENT], set()).add(row[c.TABLE])
         else:
-            found.setdefault(row[t.BYTES], set()).add(row[t.CONTENT])
+            by_size.setdefault(row[t.BYTES], set()).add(row[t.CONTENT])
         if row[t.WHOLE]:
-            between = Bounds(row[t.SINCE], row[t.UNTIL])
+            between = TimeBounds(row[t.SINCE], row[t.UNTIL])
             bounded.setdefault(row[t.WHOLE], []).append((row[c.TABLE], between))
-    return Known(
-        {size: frozenset(contents) for size, contents in found.items()},
+    return LoadedContents(
+        {size: frozenset(contents) for size, contents in by_size.items()},
         {content: frozenset(tables) for content, tables in written.items()},
         bounded,
     )
@@ -130,8 +130,8 @@ def known_contents(lake: Lake) -> Known:
 def _not_written(lake: Lake, rows: Iterable[Mapping[str, Any]]) -> set[tuple[str, str]]:
     """(table, load_id) of what a run that was killed had not written yet."""
     doubted = (x for x in rows if lake.is_here or x[c.LOADED_AT] is None)
-    asked = {(x[c.TABLE], x[t.LOAD_ID]) for x in doubted if x[c.TABLE]}
-    return {x for x in asked if not _is_written(lake, *x)}
+    writes = {(x[c.TABLE], x[t.LOAD_ID]) for x in doubted if x[c.TABLE]}
+    return {x for x in writes if not _is_written(lake, *x)}
 
 
 def _is_written(lake: Lake, table: str, load_id: str) -> bool:

@@ -23,14 +23,14 @@ def lines_of_csv(text: bytes, separator: str, records: int) -> Longs:
 
     Grain: one number per record; 1, 2, 3 ... where no such lines can be told.
     """
-    found = np.arange(1, records + 1)
+    consecutive = np.arange(1, records + 1)
     if _lines(text) == records:
-        return found
+        return consecutive
     try:
-        told = [*_begin(text, separator)]
+        starts = [*_begin(text, separator)]
     except csv.Error:  # a cell without an end
-        return found
-    return np.array(told, dtype=np.int64) if len(told) == records else found
+        return consecutive
+    return np.array(starts, dtype=np.int64) if len(starts) == records else consecutive
 
 
 def _begin(text: bytes, separator: str) -> Iterator[int]:
@@ -59,8 +59,8 @@ def lines_of_json(text: bytes, records: int) -> Longs:
 
     Grain: one number per document; 1, 2, 3 ... where there is not one in each line that has any.
     """
-    found = np.arange(1, records + 1)
+    consecutive = np.arange(1, records + 1)
     if text.count(b"\n") + (not text.endswith(b"\n")) == records:
-        return found
-    told = [at for at, line in enumerate(io.BytesIO(text), 1) if line.strip()]
-    return np.array(told, dtype=np.int64) if len(told) == records else found
+        return consecutive
+    starts = [at for at, line in enumerate(io.BytesIO(text), 1) if line.strip()]
+    return np.array(starts, dtype=np.int64) if len(starts) == records else consecutive

@@ -13,10 +13,10 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.files import Refused, writable
-from clwl_spark.studies.load.known import Part
+from clwl_spark.studies.load.files import RefusedPiece, writable
+from clwl_spark.studies.load.known import NewPart
 from clwl_spark.studies.load.mapping import Mapped
 from clwl_spark.studies.load.parts import FilePart
 from clwl_spark.studies.load.spool import slices, spooled
@@ -28,7 +28,7 @@ _APPENDED: Final = frozenset({MESSAGES.name, OBSERVED_ROUTES.name})
 
 
 @dataclass(frozen=True, slots=True)
-class LoadOptions:
+class FileOptions:
     """How files are loaded.
 
     Attributes:
@@ -45,7 +45,7 @@ class LoadOptions:
     reading: Reading = field(default_factory=Reading)
     strict: bool = False
     dry_run: bool = False
-    bounds: Bounds = field(default_factory=Bounds)
+    bounds: TimeBounds = field(default_factory=TimeBounds)
     redact: bool = False
     seed: int | None = None
 
@@ -81,7 +81,7 @@ class LoadFile:
     """
 
     name: str
-    part: Part
+    part: NewPart
     size: int
     rows: dict[str, pa.Table] = field(default_factory=dict)
     rejects: list[LoadReject] = field(default_factory=list)
@@ -92,7 +92,7 @@ class LoadFile:
     again: int = 0
     outside: int = 0
     before: int = 0
-    between: Bounds = field(default_factory=Bounds)
+    between: TimeBounds = field(default_factory=TimeBounds)
 
     @property
     def is_of_use(self) -> bool:
@@ -115,21 +115,21 @@ class LoadFile:
         """Whether nothing in it is new but a piece that is not whole yet."""
         return self.part.start == self.size > 0
 
-    def refuse(self, pieces: Iterable[Refused]) -> None:
+    def refuse(self, pieces: Iterable[RefusedPiece]) -> None:
         """Note pieces that cannot be used."""
         self.rejects += [
             LoadReject(self.name, x.line, writable(x.text)[:SHOWN_TEXT], writable(x.reason))
             for x in pieces
         ]
 
-    def bound(self, bounds: Bounds) -> None:
+    def bound(self, bounds: TimeBounds) -> None:
         """Keep the rows between some moments; where others are left out, the file is not whole.
 
         What a load with other bounds had of it is left out as well.
         """
         if not (bounds.name or self.part.earlier):
             return
-        kept: dict[str, NDArray[np.int64]] = {}
+        kept_rows: dict[str, NDArray[np.int64]] = {}
         for name, rows in self.rows.items():
             numbered = rows.schema.append(pa.field(_ROW, pa.int64()))
             within = spooled(
@@ -138,27 +138,27 @@ class LoadFile:
             )
             self.outside += rows.num_rows - within.num_rows
             new = self._not_before(name, within)
-            kept[name] = new[_ROW].to_numpy()
+            kept_rows[name] = new[_ROW].to_numpy()
             self.rows[name] = new.drop_columns([_ROW])
         if self.outside:
             self.part = replace(self.part, content=self.part.within)
             self.between = bounds
         if len(self.message_of):
-            of = self.message_of[kept[OBSERVED_ROUTES.name]]
-            place = np.full(int(of.max(initial=0)) + 1, -1, dtype=np.int64)
-            own = kept.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
-            there = own < len(place)
-            place[own[there]] = np.flatnonzero(there)
-            self.message_of = np.where(of >= 0, place[of], -1)
+            message_of = self.message_of[kept_rows[OBSERVED_ROUTES.name]]
+            place = np.full(int(message_of.max(initial=0)) + 1, -1, dtype=np.int64)
+            own = kept_rows.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
+            in_range = own < len(place)
+            place[own[in_range]] = np.flatnonzero(in_range)
+            self.message_of = np.where(message_of >= 0, place[message_of], -1)
 
     def _not_before(self, name: str, rows: pa.Table) -> pa.Table:
         """The rows of a table less those that a load with other bounds had."""
-        found = rows
+        remaining = rows
         for table, bounds in self.part.earlier:
             if table == name and name in _APPENDED:
-                found = bounds.without(name, found)
-        self.before += rows.num_rows - found.num_rows
-        return found
+                remaining = bounds.without(name, remaining)
+        self.before += rows.num_rows - remaining.num_rows
+        return remaining
 
     def leave_written(self) -> None:
         """Leave out tables without rows, and those that a killed run has written."""

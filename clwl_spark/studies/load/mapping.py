@@ -38,14 +38,14 @@ _OTHER_NAMES: Final[Mapping[str, tuple[str, ...]]] = {
 }  # fmt: skip
 
 
-def _plain(name: str) -> str:
+def _normalized(name: str) -> str:
     """A name without case and separators."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
 
 
-_COLUMNS: Final = {_plain(name): name for name in MESSAGES.names}
+_COLUMNS: Final = {_normalized(name): name for name in MESSAGES.names}
 _KNOWN: Final = {
-    **{_plain(other): column for column, names in _OTHER_NAMES.items() for other in names},
+    **{_normalized(other): column for column, names in _OTHER_NAMES.items() for other in names},
     **_COLUMNS,
 }
 
@@ -61,19 +61,19 @@ def mapped(fields: Sequence[str], given: Mapping[str, str]) -> Mapped:
     Raises:
         UsageError: the user names a field that the file does not have.
     """
-    found: Mapped = {}
+    by_column: Mapped = {}
     for own_names in (True, False):
         for field in fields:
-            column = (_COLUMNS if own_names else _KNOWN).get(_plain(field))
+            column = (_COLUMNS if own_names else _KNOWN).get(_normalized(field))
             if column is not None and column not in given and field not in given.values():
-                found.setdefault(column, field)
+                by_column.setdefault(column, field)
     for column, field in given.items():
         if field not in fields:
             raise UsageError(
                 f"--map {column}={field}: no field '{field}': {did_you_mean(field, fields)}"
             )
-        found[column] = field
-    return {name: found[name] for name in MESSAGES.names if name in found}
+        by_column[column] = field
+    return {name: by_column[name] for name in MESSAGES.names if name in by_column}
 
 
 def read_maps(texts: Sequence[str]) -> Mapped:

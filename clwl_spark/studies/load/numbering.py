@@ -10,13 +10,13 @@ from numpy.typing import NDArray
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.studies.load.spool import Gatherer, Longs, Spool, ranges, scratch, slices
+from clwl_spark.studies.load.spool import Gatherer, Longs, TableSpool, ranges, scratch, slices
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 
 
 @dataclass(frozen=True, slots=True)
-class Numbered:
+class NumberedPuts:
     """Messages with their put_seq.
 
     Attributes:
@@ -35,11 +35,11 @@ class Numbered:
 def last_of_lake(lake: Lake, qmgrs: list[str]) -> dict[str, tuple[int, int]]:
     """The greatest put_seq and put_time (microseconds) that the lake has, by queue manager."""
     rows = lake.read_or_empty(MESSAGES.name).where(F.col(c.QMGR).isin(qmgrs))
-    found = rows.groupBy(c.QMGR).agg(F.max(c.PUT_SEQ), F.max(F.unix_micros(c.PUT_TIME)))
-    return {row[0]: (row[1] or 0, row[2] or 0) for row in found.collect()}
+    maxima = rows.groupBy(c.QMGR).agg(F.max(c.PUT_SEQ), F.max(F.unix_micros(c.PUT_TIME)))
+    return {row[0]: (row[1] or 0, row[2] or 0) for row in maxima.collect()}
 
 
-def numbered(rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> Numbered:
+def numbered(rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> NumberedPuts:
     """Number messages; those that have a put_seq keep it.
 
     Args:
@@ -52,22 +52,22 @@ def numbered(rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> Numbered:
     order = senders.order()
     source = Gatherer(rows)
     put_seq = scratch(len(order))
-    done = Spool(rows.schema)
+    done = TableSpool(rows.schema)
     at = rows.schema.get_field_index(c.PUT_SEQ)
     for part in ranges(len(order)):
-        found = source.take(order[part])
-        own = senders.number(found, order[part])
+        messages = source.take(order[part])
+        own = senders.number(messages, order[part])
         put_seq[order[part]] = own
-        done.write(found.set_column(at, rows.schema.field(at), pa.array(own)))
-    return Numbered(done.table(), senders.guessed, senders.late, put_seq)
+        done.write(messages.set_column(at, rows.schema.field(at), pa.array(own)))
+    return NumberedPuts(done.table(), senders.guessed, senders.late, put_seq)
 
 
 class _Senders:
     """Queue managers of messages, as they are met, and what each one's numbers have come to.
 
     Attributes:
-        guessed: as of `Numbered`.
-        late: as of `Numbered`.
+        guessed: as of `NumberedPuts`.
+        late: as of `NumberedPuts`.
     """
 
     def __init__(self, rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> None:
@@ -142,8 +142,8 @@ class _Senders:
         self._last = (int(code[-1]), int(time[-1]))
         self.guessed += int(np.count_nonzero(own & alike))
         self.late += int(np.count_nonzero(own & (time < self._newest[code])))
-        found: Longs = np.where(is_given, given.fill_null(0).to_numpy(), numbers)
-        return found
+        put_seq: Longs = np.where(is_given, given.fill_null(0).to_numpy(), numbers)
+        return put_seq
 
 
 def _after(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
@@ -152,8 +152,8 @@ def _after(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
 
 
 def _micros(rows: pa.Table) -> Longs:
-    found: Longs = rows[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
-    return found
+    micros: Longs = rows[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
+    return micros
 
 
 def _raise_to(greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Array) -> None:
@@ -161,6 +161,6 @@ def _raise_to(greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Arra
     if given.null_count == len(given):
         return
     is_given = given.is_valid().to_numpy(zero_copy_only=False)
-    found = pa.table({"code": codes[is_given], "seq": given.drop_null()})
-    for row in found.group_by("code").aggregate([("seq", "max")]).to_pylist():
+    table = pa.table({"code": codes[is_given], "seq": given.drop_null()})
+    for row in table.group_by("code").aggregate([("seq", "max")]).to_pylist():
         greatest[row["code"]] = max(greatest.get(row["code"], 0), row["seq_max"])

@@ -15,8 +15,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.activity import FIELDS, Event, Kind, Operations
-from clwl_spark.studies.load.files import Refused
+from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
+from clwl_spark.studies.load.files import RefusedPiece
 
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
@@ -63,17 +63,19 @@ Wrong = dict[int, str]
 """Row -> why it cannot be used."""
 
 
-def operations_of(found: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, list[Refused]]:
+def operations_of(
+    operations: Operations, zone: ZoneInfo | None
+) -> tuple[pa.Table, list[RefusedPiece]]:
     """Operations as a table, and those that cannot be used.
 
     Args:
-        found: as they were read.
+        operations: as they were read.
         zone: of the moments that MQ writes down without one; None = puts that have no other
             are refused.
     """
-    if not found.rows:
+    if not operations.rows:
         return SCHEMA.empty_table(), []
-    raw = dict(zip((KIND, EVENT, PLACE, *FIELDS), zip(*found.rows, strict=True), strict=True))
+    raw = dict(zip((KIND, EVENT, PLACE, *FIELDS), zip(*operations.rows, strict=True), strict=True))
     wrong: Wrong = {}
     columns = {
         name: _column(name, values, wrong) for name, values in raw.items() if name in SCHEMA.names
@@ -81,13 +83,13 @@ def operations_of(found: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, l
     columns[TIME], columns[IS_EXACT] = _moments(raw, columns["putoptions"], zone, wrong)
     columns[OPENED_AT] = _opened_at(raw)
     columns["reasoncode"] = _without_warnings(columns["reasoncode"], raw["compcode"])
-    columns |= _of_events(found.events, columns[EVENT])
+    columns |= _of_events(operations.events, columns[EVENT])
     table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
     if not wrong:
         return table, []
     refused = [
-        Refused(
-            found.events[raw[EVENT][at]].line,
+        RefusedPiece(
+            operations.events[raw[EVENT][at]].line,
             f"{raw['operationid'][at]} {raw['objectname'][at] or ''}"[:SHOWN_TEXT].rstrip(),
             why,
         )
@@ -106,22 +108,22 @@ def _without_warnings(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
     return pc.if_else(pa.array(is_done), pa.scalar(0, reasons.type), reasons)
 
 
-def _of_events(events: Sequence[Event], of: pa.Array) -> dict[str, pa.Array]:
+def _of_events(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[str, pa.Array]:
     """What events say, for each of their operations."""
     cells = zip(*events, strict=True)
     return {
-        name: _array(values, SCHEMA.field(name).type).take(of)
+        name: _array(values, SCHEMA.field(name).type).take(indices)
         for name, values in zip(_OF_EVENT, cells, strict=True)
     }
 
 
 def _opened_at(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
     """The moment of each MQOPEN as it is written down; null for other operations."""
-    found: list[str | None] = [None] * len(raw[KIND])
+    moments: list[str | None] = [None] * len(raw[KIND])
     for at, kind in enumerate(raw[KIND]):
-        if kind == Kind.OPEN:
-            found[at] = " ".join(ascii(raw[x][at]) for x in _WRITTEN_DOWN)
-    return _array(found, _NAME)
+        if kind == OperationKind.OPEN:
+            moments[at] = " ".join(ascii(raw[x][at]) for x in _WRITTEN_DOWN)
+    return _array(moments, _NAME)
 
 
 def _array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
@@ -154,10 +156,10 @@ def _names(name: str, values: Sequence[Any], types: set[type], wrong: Wrong) -> 
     """Names without the blanks that they are padded with; blank = null."""
     try:
         plain = values if types <= {str, type(None)} else _each(name, values, _text, wrong)
-        found = pa.array(plain, pa.string())
+        names = pa.array(plain, pa.string())
     except UnicodeEncodeError:
-        found = pa.array(_each(name, values, _text, wrong), pa.string())
-    words = found.dictionary_encode()
+        names = pa.array(_each(name, values, _text, wrong), pa.string())
+    words = names.dictionary_encode()
     short = [x.rstrip() for x in words.dictionary.to_pylist()]
     if short == words.dictionary.to_pylist() and "" not in short:
         return words
@@ -166,23 +168,23 @@ def _names(name: str, values: Sequence[Any], types: set[type], wrong: Wrong) -> 
 
 def _each(name: str, values: Iterable[Any], read: Callable[[Any], Any], wrong: Wrong) -> list[Any]:
     """Values read one by one; those that cannot be read are noted, and null."""
-    found: list[Any] = []
+    parsed: list[Any] = []
     for at, value in enumerate(values):
         try:
-            found.append(value if value is None else read(value))
+            parsed.append(value if value is None else read(value))
         except (ValueError, TypeError, OverflowError):
-            found.append(None)
+            parsed.append(None)
             wrong.setdefault(at, f"{name} {ascii(value)[:80]} cannot be read")
-    return found
+    return parsed
 
 
 def _in_range(name: str, values: Sequence[Any], kind: pa.DataType, wrong: Wrong) -> pa.Array:
     """Whole numbers of 32 bits, as all of MQ's here are."""
     try:
-        found = pa.array(values, kind)
-        least, most = pc.min_max(found).as_py().values()
+        numbers = pa.array(values, kind)
+        least, most = pc.min_max(numbers).as_py().values()
         if least is None or -_BOUND <= least <= most < _BOUND:
-            return found
+            return numbers
     except (pa.ArrowInvalid, OverflowError):
         pass
     for at, value in enumerate(values):
@@ -208,8 +210,8 @@ def _number_of(word: str) -> int:
 
 def _identifier(value: object) -> bytes | None:
     """An identifier in hexadecimal; None where all of it is zero, which is none."""
-    found = bytes.fromhex(value)  # type: ignore[arg-type]  # another type is noted as wrong
-    return found if found.strip(b"\0") else None
+    identifier = bytes.fromhex(value)  # type: ignore[arg-type]  # another type is noted as wrong
+    return identifier if identifier.strip(b"\0") else None
 
 
 def _text(value: object) -> str | None:
@@ -235,19 +237,19 @@ def _moments(
         return pa.array(exact, pa.int64()).cast(_MOMENT), pa.array([True]).take(
             pa.array(np.zeros(len(exact), dtype=np.int64))
         )
-    found: list[int | None] = [None] * len(exact)
+    moments: list[int | None] = [None] * len(exact)
     is_exact = [False] * len(exact)
     for at, (micros, flags) in enumerate(zip(exact, options.to_pylist(), strict=True)):
         try:
             if micros is not None:
-                found[at], is_exact[at] = _micros(micros), True
+                moments[at], is_exact[at] = _micros(micros), True
                 continue
             words = [raw[x][at] for x in _MOMENT_FIELDS]
-            found[at] = _moment(words, zone, by_putter=bool((flags or 0) & _SET_BY_PUTTER))
+            moments[at] = _moment(words, zone, by_putter=bool((flags or 0) & _SET_BY_PUTTER))
         except (ValueError, TypeError, OverflowError) as error:
-            if raw[KIND][at] >= Kind.PUT:
+            if raw[KIND][at] >= OperationKind.PUT:
                 wrong.setdefault(at, str(error) or "its moment cannot be read")
-    return pa.array(found, pa.int64()).cast(_MOMENT), pa.array(is_exact)
+    return pa.array(moments, pa.int64()).cast(_MOMENT), pa.array(is_exact)
 
 
 _MOMENT_FIELDS: Final = ("putdate", "puttime", "operationdate", "operationtime")

@@ -4,18 +4,18 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.studies.load.timeline import TimelineOptions
 from clwl_spark.studies.moments import Moment, span_of
 
 
-def bounds_of(since: Moment | None, until: Moment | None) -> Bounds:
+def bounds_of(since: Moment | None, until: Moment | None) -> TimeBounds:
     """The moments between which rows are loaded.
 
     Raises:
         UsageError: a moment that is none; nothing can be between the two.
     """
-    bounds = Bounds(*span_of(since, until))
+    bounds = TimeBounds(*span_of(since, until))
     if bounds.since is not None and bounds.until is not None and bounds.until <= bounds.since:
         raise UsageError("--until is not after --since: give a later moment")
     return bounds

@@ -98,8 +98,8 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
     for end in (file.start, file.stop):
         at, begin = begin, max(begin, end)
         while at < end:
-            found = pattern.search(data, at + PART_BYTES, end) if at + PART_BYTES < end else None
-            stop = found.start() if found else end
+            match = pattern.search(data, at + PART_BYTES, end) if at + PART_BYTES < end else None
+            stop = match.start() if match else end
             own = data[at:stop] if file.data is not None else None
             is_known = end <= file.start
             yield replace(

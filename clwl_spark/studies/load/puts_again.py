@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.studies.load.bounds import Bounds
+from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.repeats import Flags
 from clwl_spark.studies.load.spool import Longs
@@ -26,7 +26,7 @@ _MILLISECOND: Final = 1_000
 _ROW: Final = "row"
 
 
-def leave_spans_again(lake: Lake, files: Sequence[LoadFile], bounds: Bounds) -> int:
+def leave_spans_again(lake: Lake, files: Sequence[LoadFile], bounds: TimeBounds) -> int:
     """Take the spans out of files that came before: exports overlap, and exporters send again.
 
     Only spans whose moments are finer than milliseconds are told: an application may give one
@@ -59,44 +59,44 @@ def _is_exact(file: LoadFile) -> bool:
     return bool(np.any(micros % _MILLISECOND))
 
 
-def _again(lake: Lake, name: str, asked: pa.Table, bounds: Bounds) -> Flags:
-    """(asked,) those that a table of the lake has, or an earlier one of them is."""
-    numbered = asked.append_column(_ROW, pa.array(np.arange(asked.num_rows)))
+def _again(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> Flags:
+    """(keys,) those that a table of the lake has, or an earlier one of them is."""
+    numbered = keys.append_column(_ROW, pa.array(np.arange(keys.num_rows)))
     sure = bounds.within(name, numbered).drop_null()
     first = sure.group_by([*IDENTITY]).aggregate([(_ROW, "min")])[f"{_ROW}_min"].to_numpy()
-    again = np.zeros(asked.num_rows, dtype=np.bool_)
+    again = np.zeros(keys.num_rows, dtype=np.bool_)
     again[sure[_ROW].to_numpy()] = True
-    again[first] = is_in_lake(lake, name, asked, np.sort(first))[first]
+    again[first] = is_in_lake(lake, name, keys, np.sort(first))[first]
     return again
 
 
-def is_in_lake(lake: Lake, name: str, asked: pa.Table, sure: Longs) -> Flags:
-    """(asked,) those that a table of the lake has.
+def is_in_lake(lake: Lake, name: str, keys: pa.Table, sure: Longs) -> Flags:
+    """(keys,) those that a table of the lake has.
 
     Args:
         lake: with or without it.
         name: of the table.
-        asked: what tells its rows apart.
-        sure: rows of `asked` that can be told for certain.
+        keys: what tells its rows apart.
+        sure: rows of `keys` that can be told for certain.
     """
-    known = np.zeros(asked.num_rows, dtype=np.bool_)
+    known = np.zeros(keys.num_rows, dtype=np.bool_)
     if not len(sure) or not lake.exists(name):
         return known
-    if _within(lake, name, asked).limit(1).isEmpty():
+    if _within(lake, name, keys).limit(1).isEmpty():
         return known
     for start in range(0, len(sure), _ASKED):
         rows = sure[start : start + _ASKED]
-        part = asked.take(pa.array(rows))
-        there = _within(lake, name, part).toArrow().cast(asked.schema)
+        part = keys.take(pa.array(rows))
+        existing = _within(lake, name, part).toArrow().cast(keys.schema)
         same = part.append_column(_ROW, pa.array(rows)).join(
-            there, asked.column_names, join_type="left semi", use_threads=False
+            existing, keys.column_names, join_type="left semi", use_threads=False
         )
         known[same[_ROW].to_numpy()] = True
     return known
 
 
-def _within(lake: Lake, name: str, asked: pa.Table) -> DataFrame:
+def _within(lake: Lake, name: str, keys: pa.Table) -> DataFrame:
     """What tells a table's rows between the first and the last moment of some; nothing is null."""
-    times = pc.min_max(asked[c.PUT_TIME]).as_py()
+    times = pc.min_max(keys[c.PUT_TIME]).as_py()
     between = F.col(c.PUT_TIME).between(times["min"], times["max"])
-    return lake.read_or_empty(name).where(between).select(*asked.column_names).dropna()
+    return lake.read_or_empty(name).where(between).select(*keys.column_names).dropna()

@@ -13,7 +13,7 @@ from clwl_spark.mq.traffic import LocalMoment, Record
 from clwl_spark.mq.traffic import records_of as records_of_text
 from clwl_spark.mq.traffic.records import ACCOUNTING
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.files import Refused
+from clwl_spark.studies.load.files import RefusedPiece
 from clwl_spark.studies.load.operations import SCHEMA, operations_of
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
@@ -35,7 +35,7 @@ class RecordedRows:
     """
 
     rows: Mapping[str, pa.Table]
-    refused: list[Refused] = field(default_factory=list)
+    refused: list[RefusedPiece] = field(default_factory=list)
     needless: Counter[str] = field(default_factory=Counter)
     operations: pa.Table = field(default_factory=SCHEMA.empty_table)
 
@@ -55,31 +55,31 @@ def recorded(
 
     Grain: by table, one row per record.
     """
-    found = records_of_text(text, first_line, head)
-    refused = [Refused(*x) for x in found.refused]
+    parsed = records_of_text(text, first_line, head)
+    refused = [RefusedPiece(*x) for x in parsed.refused]
     rows: dict[str, list[tuple[int, dict[str, Any]]]] = {}
-    for line, record in found.records:
+    for line, record in parsed.records:
         values = _in_zone(record, how.zone)
         if values is None:
             why = "its times have no time zone: give --time-zone"
-            refused.append(Refused(line, record.table, why))
+            refused.append(RefusedPiece(line, record.table, why))
             continue
         values[c.QMGR] = values.get(c.QMGR) or how.observer
         if values[c.QMGR] is None:
             why = "it names no queue manager: give --observer"
-            refused.append(Refused(line, record.table, why))
+            refused.append(RefusedPiece(line, record.table, why))
             continue
         if c.SOURCE in TABLES[record.table].names:
             values[c.SOURCE] = f"{file}:{line}" + (f" ({record.kind})" if record.kind else "")
         rows.setdefault(record.table, []).append((line, values))
     tables = {name: _table(name, x, refused) for name, x in rows.items()}
-    operations, unusable = operations_of(found.operations, how.zone)
+    operations, unusable = operations_of(parsed.operations, how.zone)
     refused = sorted([*refused, *unusable], key=_line)
-    return RecordedRows(tables, refused, found.needless + found.operations.others, operations)
+    return RecordedRows(tables, refused, parsed.needless + parsed.operations.others, operations)
 
 
-def _line(of: Refused) -> int:
-    return of.line
+def _line(refused: RefusedPiece) -> int:
+    return refused.line
 
 
 def _in_zone(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
@@ -121,22 +121,24 @@ def _utc(when: datetime, zone: ZoneInfo) -> datetime:
         return when.replace(tzinfo=UTC)
 
 
-def _table(name: str, rows: list[tuple[int, dict[str, Any]]], refused: list[Refused]) -> pa.Table:
+def _table(
+    name: str, rows: list[tuple[int, dict[str, Any]]], refused: list[RefusedPiece]
+) -> pa.Table:
     """The rows of a table; those that its types have no room for are refused."""
     try:
         return _typed(name, [x for _, x in rows])
     except _NO_ROOM:
-        kept = []
+        usable = []
         for line, row in rows:
             try:
                 _typed(name, [row])
             except _NO_ROOM:
                 refused.append(
-                    Refused(line, name, "it has a value that is not of its column's type")
+                    RefusedPiece(line, name, "it has a value that is not of its column's type")
                 )
             else:
-                kept.append(row)
-        return _typed(name, kept)
+                usable.append(row)
+        return _typed(name, usable)
 
 
 def _typed(name: str, rows: list[dict[str, Any]]) -> pa.Table:

@@ -59,16 +59,18 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
         last: the last number of each connection; these become it.
     """
     order = np.argsort(codes, kind="stable")
-    of, number = codes[order], sequence[order]
-    first = np.flatnonzero(begins(of))
-    ends = np.append(first[1:], len(of)) - 1
+    sorted_codes, number = codes[order], sequence[order]
+    first = np.flatnonzero(begins(sorted_codes))
+    ends = np.append(first[1:], len(sorted_codes)) - 1
     less = np.diff(number) < 0
     less[first[1:] - 1] = False
-    found = not less.any()
-    for code, at, end in zip(of[first].tolist(), first.tolist(), ends.tolist(), strict=True):
-        found = found and bool(last.get(code, number[at]) <= number[at])
+    in_order = not less.any()
+    for code, at, end in zip(
+        sorted_codes[first].tolist(), first.tolist(), ends.tolist(), strict=True
+    ):
+        in_order = in_order and bool(last.get(code, number[at]) <= number[at])
         last[code] = int(number[end])
-    return found
+    return in_order
 
 
 def _keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
@@ -98,12 +100,12 @@ def _repeated(operations: pa.Table, sums: Longs, connections: Connections) -> Fl
             continue
         part = source.take(rows)
         keys = {"connection": connections.codes(part), **_keys(part)}
-        found = pa.table({name: pa.array(key) for name, key in keys.items()})
+        key_rows = pa.table({name: pa.array(key) for name, key in keys.items()})
         msgid = pc.if_else(pa.array(keys["is_exact"]), part["msgid"], b"")
-        found = found.append_column("msgid", msgid).append_column("row", pa.array(rows))
-        found = found.filter(part[o.IS_CONNECTION])
-        first = found.group_by([*keys, "msgid"], use_threads=False).aggregate([("row", "min")])
-        repeated[found["row"].to_numpy()] = True
+        key_rows = key_rows.append_column("msgid", msgid).append_column("row", pa.array(rows))
+        key_rows = key_rows.filter(part[o.IS_CONNECTION])
+        first = key_rows.group_by([*keys, "msgid"], use_threads=False).aggregate([("row", "min")])
+        repeated[key_rows["row"].to_numpy()] = True
         repeated[first["row_min"].to_numpy()] = False
     return repeated
 
@@ -117,14 +119,14 @@ def _alike(sums: Longs) -> Longs:
     twice = several(ordered)
     if not len(twice):
         return np.zeros(0, dtype=np.int64)
-    found = [at.start + np.flatnonzero(np.isin(sums[at], twice)) for at in ranges(len(sums))]
-    return np.concatenate(found)
+    rows = [at.start + np.flatnonzero(np.isin(sums[at], twice)) for at in ranges(len(sums))]
+    return np.concatenate(rows)
 
 
 def several(ordered: Longs) -> Longs:
     """The numbers that are there more than once among numbers in order; each once."""
-    found = [np.zeros(0, dtype=np.int64)]
+    repeats = [np.zeros(0, dtype=np.int64)]
     for at in ranges(len(ordered)):
         own = ordered[at.start : at.stop + 1]
-        found.append(own[1:][np.diff(own) == 0])
-    return np.unique(np.concatenate(found))
+        repeats.append(own[1:][np.diff(own) == 0])
+    return np.unique(np.concatenate(repeats))

@@ -16,12 +16,12 @@ from clwl_spark.errors import InputError
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.read import PassedOver
 from clwl_spark.snapshots.reading import Sources, sources_of
-from clwl_spark.studies.load.counting import Counted, added_up, settled
+from clwl_spark.studies.load.counting import ReadingCounts, added_up, settled
 from clwl_spark.studies.load.delta_tables import apart, table_of
-from clwl_spark.studies.load.derived import Made, made_of_counts, with_counts
-from clwl_spark.studies.load.known import Known, known_contents
-from clwl_spark.studies.load.load_file import LoadFile, LoadOptions, LoadReject
-from clwl_spark.studies.load.numbering import Numbered, last_of_lake, numbered
+from clwl_spark.studies.load.derived import DerivedPuts, made_of_counts, with_counts
+from clwl_spark.studies.load.known import LoadedContents, known_contents
+from clwl_spark.studies.load.load_file import FileOptions, LoadFile, LoadReject
+from clwl_spark.studies.load.numbering import NumberedPuts, last_of_lake, numbered
 from clwl_spark.studies.load.one_file import WHEN_WHOLE, file_of
 from clwl_spark.studies.load.puts_again import leave_spans_again
 from clwl_spark.studies.load.summary import LoadSummary
@@ -57,8 +57,8 @@ class NothingLoadedError(InputError):
 def load(
     lake: Lake,
     paths: Sequence[Path],
-    options: LoadOptions,
-    tell: OnProgress,
+    options: FileOptions,
+    on_progress: OnProgress,
     line: Timeline | None = None,
 ) -> LoadSummary:
     """Load files and folders; what the lake has of them already is left out.
@@ -67,7 +67,7 @@ def load(
         lake: where to.
         paths: files, and folders that are read with their subfolders, less hidden files.
         options: how.
-        tell: told (stage, done, total) as work goes on.
+        on_progress: told (stage, done, total) as work goes on.
         line: a timeline of the lake that statuses make longer; None = they make none.
 
     Raises:
@@ -78,16 +78,16 @@ def load(
     needs_files = options.seed is None and line is None
     sources = sources_of(paths) if paths or needs_files else _NO_SOURCES
     known = known_contents(lake)
-    files, waiting, skipped = _files(known, sources.files, options, tell)
-    notes = _read(lake, files, skipped, options, tell)
+    files, waiting, skipped = _files(known, sources.files, options, on_progress)
+    notes = _read(lake, files, skipped, options, on_progress)
     if line is not None:
         line.judge(files)
-    rejects = [_kept(x, options) for one in files for x in one.rejects]
+    rejects = [_redacted(x, options) for one in files for x in one.rejects]
     _refuse(files, rejects, strict=options.strict)
     new = _worked_out(lake, files, known, options, line)
     is_written = new.is_there and not options.dry_run
     if is_written:
-        _save(lake, new, rejects, line, tell)
+        _save(lake, new, rejects, line, on_progress)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     return LoadSummary(
         files=len(files),
@@ -112,7 +112,7 @@ def load(
 
 
 @dataclass(frozen=True, slots=True)
-class _New:
+class _NewRows:
     """What is to be written.
 
     Attributes:
@@ -126,9 +126,9 @@ class _New:
 
     files: Sequence[LoadFile]
     tables: Mapping[str, pa.Table]
-    made: Made
-    from_counters: Counted
-    messages: Numbered
+    made: DerivedPuts
+    from_counters: ReadingCounts
+    messages: NumberedPuts
     grown: TimelineSummary | None
 
     @property
@@ -145,49 +145,49 @@ class _New:
 def _worked_out(
     lake: Lake,
     files: Sequence[LoadFile],
-    known: Known,
-    options: LoadOptions,
+    known: LoadedContents,
+    options: FileOptions,
     line: Timeline | None,
-) -> _New:
+) -> _NewRows:
     """What of the files is to be written, and what follows from it."""
-    tables, from_counters = with_counts(lake, _together(files))
+    tables, from_counters = with_counts(lake, _rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
         longer = {x.name for x in files if x.part.start and not x.part.earlier}
         tables[OBSERVED_COUNTS.name] = settled(lake, tables[OBSERVED_COUNTS.name], longer)
-    made = made_of_counts(lake, tables, known, options, from_counters.split)
-    ready = _numbered(lake, [tables.get(MESSAGES.name, _none()), made.puts])
+    synthetic = made_of_counts(lake, tables, known, options, from_counters.split)
+    ready = _numbered(lake, [tables.get(MESSAGES.name, _no_messages()), synthetic.puts])
     tables[MESSAGES.name] = ready.rows
     _link(files, tables, ready)
     grown = None if line is None else line.grow(tables)
-    return _New(files, tables, made, from_counters, ready, grown)
+    return _NewRows(files, tables, synthetic, from_counters, ready, grown)
 
 
 def _save(
     lake: Lake,
-    new: _New,
+    new: _NewRows,
     rejects: Sequence[LoadReject],
     line: Timeline | None,
-    tell: OnProgress,
+    on_progress: OnProgress,
 ) -> None:
     """Write the rows, then the snapshots that are made of them."""
-    tell("writing", 0, 1)
+    on_progress("writing", 0, 1)
     if new.has_rows:
         write_contents(lake, new.files, new.tables, rejects, new.made, new.from_counters.split)
     if line is not None:
         line.write()
-    tell("writing", 1, 1)
+    on_progress("writing", 1, 1)
 
 
 def _read(
     lake: Lake,
     files: Sequence[LoadFile],
     known: Sequence[str],
-    options: LoadOptions,
-    tell: OnProgress,
+    options: FileOptions,
+    on_progress: OnProgress,
 ) -> TraceNotes:
     """Read what the files record, less what is out of bounds or written already."""
     earlier = [x for x in map(Path, known) if x.is_file()]
-    operations = with_known_opens(read_records(files, tell), earlier, options.reading)
+    operations = with_known_opens(read_records(files, on_progress), earlier, options.reading)
     spans = leave_spans_again(lake, files, options.bounds)
     notes = take_traces(lake, files, operations)
     for one in files:
@@ -206,14 +206,14 @@ def _passed(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]
             yield PassedOver(one.name, _needless(one))
 
 
-def _kept(reject: LoadReject, options: LoadOptions) -> LoadReject:
+def _redacted(reject: LoadReject, options: FileOptions) -> LoadReject:
     """What of a piece that cannot be used is stored: its words are not, where they are secret."""
     if not options.redact:
         return reject
     return replace(reject, text="", reason=_WORDS.sub("'...'", reject.reason))
 
 
-def _none() -> pa.Table:
+def _no_messages() -> pa.Table:
     return MESSAGES.arrow(MESSAGES.names).empty_table()
 
 
@@ -229,7 +229,7 @@ def _set_aside(lake: Lake, files: Sequence[str]) -> int:
 
 
 def _files(
-    known: Known, paths: Sequence[Path], options: LoadOptions, tell: OnProgress
+    known: LoadedContents, paths: Sequence[Path], options: FileOptions, on_progress: OnProgress
 ) -> tuple[list[LoadFile], list[PassedOver], list[str]]:
     """Files with something new, those that wait for the rest of a piece, and the names of others.
 
@@ -238,25 +238,25 @@ def _files(
     files: list[LoadFile] = []
     waiting: list[PassedOver] = []
     skipped: list[str] = []
-    met: set[str] = set()
+    contents: set[str] = set()
     plain, tables = apart(paths)
     for done, path in enumerate([*plain, *tables]):
         if done % _TOLD_EVERY == 0:
-            tell("reading", done, len(paths))
+            on_progress("reading", done, len(paths))
         if done < len(plain):
-            found = file_of(len(files), path, known, options)
+            file = file_of(len(files), path, known, options)
         else:
-            found = table_of(path, known, options)
-        if found is not None and found.is_waiting:
+            file = table_of(path, known, options)
+        if file is not None and file.is_waiting:
             waiting.append(
-                PassedOver(found.name, "nothing in it is new but a piece that breaks off")
+                PassedOver(file.name, "nothing in it is new but a piece that breaks off")
             )
-        elif found is None or found.part.content in met:
+        elif file is None or file.part.content in contents:
             skipped.append(str(path))
         else:
-            files.append(found)
-            met.add(found.part.content)
-    tell("reading", len(paths), len(paths))
+            files.append(file)
+            contents.add(file.part.content)
+    on_progress("reading", len(paths), len(paths))
     return files, waiting, skipped
 
 
@@ -281,14 +281,14 @@ def _refuse(files: Sequence[LoadFile], rejects: Sequence[LoadReject], *, strict:
         )
 
 
-def _numbered(lake: Lake, messages: Sequence[pa.Table]) -> Numbered:
+def _numbered(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     """All messages, with the put_seq that they get."""
     rows = pa.concat_tables(messages)
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     return numbered(rows, last_of_lake(lake, qmgrs) if qmgrs else {})
 
 
-def _link(files: Sequence[LoadFile], tables: dict[str, pa.Table], ready: Numbered) -> None:
+def _link(files: Sequence[LoadFile], tables: dict[str, pa.Table], ready: NumberedPuts) -> None:
     """Give the routes of traced messages their put_seq."""
     first = 0
     for one in files:
@@ -300,10 +300,10 @@ def _link(files: Sequence[LoadFile], tables: dict[str, pa.Table], ready: Numbere
         tables[OBSERVED_ROUTES.name] = pa.concat_tables(routes)
 
 
-def _together(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
+def _rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
     """The rows of all files, by table."""
     parts: dict[str, list[pa.Table]] = {}
     for one in files:
         for name, rows in one.rows.items():
             parts.setdefault(name, []).append(rows)
-    return {name: pa.concat_tables(found) for name, found in parts.items()}
+    return {name: pa.concat_tables(tables) for name, tables in parts.items()}

@@ -25,16 +25,16 @@ Row = dict[str, Any]
 
 def is_of_spans(names: Sequence[str]) -> bool:
     """Whether fields are those of spans."""
-    plain = {_plain(x) for x in names}
+    plain = {_normalized(x) for x in names}
     is_row_per_span = plain & {*_ATTRIBUTES} and plain & {*_START}
     return _DOCUMENT in plain or bool(is_row_per_span and plain & {_SERVICE, *_RESOURCE})
 
 
 def text_of_spans(rows: pa.Table) -> str:
     """The spans as the collector's file exporter writes them, a line per row."""
-    plain = [_plain(x) for x in rows.column_names]
-    found = (dict(zip(plain, row.values(), strict=True)) for row in rows.to_pylist())
-    return "\n".join(json.dumps(_document(x), default=str) for x in found)
+    plain = [_normalized(x) for x in rows.column_names]
+    spans = (dict(zip(plain, row.values(), strict=True)) for row in rows.to_pylist())
+    return "\n".join(json.dumps(_document(x), default=str) for x in spans)
 
 
 def _document(row: Row) -> Row:
@@ -51,13 +51,13 @@ def _document(row: Row) -> Row:
     return {"resourceSpans": [{"resource": own, "scopeSpans": [{"spans": [span]}]}]}
 
 
-def _pairs(of: object) -> Iterator[tuple[str, object]]:
+def _pairs(attributes: object) -> Iterator[tuple[str, object]]:
     """Attributes by key, however they are written."""
-    of = _parsed(of)
-    if isinstance(of, Mapping):
-        inner = of.get("attributes")
-        yield from _pairs(inner) if isinstance(inner, list) else map(_pair, of.items())
-    for one in of if isinstance(of, list) else ():
+    attributes = _parsed(attributes)
+    if isinstance(attributes, Mapping):
+        inner = attributes.get("attributes")
+        yield from _pairs(inner) if isinstance(inner, list) else map(_pair, attributes.items())
+    for one in attributes if isinstance(attributes, list) else ():
         if isinstance(one, tuple):
             yield _pair(one)
         elif isinstance(one, Mapping):
@@ -66,8 +66,8 @@ def _pairs(of: object) -> Iterator[tuple[str, object]]:
             yield str(one.get("key")), next(iter(value.values())) if is_told else value
 
 
-def _pair(of: Sequence[Any]) -> tuple[str, object]:
-    return str(of[0]), of[1]
+def _pair(entry: Sequence[Any]) -> tuple[str, object]:
+    return str(entry[0]), entry[1]
 
 
 def _attribute(key: str, value: object) -> Row:
@@ -111,5 +111,5 @@ def _first(row: Row, names: Sequence[str]) -> object:
     return next((row[x] for x in names if row.get(x) is not None), None)
 
 
-def _plain(name: str) -> str:
+def _normalized(name: str) -> str:
     return re.sub(r"[^a-z0-9]", "", name.lower())

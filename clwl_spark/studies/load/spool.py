@@ -20,7 +20,7 @@ SLICE: Final = 1 << 16
 """Rows that are worked on at a time."""
 
 
-class Spool:
+class TableSpool:
     """Rows that are written one after the other, and then are a table.
 
     Attributes:
@@ -53,7 +53,7 @@ class Spool:
 
 def spooled(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
     """The rows of parts as one table that is mapped."""
-    spool = Spool(schema)
+    spool = TableSpool(schema)
     for part in parts:
         spool.write(part)
     return spool.table()
@@ -80,16 +80,16 @@ def one_chunk(rows: pa.Table) -> pa.Table:
 
 def slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
     """The rows in order, so many at a time, each with the place of its first row."""
-    held: list[pa.RecordBatch] = []
+    batches: list[pa.RecordBatch] = []
     start = count = 0
     for batch in rows.to_batches(max_chunksize=SLICE):
         if count and count + batch.num_rows > SLICE:
-            yield start, one_chunk(pa.Table.from_batches(held, rows.schema))
-            held, start, count = [], start + count, 0
-        held.append(batch)
+            yield start, one_chunk(pa.Table.from_batches(batches, rows.schema))
+            batches, start, count = [], start + count, 0
+        batches.append(batch)
         count += batch.num_rows
     if count:
-        yield start, one_chunk(pa.Table.from_batches(held, rows.schema))
+        yield start, one_chunk(pa.Table.from_batches(batches, rows.schema))
 
 
 def ranges(size: int) -> Iterator[slice]:
@@ -117,11 +117,11 @@ class Gatherer:
         order = None if np.all(np.diff(wanted) >= 0) else np.argsort(wanted, kind="stable")
         ascending = wanted if order is None else wanted[order]
         cuts = np.searchsorted(ascending, self._starts)
-        found = [
+        batches = [
             self._batches[at].take(pa.array(ascending[cuts[at] : cuts[at + 1]] - self._starts[at]))
             for at in np.flatnonzero(np.diff(cuts))
         ]
-        table = one_chunk(pa.Table.from_batches(found, self._schema))
+        table = one_chunk(pa.Table.from_batches(batches, self._schema))
         if order is None:
             return table
         back = np.empty_like(order)

@@ -43,8 +43,8 @@ class Statuses:
         self._by_channel: dict[tuple[str, str], list[Key]] = defaultdict(list)
         self._owners: dict[str, set[str]] = defaultdict(set)
         self._former: dict[str, set[str]] = defaultdict(set)
-        for owners, found in ((self._owners, channels), (self._former, first)):
-            for qmgr, channel in found:
+        for owners, receivers in ((self._owners, channels), (self._former, first)):
+            for qmgr, channel in receivers:
                 owners[channel].add(qmgr)
         for row in rows:
             self._put({x: row[x] for x in CHANNEL_STATUS.names if x != c.SNAPSHOT_ID})

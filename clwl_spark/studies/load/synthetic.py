@@ -81,10 +81,10 @@ def _identifiers(known_by: Sequence[bytes], sizes: Sequence[int]) -> pa.Array:
     size = MESSAGE_ID_BYTES - 8
     prefixes = np.frombuffer(b"".join(x[:size] for x in known_by), np.uint8).reshape(-1, size)
     places = np.concatenate([_NONE, *map(np.arange, sizes)]).astype(">u8")
-    found = np.empty((len(places), MESSAGE_ID_BYTES), np.uint8)
-    found[:, :size] = np.repeat(prefixes, sizes, axis=0)
-    found[:, size:] = places.view(np.uint8).reshape(-1, 8)
-    buffers = [None, pa.py_buffer(found.tobytes())]
+    id_bytes = np.empty((len(places), MESSAGE_ID_BYTES), np.uint8)
+    id_bytes[:, :size] = np.repeat(prefixes, sizes, axis=0)
+    id_bytes[:, size:] = places.view(np.uint8).reshape(-1, 8)
+    buffers = [None, pa.py_buffer(id_bytes.tobytes())]
     kind = pa.binary(MESSAGE_ID_BYTES)
     return pa.FixedSizeBinaryArray.from_buffers(kind, len(places), buffers)
 

@@ -17,10 +17,10 @@ import pyarrow.compute as pc
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.configuration import CHANNEL
-from clwl_spark.snapshots.timeline import Line, Moment, line_of, refuse_taken, write_moments
+from clwl_spark.snapshots.timeline import Moment, SnapshotLine, line_of, refuse_taken, write_moments
 from clwl_spark.studies.load.clocks import ClockDifference, clock_differences, out_of_order
 from clwl_spark.studies.load.definitions import TABLE_OF, Definitions, Row
-from clwl_spark.studies.load.files import Refused
+from clwl_spark.studies.load.files import RefusedPiece
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.statuses import Statuses
 from clwl_spark.tables import (
@@ -102,7 +102,7 @@ class Timeline:
     """
 
     lake: Lake
-    line: Line
+    line: SnapshotLine
     options: TimelineOptions
     known: Mapping[tuple[Any, ...], tuple[Any, ...]]
     _moments: list[Moment] = field(default_factory=list)
@@ -119,29 +119,31 @@ class Timeline:
                     continue
                 refused = self._refused(table, rows.to_pylist())
                 one.refuse(refused[at] for at in sorted(refused))
-                kept = [at for at in range(rows.num_rows) if at not in refused]
-                one.rows[table.name] = rows.take(pa.array(kept, pa.int64()))
+                usable = [at for at in range(rows.num_rows) if at not in refused]
+                one.rows[table.name] = rows.take(pa.array(usable, pa.int64()))
 
-    def _refused(self, table: Table, events: Sequence[Mapping[str, Any]]) -> dict[int, Refused]:
+    def _refused(
+        self, table: Table, events: Sequence[Mapping[str, Any]]
+    ) -> dict[int, RefusedPiece]:
         """The events of a file, in its order, that cannot be used."""
-        found: dict[int, str] = {}
+        whys: dict[int, str] = {}
         by_qmgr: dict[str, list[int]] = defaultdict(list)
         for at, event in enumerate(events):
             by_qmgr[event[c.QMGR]].append(at)
         for qmgr, places in by_qmgr.items():
             for fault in out_of_order([events[x][AT] for x in places]):
-                found[places[fault.at]] = _order_words(qmgr, is_ahead=fault.is_ahead) + moment_text(
+                whys[places[fault.at]] = _order_words(qmgr, is_ahead=fault.is_ahead) + moment_text(
                     fault.other
                 )
-        last = {_key(table, x): _said(x) for x in events}
+        last = {_key(table, x): _payload(x) for x in events}
         for at, event in enumerate(events):
             key = _key(table, event)
             why = self._too_early(
-                event, is_new=self.known.get(key) not in (_said(event), last[key])
+                event, is_new=self.known.get(key) not in (_payload(event), last[key])
             )
             if why:
-                found.setdefault(at, why)
-        return {at: _refusal(events[at], why) for at, why in found.items()}
+                whys.setdefault(at, why)
+        return {at: _refusal(events[at], why) for at, why in whys.items()}
 
     def _too_early(self, event: Mapping[str, Any], *, is_new: bool) -> str:
         """Why an event comes too late to be used; '' = it does not."""
@@ -168,10 +170,10 @@ class Timeline:
         first = (c.SNAPSHOT_ID, [self.line.root.snapshot_id])
         receivers = self.lake.in_memory(CLUSTER_CHANNELS.name, *first).to_pylist()
         statuses = self._statuses(receivers)
-        told, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
+        reported, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
         definitions = self._definitions(changed, receivers)
         successor = self.line.successor
-        events = sorted(filter(self._is_in_time, [*changed, *told]), key=_in_order)
+        events = sorted(filter(self._is_in_time, [*changed, *reported]), key=_in_order)
         elsewhere = 0
         for step in _steps(events, self.options.step):
             elsewhere += sum(not _take(x, statuses, definitions) for x in step)
@@ -191,8 +193,8 @@ class Timeline:
             events=len(events) - elsewhere,
             elsewhere=elsewhere,
             last=last,
-            clocks=clock_differences(_starts(told), statuses.senders),
-            left=len(told) + len(changed) - len(events),
+            clocks=clock_differences(_starts(reported), statuses.senders),
+            left=len(reported) + len(changed) - len(events),
             left_to=None if successor is None else successor.snapshot_id,
         )
 
@@ -202,10 +204,10 @@ class Timeline:
 
     def _statuses(self, receivers: Iterable[Row]) -> Statuses:
         """Those at the end of the line."""
-        of = (c.SNAPSHOT_ID, [self.line.last])
-        rows = self.lake.in_memory(CHANNEL_STATUS.name, *of).to_pylist()
+        at_end = (c.SNAPSHOT_ID, [self.line.last])
+        rows = self.lake.in_memory(CHANNEL_STATUS.name, *at_end).to_pylist()
         names = (c.QMGR, c.CHANNEL)
-        channels = self.lake.in_memory(CLUSTER_CHANNELS.name, *of, names=names)
+        channels = self.lake.in_memory(CLUSTER_CHANNELS.name, *at_end, names=names)
         named = itemgetter(*names)
         return Statuses(rows, map(named, channels.to_pylist()), map(named, receivers))
 
@@ -213,10 +215,10 @@ class Timeline:
         """Those of the queue managers that events change, at the end of the line."""
         qmgrs = {x[c.QMGR] for x in events}
         tables = {table for table, _ in TABLE_OF.values()} if qmgrs else set()
-        found = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
-        of = pa.array(sorted(qmgrs), pa.string())
+        by_table = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
+        wanted = pa.array(sorted(qmgrs), pa.string())
         return Definitions(
-            {x: y.filter(pc.is_in(y[c.QMGR], of)).to_pylist() for x, y in found.items()},
+            {x: y.filter(pc.is_in(y[c.QMGR], wanted)).to_pylist() for x, y in by_table.items()},
             receivers,
         )
 
@@ -256,7 +258,7 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
             "be used by routing; see with `clwl validate` what the gates refused"
         )
     known = {
-        _key(table, row): _said(row)
+        _key(table, row): _payload(row)
         for table in (STATUS_EVENTS, CONFIG_EVENTS)
         for row in lake.in_memory(table.name).to_pylist()
     }
@@ -267,7 +269,7 @@ def _key(table: Table, event: Row) -> tuple[Any, ...]:
     return table.name, *(event[x] for x in table.keys)
 
 
-def _said(event: Row) -> tuple[Any, ...]:
+def _payload(event: Row) -> tuple[Any, ...]:
     """What an event says of its channel or object; of those of one key the last one counts."""
     return tuple(event.get(x) for x in (c.STATUS, CHANGE, ATTRIBUTES))
 
@@ -291,16 +293,16 @@ def _in_order(event: Mapping[str, Any]) -> tuple[datetime, bool, str, str]:
 def _steps(events: Sequence[dict[str, Any]], seconds: int) -> Iterator[list[dict[str, Any]]]:
     """The events of each step of time in which there is one."""
     length = seconds * SECOND
-    for _, found in groupby(events, key=lambda x: micros(x[AT]) // length):
-        yield [*found]
+    for _, step in groupby(events, key=lambda x: micros(x[AT]) // length):
+        yield [*step]
 
 
 def _starts(events: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], list[datetime]]:
-    found: dict[tuple[str, str], list[datetime]] = defaultdict(list)
+    starts: dict[tuple[str, str], list[datetime]] = defaultdict(list)
     for x in events:
         if x[c.STATUS] == _RUNNING:
-            found[x[c.QMGR], x[c.CHANNEL]].append(x[AT])
-    return found
+            starts[x[c.QMGR], x[c.CHANNEL]].append(x[AT])
+    return starts
 
 
 def _order_words(qmgr: str, *, is_ahead: bool) -> str:
@@ -312,8 +314,8 @@ def _order_words(qmgr: str, *, is_ahead: bool) -> str:
     )
 
 
-def _refusal(event: Mapping[str, Any], why: str) -> Refused:
+def _refusal(event: Mapping[str, Any], why: str) -> RefusedPiece:
     line = str(event[c.SOURCE] or "").rpartition(":")[2]
     what = [event.get(x) for x in (c.CHANNEL, c.STATUS, c.OBJECT_TYPE, c.OBJECT_NAME, "change")]
     words = " ".join([event[c.QMGR], moment_text(event[AT]), *(str(x) for x in what if x)])
-    return Refused(int(line) if line.isdigit() else 0, words, why)
+    return RefusedPiece(int(line) if line.isdigit() else 0, words, why)

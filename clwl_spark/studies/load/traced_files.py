@@ -16,18 +16,18 @@ import pyarrow.compute as pc
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.logs import OnProgress
-from clwl_spark.mq.traffic.activity import Kind
+from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.studies.load import operations as o
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.files import Refused, writable
+from clwl_spark.studies.load.files import RefusedPiece, writable
 from clwl_spark.studies.load.handles import handles_of
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.parts import FilePart, known_parts, read_parts
 from clwl_spark.studies.load.puts_again import IDENTITY, is_in_lake
 from clwl_spark.studies.load.recorded import RecordedRows
 from clwl_spark.studies.load.repeats import Flags
-from clwl_spark.studies.load.spool import Longs, Spool, ranges, scratch, slices, spooled
-from clwl_spark.studies.load.traces import FILE, SCHEMA, Traced, traced
+from clwl_spark.studies.load.spool import Longs, TableSpool, ranges, scratch, slices, spooled
+from clwl_spark.studies.load.traces import FILE, SCHEMA, ActivityRows, traced
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 
@@ -51,19 +51,19 @@ class TraceNotes:
     set_back: Counter[str] = field(default_factory=Counter)
 
 
-def read_records(files: Sequence[LoadFile], tell: OnProgress) -> pa.Table:
+def read_records(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
     """Read the parts of files of records, and take what they give.
 
     Returns:
         The operations of activity trace of all files, with the file's number.
     """
-    spool = Spool(SCHEMA)
+    spool = TableSpool(SCHEMA)
     parts = [part for one in files for part in one.parts]
     for done, (part, taken) in enumerate(read_parts(parts)):
-        tell("reading records", done, len(parts))
+        on_progress("reading records", done, len(parts))
         _write(spool, part, _take(files[part.file], part, taken))
     if parts:
-        tell("reading records", len(parts), len(parts))
+        on_progress("reading records", len(parts), len(parts))
     return spool.table()
 
 
@@ -78,10 +78,10 @@ def with_known_opens(operations: pa.Table, known: Sequence[Path], how: Reading) 
     if not known or not operations.num_rows:
         return operations
     handles = handles_of(operations)
-    is_put = pc.equal(operations[o.KIND], Kind.PUT.value).to_numpy()
+    is_put = pc.equal(operations[o.KIND], OperationKind.PUT.value).to_numpy()
     if not np.any(is_put & ~handles.again & (handles.opened < 0)):
         return operations
-    spool = Spool(SCHEMA)
+    spool = TableSpool(SCHEMA)
     for path in known:
         for part, taken in read_parts([*known_parts(path, how)]):
             _write(spool, part, _marks(taken.operations))
@@ -89,7 +89,7 @@ def with_known_opens(operations: pa.Table, known: Sequence[Path], how: Reading) 
     return pa.concat_tables([operations, spool.table()])
 
 
-def _write(spool: Spool, part: FilePart, operations: pa.Table) -> None:
+def _write(spool: TableSpool, part: FilePart, operations: pa.Table) -> None:
     if operations.num_rows:
         number = np.full(operations.num_rows, part.file, dtype=np.int32)
         spool.write(operations.append_column(FILE, pa.array(number)))
@@ -97,7 +97,7 @@ def _write(spool: Spool, part: FilePart, operations: pa.Table) -> None:
 
 def _marks(operations: pa.Table) -> pa.Table:
     """The MQOPENs and MQCLOSEs that succeeded."""
-    is_mark = pc.less(operations[o.KIND], Kind.PUT.value)
+    is_mark = pc.less(operations[o.KIND], OperationKind.PUT.value)
     is_good = pc.equal(pc.fill_null(operations["reasoncode"], 0), 0)
     return operations.filter(pc.and_(is_mark, is_good))
 
@@ -124,25 +124,25 @@ def take_traces(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> 
     """
     if not operations.num_rows:
         return TraceNotes()
-    found = traced(operations, [x.name for x in files])
-    puts = _puts_in_lake(lake, found)
-    there = _routes_in_lake(lake, found, puts)
-    in_lake = _InLake(puts, _failures_in_lake(lake, found), there)
-    ends = [np.cumsum([0, *x]) for x in (found.messages_of, found.routes_of)]
+    trace = traced(operations, [x.name for x in files])
+    puts = _puts_in_lake(lake, trace)
+    known_routes = _routes_in_lake(lake, trace, puts)
+    in_lake = _LakeRows(puts, _failures_in_lake(lake, trace), known_routes)
+    ends = [np.cumsum([0, *x]) for x in (trace.messages_of, trace.routes_of)]
     for number, one in enumerate(files):
         messages, routes = (slice(x[number], x[number + 1]) for x in ends)
-        one.again += int(found.repeated[number])
-        _give(one, found, in_lake, messages, routes)
-    for number, line, text, reason in found.refused:
-        files[number].refuse([Refused(line, text, reason)])
-    repeated = int(found.repeated.sum()) + sum(
+        one.again += int(trace.repeated[number])
+        _give(one, trace, in_lake, messages, routes)
+    for number, line, text, reason in trace.refused:
+        files[number].refuse([RefusedPiece(line, text, reason)])
+    repeated = int(trace.repeated.sum()) + sum(
         int(np.count_nonzero(x)) for x in (in_lake.messages, in_lake.failures)
     )
-    return TraceNotes(repeated, found.unopened, found.set_back)
+    return TraceNotes(repeated, trace.unopened, trace.set_back)
 
 
 @dataclass(frozen=True, slots=True)
-class _InLake:
+class _LakeRows:
     """What the lake has: of an earlier load of the trace, or from other programs.
 
     Attributes:
@@ -156,12 +156,14 @@ class _InLake:
     routes: Flags
 
 
-def _give(file: LoadFile, found: Traced, in_lake: _InLake, messages: slice, routes: slice) -> None:
+def _give(
+    file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
+) -> None:
     """Give a file its messages and routes; those that the lake has are left out.
 
     Args:
         file: gets them.
-        found: what all files tell.
+        trace: what all files tell.
         in_lake: what the lake has.
         messages: of the file, among all.
         routes: of the file, among all.
@@ -169,33 +171,33 @@ def _give(file: LoadFile, found: Traced, in_lake: _InLake, messages: slice, rout
     known, failed = in_lake.messages[messages], in_lake.failures[routes]
     file.again += int(np.count_nonzero(known)) + int(np.count_nonzero(failed))
     before = file.rows[MESSAGES.name].num_rows if MESSAGES.name in file.rows else 0
-    there = file.rows[OBSERVED_ROUTES.name].num_rows if OBSERVED_ROUTES.name in file.rows else 0
+    offset = file.rows[OBSERVED_ROUTES.name].num_rows if OBSERVED_ROUTES.name in file.rows else 0
     place = scratch(len(known))
     np.cumsum(~known, out=place)
     is_old = np.zeros(routes.stop - routes.start, dtype=np.bool_)
-    links = scratch(there + len(is_old))
-    links[:there] = _NONE
+    links = scratch(offset + len(is_old))
+    links[:offset] = _NONE
     for at in ranges(len(is_old)):
-        of = found.message_of[routes][at]
-        has, own = of >= 0, np.maximum(of - messages.start, 0)
-        is_there = has & known[own] if len(known) else np.zeros(len(of), dtype=np.bool_)
+        message_of = trace.message_of[routes][at]
+        has, own = message_of >= 0, np.maximum(message_of - messages.start, 0)
+        is_there = has & known[own] if len(known) else np.zeros(len(message_of), dtype=np.bool_)
         is_old[at] = failed[at] | (is_there & in_lake.routes[routes][at])
         # Of a put of other programs the lake knows the put_seq; the identifier matches it, too.
         own_put = has & ~is_there
-        links[there:][at] = (
+        links[offset:][at] = (
             np.where(own_put, place[own] - 1 + before, _NONE) if len(known) else _NONE
         )
-    count = there + int(np.count_nonzero(~is_old))
+    count = offset + int(np.count_nonzero(~is_old))
     if is_old.any():
-        links[there:count] = links[there:][~is_old]
+        links[offset:count] = links[offset:][~is_old]
     file.message_of = links[:count]
-    _add(file, MESSAGES.name, _kept(found.messages, messages, known))
-    _add(file, OBSERVED_ROUTES.name, _kept(found.routes, routes, is_old))
+    _add(file, MESSAGES.name, _slice_without(trace.messages, messages, known))
+    _add(file, OBSERVED_ROUTES.name, _slice_without(trace.routes, routes, is_old))
 
 
-def _kept(rows: pa.Table, of: slice, left_out: Flags) -> pa.Table:
+def _slice_without(rows: pa.Table, span: slice, left_out: Flags) -> pa.Table:
     """Rows from a place on, less some."""
-    own = rows.slice(of.start, of.stop - of.start)
+    own = rows.slice(span.start, span.stop - span.start)
     if not left_out.any():
         return own
     return spooled(
@@ -209,33 +211,33 @@ def _add(file: LoadFile, name: str, rows: pa.Table) -> None:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 
 
-def _puts_in_lake(lake: Lake, found: Traced) -> Flags:
+def _puts_in_lake(lake: Lake, trace: ActivityRows) -> Flags:
     """(messages,) those that the lake has."""
-    asked = found.messages.select(IDENTITY)
-    is_sure = found.is_exact & asked[c.MESSAGE_ID].is_valid().to_numpy()
-    return is_in_lake(lake, MESSAGES.name, asked, np.flatnonzero(is_sure))
+    keys = trace.messages.select(IDENTITY)
+    is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
+    return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure))
 
 
-def _routes_in_lake(lake: Lake, found: Traced, puts: Flags) -> Flags:
+def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Flags) -> Flags:
     """(routes,) those that the lake has, and those of which that cannot be told for certain.
 
     Only routes of `puts` that it has are looked for.
     """
     if not puts.any():
-        return np.ones(found.routes.num_rows, dtype=np.bool_)
-    asked = found.routes.select(IDENTITY)
-    is_sure = found.is_exact_route & asked[c.MESSAGE_ID].is_valid().to_numpy()
-    known = is_in_lake(lake, OBSERVED_ROUTES.name, asked, np.flatnonzero(is_sure))
+        return np.ones(trace.routes.num_rows, dtype=np.bool_)
+    keys = trace.routes.select(IDENTITY)
+    is_sure = trace.is_exact_route & keys[c.MESSAGE_ID].is_valid().to_numpy()
+    known = is_in_lake(lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(is_sure))
     known[~is_sure] = True
     return known
 
 
-def _failures_in_lake(lake: Lake, found: Traced) -> Flags:
+def _failures_in_lake(lake: Lake, trace: ActivityRows) -> Flags:
     """(routes,) those of puts that failed, and that the lake has."""
-    asked = found.routes.select(_FAILURE)
-    has_failed = pc.not_equal(asked[c.REASON], 0).to_numpy()
+    keys = trace.routes.select(_FAILURE)
+    has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
     return is_in_lake(
-        lake, OBSERVED_ROUTES.name, asked, np.flatnonzero(found.is_exact_route & has_failed)
+        lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(trace.is_exact_route & has_failed)
     )
 
 
@@ -252,9 +254,9 @@ def link_routes(file: LoadFile, put_seq: Longs, first: int) -> None:
     routes = file.rows[OBSERVED_ROUTES.name]
     numbers, is_there = scratch(routes.num_rows), np.zeros(routes.num_rows, dtype=np.bool_)
     for at in ranges(routes.num_rows):
-        of = file.message_of[at]
-        is_there[at] = of >= 0
-        numbers[at][of >= 0] = put_seq[of[of >= 0] + first]
+        message_of = file.message_of[at]
+        is_there[at] = message_of >= 0
+        numbers[at][message_of >= 0] = put_seq[message_of[message_of >= 0] + first]
     at = routes.schema.get_field_index(c.PUT_SEQ)
     flags = pa.array(is_there).buffers()[1]
     column = pa.Array.from_buffers(pa.int64(), len(numbers), [flags, pa.py_buffer(numbers)])

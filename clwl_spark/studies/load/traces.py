@@ -15,13 +15,13 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.traffic.activity import Kind
+from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.studies.load import operations as o
 from clwl_spark.studies.load.connections import filled
 from clwl_spark.studies.load.handles import Handles, handles_of, lone_ids, taken_of
 from clwl_spark.studies.load.repeats import Flags
-from clwl_spark.studies.load.spool import Gatherer, Longs, Spool, scratch, slices
+from clwl_spark.studies.load.spool import Gatherer, Longs, TableSpool, scratch, slices
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import RESOLVED
@@ -38,7 +38,7 @@ _NONE: Final = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Traced:
+class ActivityRows:
     """What operations give.
 
     Attributes:
@@ -68,7 +68,7 @@ class Traced:
     set_back: Counter[str]
 
 
-def traced(operations: pa.Table, files: Sequence[str]) -> Traced:
+def traced(operations: pa.Table, files: Sequence[str]) -> ActivityRows:
     """The messages that operations put, and where they went.
 
     Args:
@@ -79,13 +79,13 @@ def traced(operations: pa.Table, files: Sequence[str]) -> Traced:
     which the record tells where it went.
     """
     handles = handles_of(operations)
-    given = _Given(handles, operations, files)
+    given = _TraceCollector(handles, operations, files)
     for start, part in slices(operations):
         given.take(start, part)
     return given.traced()
 
 
-class _Given:
+class _TraceCollector:
     """Collects what slices of operations give."""
 
     def __init__(self, handles: Handles, operations: pa.Table, files: Sequence[str]) -> None:
@@ -93,8 +93,8 @@ class _Given:
         self._handles = handles
         self._opens = Gatherer(operations.select(_OF_OPEN))
         self._names = pa.array(files, pa.string())
-        self._messages = Spool(MESSAGES.arrow(MESSAGES.names))
-        self._routes = Spool(OBSERVED_ROUTES.arrow(OBSERVED_ROUTES.names))
+        self._messages = TableSpool(MESSAGES.arrow(MESSAGES.names))
+        self._routes = TableSpool(OBSERVED_ROUTES.arrow(OBSERVED_ROUTES.names))
         self._message_of = scratch(operations.num_rows)
         self._messages_of, self._routes_of, self._repeated = (
             np.zeros(len(files), dtype=np.int64) for _ in range(3)
@@ -108,7 +108,7 @@ class _Given:
     def take(self, start: int, part: pa.Table) -> None:
         """Take the operations from a place on."""
         again = self._handles.again[start : start + part.num_rows]
-        of_puts = again & (filled(part, o.KIND) >= Kind.PUT)
+        of_puts = again & (filled(part, o.KIND) >= OperationKind.PUT)
         self._repeated += self._by_file(filled(part, FILE)[of_puts])
         taken = start + np.flatnonzero(~again & taken_of(part))
         if len(taken):
@@ -127,18 +127,18 @@ class _Given:
             opened = np.where(is_stale, _NONE, opened)
             opens = self._opened(opened)
         rows = _rows(puts, opens, self._open_ids(puts, opened))
-        of_put = filled(puts, o.KIND) == Kind.PUT
+        of_put = filled(puts, o.KIND) == OperationKind.PUT
         unopened = ~_is_valid(opens["openoptions"]) & of_put
         named, is_good = _is_valid(rows[c.OBJECT_NAME]), filled(puts, "reasoncode") == 0
-        of_message, of_route = named & is_good, named & (~is_good | _tells(rows))
+        of_message, of_route = named & is_good, named & (~is_good | _has_destination(rows))
         number = np.where(of_message, np.cumsum(of_message) - 1 + self._messages.rows, _NONE)
-        done, there = self._messages.rows, self._routes.rows
+        done, routes_done = self._messages.rows, self._routes.rows
         self._messages.write(_messages(rows_of(rows, of_message)))
         self._routes.write(self._with_source(rows_of(rows, of_route)))
         is_exact = puts[o.IS_EXACT].to_numpy()
         self._is_exact[done : self._messages.rows] = is_exact[of_message]
-        self._is_exact_route[there : self._routes.rows] = is_exact[of_route]
-        self._message_of[there : self._routes.rows] = number[of_route]
+        self._is_exact_route[routes_done : self._routes.rows] = is_exact[of_route]
+        self._message_of[routes_done : self._routes.rows] = number[of_route]
         file = filled(puts, FILE)
         self._messages_of += self._by_file(file[of_message])
         self._routes_of += self._by_file(file[of_route])
@@ -157,12 +157,12 @@ class _Given:
 
     def _open_ids(self, puts: pa.Table, opened: Longs) -> pa.Array:
         """The open that each put belongs to."""
-        found = np.where(opened >= 0, self._handles.ids[opened], 0)
-        of_put = filled(puts, o.KIND) == Kind.PUT
+        ids = np.where(opened >= 0, self._handles.ids[opened], 0)
+        of_put = filled(puts, o.KIND) == OperationKind.PUT
         lone = np.flatnonzero(of_put & (opened < 0))
         if len(lone):
-            found[lone] = lone_ids(puts, lone)
-        return pa.array(found, mask=~of_put)
+            ids[lone] = lone_ids(puts, lone)
+        return pa.array(ids, mask=~of_put)
 
     def _with_source(self, rows: pa.Table) -> pa.Table:
         """Columns of `observed_routes`."""
@@ -172,10 +172,10 @@ class _Given:
         names = OBSERVED_ROUTES.names
         return rows.select(names).cast(OBSERVED_ROUTES.arrow(names))
 
-    def traced(self) -> Traced:
+    def traced(self) -> ActivityRows:
         """All of it."""
         messages, routes = self._messages.table(), self._routes.table()
-        return Traced(
+        return ActivityRows(
             messages=messages,
             routes=routes,
             message_of=self._message_of[: routes.num_rows],
@@ -199,18 +199,18 @@ def rows_of(table: pa.Table, wanted: Flags) -> pa.Table:
 
 
 def _is_valid(column: pa.ChunkedArray) -> Flags:
-    found: Flags = column.is_valid().to_numpy()
-    return found
+    is_valid: Flags = column.is_valid().to_numpy()
+    return is_valid
 
 
 def _names_another(puts: pa.Table, opens: pa.Table) -> Flags:
     """Puts to another object than their MQOPEN's: the trace lacks the handle's later MQOPEN."""
     own = _text(puts, "objectname")
-    found = _is_valid(own) & _is_valid(opens["objectname"])
+    differs = _is_valid(own) & _is_valid(opens["objectname"])
     for name in ("objectname", "resolvedqname", "resolvedlocalqname"):
-        if found.any():
-            found &= pc.fill_null(pc.not_equal(own, _text(opens, name)), True).to_numpy()
-    return found
+        if differs.any():
+            differs &= pc.fill_null(pc.not_equal(own, _text(opens, name)), True).to_numpy()
+    return differs
 
 
 def _rows(puts: pa.Table, opens: pa.Table, open_ids: pa.Array) -> pa.Table:
@@ -228,12 +228,12 @@ def _rows(puts: pa.Table, opens: pa.Table, open_ids: pa.Array) -> pa.Table:
     queue = pc.coalesce(_text(opens, "objectname"), _text(puts, "objectname"))
     options, put_options = opens["openoptions"], filled(puts, "putoptions")
     bound_there = pc.equal(_flag(options, 0x4000), True)
-    went = {x: pc.coalesce(_text(puts, x), pc.if_else(bound_there, _text(opens, x), None))
+    route = {x: pc.coalesce(_text(puts, x), pc.if_else(bound_there, _text(opens, x), None))
             for x in _WENT}  # fmt: skip
     qmgr = _text(puts, o.QMGR)
-    dest = pc.coalesce(went["resolvedqmgr"], went["remoteqmgr"])
-    local_queue = went["resolvedlocalqname"]
-    is_away = pc.and_(pc.not_equal(dest, qmgr), pc.not_equal(local_queue, went["resolvedqname"]))
+    dest = pc.coalesce(route["resolvedqmgr"], route["remoteqmgr"])
+    local_queue = route["resolvedlocalqname"]
+    is_away = pc.and_(pc.not_equal(dest, qmgr), pc.not_equal(local_queue, route["resolvedqname"]))
     columns = {
         c.QMGR: qmgr,
         c.PUT_SEQ: pa.nulls(len(puts), pa.int64()),
@@ -255,7 +255,7 @@ def _rows(puts: pa.Table, opens: pa.Table, open_ids: pa.Array) -> pa.Table:
         c.MSG_LENGTH: puts["msglength"],
         c.SCOPE: pc.if_else(pa.array((put_options & _SCOPE_QMGR) != 0), Reach.QMGR.value, None),
         c.REASON: pc.fill_null(puts["reasoncode"], 0),
-        RESOLVED: went["resolvedqname"],
+        RESOLVED: route["resolvedqname"],
         c.DEST_QMGR: dest,
         c.CHANNEL: pa.nulls(len(puts), pa.string()),
         c.XMITQ: pc.if_else(is_away, local_queue, None),
@@ -273,8 +273,8 @@ _TOPIC_NAMES: Final = ("resolvedobjectstring", "objectstring", "objectname")
 _WENT: Final = ("resolvedqname", "resolvedqmgr", "resolvedlocalqname", "remoteqmgr")
 
 
-def _text(of: pa.Table, name: str) -> pa.ChunkedArray:
-    return of[name].cast(pa.string())
+def _text(table: pa.Table, name: str) -> pa.ChunkedArray:
+    return table[name].cast(pa.string())
 
 
 def _is_topic(operations: pa.Table) -> pa.ChunkedArray:
@@ -287,13 +287,13 @@ def _flag(options: pa.ChunkedArray, flag: int) -> pa.ChunkedArray:
 
 def _bind(puts: pa.Table, options: pa.ChunkedArray) -> pa.ChunkedArray:
     """What the options of the MQOPEN say; null where they are not known, and for MQPUT1."""
-    found = pc.if_else(pc.is_valid(options), Bind.AS_Q_DEF.value, None)
+    binds = pc.if_else(pc.is_valid(options), Bind.AS_Q_DEF.value, None)
     for flag, bind in reversed(_BINDS):
-        found = pc.if_else(pc.fill_null(_flag(options, flag), False), bind.value, found)
-    return pc.if_else(pc.equal(puts[o.KIND], Kind.PUT.value), found, None)
+        binds = pc.if_else(pc.fill_null(_flag(options, flag), False), bind.value, binds)
+    return pc.if_else(pc.equal(puts[o.KIND], OperationKind.PUT.value), binds, None)
 
 
-def _tells(rows: pa.Table) -> Flags:
+def _has_destination(rows: pa.Table) -> Flags:
     """Where a record tells where the message went."""
     return _is_valid(rows[RESOLVED]) | _is_valid(rows[c.DEST_QMGR])
 

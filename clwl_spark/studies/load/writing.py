@@ -12,7 +12,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.studies.load.counting import Row
-from clwl_spark.studies.load.derived import Made, last_of_keys
+from clwl_spark.studies.load.derived import DerivedPuts, last_of_keys
 from clwl_spark.studies.load.known import once
 from clwl_spark.studies.load.load_file import LoadFile, LoadReject
 from clwl_spark.tables import (
@@ -45,7 +45,7 @@ def write_contents(
     files: Sequence[LoadFile],
     tables: Mapping[str, pa.Table],
     rejects: Sequence[LoadReject],
-    made: Made,
+    synthetic: DerivedPuts,
     split: Sequence[Row],
 ) -> None:
     """Write which contents are loaded, then the rows: a content is whole when all tables are.
@@ -54,17 +54,17 @@ def write_contents(
     Where Spark alone reads the lake, which shows no transactions, a row of `loads` has no
     `loaded_at` until its table is written.
     """
-    there = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
-    lake.create([*(TABLES[x] for x in there), LOADS, LOAD_REJECTS])
+    names = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
+    lake.create([*(TABLES[x] for x in names), LOADS, LOAD_REJECTS])
     load_id = uuid.uuid4().hex
-    rows = lake.arrow_rows(LOADS.name, _loads(files, made, load_id)).to_pylist()
+    rows = lake.arrow_rows(LOADS.name, _loads(files, synthetic, load_id)).to_pylist()
     transaction = once(load_id)
-    pending = () if lake.is_here else there
+    pending = () if lake.is_here else names
     _write_loads(lake, rows, pending)
     _write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
-    for name in there:
+    for name in names:
         _write_rows(lake, name, tables[name], transaction)
         if name in pending:
             _write_loads(lake, [x for x in rows if x[c.TABLE] == name])
@@ -79,16 +79,18 @@ def _write_rows(lake: Lake, table: str, rows: pa.Table, transaction: Transaction
 
 def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
     """Write rows of `loads`; those of tables that are still to be written without `loaded_at`."""
-    if said := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
-        lake.merge(LOADS.name, pa.Table.from_pylist(said, lake.arrow_schema(LOADS.name)))
+    if loads := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
+        lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
 def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
-    if told := [(x.file, x.line, x.text, x.reason) for x in rejects]:
-        lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, told), transaction)
+    if rows := [(x.file, x.line, x.text, x.reason) for x in rejects]:
+        lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
 
 
-def _loads(files: Sequence[LoadFile], made: Made, load_id: str) -> Sequence[tuple[object, ...]]:
+def _loads(
+    files: Sequence[LoadFile], synthetic: DerivedPuts, load_id: str
+) -> Sequence[tuple[object, ...]]:
     """The rows of `loads`: one a content and table."""
     now = datetime.now(UTC)
     loads = [
@@ -100,7 +102,7 @@ def _loads(files: Sequence[LoadFile], made: Made, load_id: str) -> Sequence[tupl
     none = (None, None, None)
     return loads + [  # a count that gives no messages is done with when it is written itself
         (x, MESSAGES.name if rows else OBSERVED_COUNTS.name, 0, "", rows, now, load_id, *none)
-        for x, rows in made.counts.items()
+        for x, rows in synthetic.counts.items()
     ]
 
 

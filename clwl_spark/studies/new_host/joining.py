@@ -37,29 +37,30 @@ def membership(
     taken = {row[c.CHANNEL] for row in channels}
     absent = sorted({*clusters} - {*own} - {row[c.CLUSTER] for row in senders})
     for cluster in sorted(clusters):
-        of = [row for row in channels if row[c.QMGR] in hosts and row[c.CLUSTER] == cluster]
+        host_rows = [row for row in channels if row[c.QMGR] in hosts and row[c.CLUSTER] == cluster]
         if cluster in own:
-            needs += _as_good(own[cluster], of)
+            needs += _as_good(own[cluster], host_rows)
             continue
         receiver = _channel_name(cluster, new, taken)
         taken.add(receiver)
         words = [f"DEFINE CHANNEL({named(receiver)}) CHLTYPE(CLUSRCVR) CONNAME('...')"]
-        words += [f"CLUSTER({named(cluster)})", *_decisive(of, {})]
+        words += [f"CLUSTER({named(cluster)})", *_decisive(host_rows, {})]
         needs.append(Need(new, " ".join(words), f"{new} is not in cluster {cluster}"))
     return [*needs, *_first_contacts(new, absent, channels, senders)]
 
 
-def _as_good(own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
+def _as_good(own: Sequence[Row], host_rows: Sequence[Row]) -> Iterator[Need]:
     """What keeps messages from a queue manager that has channels in the cluster already.
 
     One good channel is enough: the one counts that lacks least, of equals the highest. Suspended is
     the queue manager, whichever of its channels shows it.
     """
     best = min(
-        own, key=lambda x: (len(_decisive(of, x)), -x[c.CLWLRANK], -x[c.CLWLPRTY], x[c.CHANNEL])
+        own,
+        key=lambda x: (len(_decisive(host_rows, x)), -x[c.CLWLRANK], -x[c.CLWLPRTY], x[c.CHANNEL]),
     )
     start = f"ALTER CHANNEL({named(best[c.CHANNEL])}) CHLTYPE(CLUSRCVR)"
-    words = _decisive(of, best)
+    words = _decisive(host_rows, best)
     if words:
         why = "the channels of the hosts have it, and what has less gets nothing beside them"
         yield Need(best[c.QMGR], " ".join([start, *words]), why)
@@ -68,9 +69,9 @@ def _as_good(own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
         yield Need(best[c.QMGR], command, "it is suspended there")
 
 
-def _decisive(of: Sequence[Row], own: Row) -> list[str]:
+def _decisive(host_rows: Sequence[Row], own: Row) -> list[str]:
     """Attributes in which the hosts' channels are above a channel, or above MQ's default."""
-    best = {x: max((row[x] for row in of), default=0) for _, x in DECISIVE}
+    best = {x: max((row[x] for row in host_rows), default=0) for _, x in DECISIVE}
     return [f"{name}({best[x]})" for name, x in DECISIVE if best[x] > own.get(x, 0)]
 
 
@@ -99,9 +100,9 @@ def _first_contacts(
         else:
             why = f"a CLUSSDR to a full repository of {cluster}: none is known"
             yield Need(new, "", why)
-    for (qmgr, channel, conname), of in to.items():
+    for (qmgr, channel, conname), joined in to.items():
         have = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
-        words, lists = shared_in(sorted([*of, *have]))
+        words, lists = shared_in(sorted([*joined, *have]))
         yield from (Need(new, x, f"the clusters of {channel}") for x in lists)
         verb, more = ("ALTER", "CLUSTER(' ')") if have else ("DEFINE", f"CONNAME('{conname}')")
         command = f"{verb} CHANNEL({named(channel)}) CHLTYPE(CLUSSDR) {more} {words}"

@@ -60,7 +60,7 @@ class Need:
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class CurrentWay:
     """How messages come to the queue now.
 
     Attributes:
@@ -76,7 +76,7 @@ class Way:
     asked_qmgr: str = ""
 
 
-def design_of(way: Way, rows: Sequence[Row]) -> Design:
+def design_of(way: CurrentWay, rows: Sequence[Row]) -> Design:
     """How messages find a host.
 
     Args:
@@ -96,7 +96,7 @@ def design_of(way: Way, rows: Sequence[Row]) -> Design:
     return Design.SHARED_QUEUE
 
 
-def copies(way: Way, rows: Sequence[Row], new: str) -> list[Need]:
+def copies(way: CurrentWay, rows: Sequence[Row], new: str) -> list[Need]:
     """What the hosts have of the names on the way, for the new host.
 
     Of hosts that have a name as objects of several types, or as aliases of several targets, the new
@@ -105,38 +105,42 @@ def copies(way: Way, rows: Sequence[Row], new: str) -> list[Need]:
     Grain: one need per name that is on a host and not on the new one, or not as there; one before
     it per name list.
     """
-    there: dict[str, list[Row]] = {}
+    on_new: dict[str, list[Row]] = {}
     for row in rows:
         if row[c.QMGR] == new:
-            there.setdefault(row[c.QUEUE], []).append(row)
-    found: dict[str, list[Row]] = {}
+            on_new.setdefault(row[c.QUEUE], []).append(row)
+    on_hosts: dict[str, list[Row]] = {}
     for row in _of_hosts(way, rows):
-        found.setdefault(row[c.QUEUE], []).append(row)
-    chosen = {queue: _like_most(of) for queue, of in sorted(found.items())}
+        on_hosts.setdefault(row[c.QUEUE], []).append(row)
+    chosen = {queue: _like_most(models) for queue, models in sorted(on_hosts.items())}
     aims = {row[c.TARGET] for row in _of_hosts(way, rows) if row[c.QTYPE] == QueueType.QALIAS}
-    unused = aims - {of[0][c.TARGET] for of in chosen.values()}
+    unused = aims - {models[0][c.TARGET] for models in chosen.values()}
     needs: list[Need] = []
-    for queue, of in chosen.items():
-        is_shared = any(row[c.CLUSTER] for row in of)
+    for queue, models in chosen.items():
+        is_shared = any(row[c.CLUSTER] for row in models)
         if is_shared or queue not in unused:
-            needs += _copy(new, there.get(queue, []), of, way.hosts, found[queue])
+            needs += _copy(new, on_new.get(queue, []), models, way.hosts, on_hosts[queue])
     return needs
 
 
 def _copy(
-    new: str, own: Sequence[Row], of: Sequence[Row], hosts: Collection[str], every: Sequence[Row]
+    new: str,
+    own: Sequence[Row],
+    models: Sequence[Row],
+    hosts: Collection[str],
+    every: Sequence[Row],
 ) -> Iterator[Need]:
     """One name's definition on the new host.
 
     Args:
         new: the new host.
         own: its rows of the name.
-        of: the rows of the hosts that it is to be like.
+        models: the rows of the hosts that it is to be like.
         hosts: all hosts.
         every: all their rows of the name.
     """
-    queue, qtype = of[0][c.QUEUE], of[0][c.QTYPE]
-    clusters = sorted({row[c.CLUSTER] for row in of} - {""})
+    queue, qtype = models[0][c.QUEUE], models[0][c.QTYPE]
+    clusters = sorted({row[c.CLUSTER] for row in models} - {""})
     if own and own[0][c.QTYPE] != qtype:
         why = f"{queue} is a {own[0][c.QTYPE]} there already, and a {qtype} on the hosts"
         yield Need(new, "", why)
@@ -146,23 +150,23 @@ def _copy(
     words, lists = shared_in(shared)
     if not own:
         yield from (Need(new, x, f"the clusters of {queue}") for x in lists)
-        yield Need(new, _define(of, new, words), _told_like(of, hosts, every))
+        yield Need(new, _define(models, new, words), _likeness_text(models, hosts, every))
     elif not have.issuperset(clusters):
         yield from (Need(new, x, f"the clusters of {queue}") for x in lists)
         # CLUSTER and CLUSNL exclude each other.
         instead = "CLUSTER(' ') " if have else ""
         command = f"ALTER {qtype}({named(queue)}) {instead}{words}"
         yield Need(new, command, f"it is there, and not shared in {', '.join(clusters)}")
-    yield from _altered(new, own, of)
+    yield from _altered(new, own, models)
 
 
-def _altered(new: str, own: Sequence[Row], of: Sequence[Row]) -> Iterator[Need]:
+def _altered(new: str, own: Sequence[Row], models: Sequence[Row]) -> Iterator[Need]:
     """What keeps messages from the queue in a definition that the new host has already."""
-    queue, qtype = of[0][c.QUEUE], of[0][c.QTYPE]
-    if own and qtype == QueueType.QALIAS and own[0][c.TARGET] != of[0][c.TARGET]:
+    queue, qtype = models[0][c.QUEUE], models[0][c.QTYPE]
+    if own and qtype == QueueType.QALIAS and own[0][c.TARGET] != models[0][c.TARGET]:
         why = f"it leads to {own[0][c.TARGET]} there: mind those who use it"
-        yield Need(new, f"ALTER QALIAS({named(queue)}) TARGET({named(of[0][c.TARGET])})", why)
-    best = {x: max(row[x] for row in of) for _, x in DECISIVE}
+        yield Need(new, f"ALTER QALIAS({named(queue)}) TARGET({named(models[0][c.TARGET])})", why)
+    best = {x: max(row[x] for row in models) for _, x in DECISIVE}
     below = [f"{x}({best[y]})" for x, y in DECISIVE if any(row[y] < best[y] for row in own)]
     if below:
         why = "hosts have it, and what has less gets nothing beside them"
@@ -186,12 +190,12 @@ def _like_most(rows: Sequence[Row]) -> list[Row]:
     return [row for row in rows if (row[c.QTYPE], row[c.TARGET]) == best]
 
 
-def _of_hosts(way: Way, rows: Iterable[Row]) -> list[Row]:
+def _of_hosts(way: CurrentWay, rows: Iterable[Row]) -> list[Row]:
     """What the hosts have of the names on the way."""
     return [row for row in rows if row[c.QMGR] in way.hosts and row[c.QUEUE] in way.names]
 
 
-def changes(way: Way, rows: Sequence[Row]) -> list[Need]:
+def changes(way: CurrentWay, rows: Sequence[Row]) -> list[Need]:
     """What others have, or the put says, that leads to one host alone."""
     needs = [
         Need(
@@ -215,7 +219,7 @@ def changes(way: Way, rows: Sequence[Row]) -> list[Need]:
     return needs
 
 
-def _naming_one(way: Way, rows: Iterable[Row]) -> list[Row]:
+def _naming_one(way: CurrentWay, rows: Iterable[Row]) -> list[Row]:
     """QREMOTEs of others on the way that name a host; of the hosts, their own aliases do not."""
     return [
         row
@@ -227,9 +231,9 @@ def _naming_one(way: Way, rows: Iterable[Row]) -> list[Row]:
     ]
 
 
-def _define(of: Sequence[Row], new: str, shared: str) -> str:
+def _define(models: Sequence[Row], new: str, shared: str) -> str:
     """The command that makes the new host's definition, as most hosts have it, and as high."""
-    first = of[0]
+    first = models[0]
     words = [f"DEFINE {first[c.QTYPE]}({named(first[c.QUEUE])})"]
     if first[c.QTYPE] == QueueType.QALIAS:
         words.append(f"TARGET({named(first[c.TARGET])})")
@@ -239,7 +243,9 @@ def _define(of: Sequence[Row], new: str, shared: str) -> str:
         words += [f"RNAME({named(first[c.RNAME])})", f"RQMNAME({named(rqmname)})"]
     words += [shared] if shared else []
     carried = _carried(first[c.QTYPE])
-    words += [f"{name}({_copied(of, column)})" for name, column in carried if _differs(of, column)]
+    words += [
+        f"{name}({_copied(models, column)})" for name, column in carried if _differs(models, column)
+    ]
     return " ".join(words)
 
 
@@ -248,28 +254,28 @@ def _carried(qtype: str) -> list[tuple[str, str]]:
     return [x for x in _CARRIED if x[1] != c.CLWLUSEQ or qtype == QueueType.QLOCAL]
 
 
-def _copied(of: Sequence[Row], column: str) -> object:
+def _copied(models: Sequence[Row], column: str) -> object:
     """The value that most hosts have, of equals the lowest; of rank and priority the greatest."""
     if column in (c.CLWLRANK, c.CLWLPRTY):
-        return max(row[column] for row in of)
-    counts = Counter(row[column] for row in of)
+        return max(row[column] for row in models)
+    counts = Counter(row[column] for row in models)
     return min(counts, key=lambda value: (-counts[value], str(value)))
 
 
-def _differs(of: Sequence[Row], column: str) -> bool:
+def _differs(models: Sequence[Row], column: str) -> bool:
     """Whether it is set otherwise than by MQ's default."""
-    return _copied(of, column) != _USUAL[column]
+    return _copied(models, column) != _USUAL[column]
 
 
-def _told_like(of: Sequence[Row], hosts: Collection[str], every: Sequence[Row]) -> str:
+def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequence[Row]) -> str:
     """Whose definitions it is like."""
-    names = sorted({str(row[c.QMGR]) for row in of})
+    names = sorted({str(row[c.QMGR]) for row in models})
     words = f"as on {', '.join(names[:_NAMED])}{' ...' if len(names) > _NAMED else ''}"
-    carried = _carried(of[0][c.QTYPE])
-    unlike = [name for name, column in carried if len({row[column] for row in of}) > 1]
+    carried = _carried(models[0][c.QTYPE])
+    unlike = [name for name, column in carried if len({row[column] for row in models}) > 1]
     if unlike:
         words += f"; {', '.join(unlike)} differ there"
-    if len(every) > len(of):
+    if len(every) > len(models):
         return f"{words}; on other hosts it is another type, or leads elsewhere"
     return words if len(names) == len(hosts) else f"{words}, not on all hosts"
 

@@ -16,10 +16,10 @@ from clwl_spark.snapshots.views import VIEWER, own_rows
 from clwl_spark.studies.new_host.joining import membership
 from clwl_spark.studies.new_host.needs import (
     DESIGN_TEXTS,
+    CurrentWay,
     Design,
     Need,
     Row,
-    Way,
     changes,
     copies,
     design_of,
@@ -119,7 +119,7 @@ def new_host(
     own = _once([*membership(new, way.hosts, used, channels, senders), *copies(way, rows, new)])
     elsewhere = changes(way, rows)
     touched = {new, *(x.qmgr for x in elsewhere)}
-    found = NewHost(
+    proposal = NewHost(
         new,
         place,
         snapshot_id,
@@ -130,9 +130,9 @@ def new_host(
         len({row[c.QMGR] for row in channels} - touched),
     )
     if not tries or elsewhere:
-        return found
+        return proposal
     share, why = tried(lake, request, new, [x.command for x in own if x.command])
-    return replace(found, share=share, why_nothing=why)
+    return replace(proposal, share=share, why_nothing=why)
 
 
 def _once(needs: Sequence[Need]) -> list[Need]:
@@ -155,21 +155,21 @@ def _owned(table: DataFrame, name: str) -> list[Row]:
     return sorted(rows, key=itemgetter(c.QMGR, name, c.CLUSTER))
 
 
-def _way(found: Trace) -> Way:
+def _way(traced: Trace) -> CurrentWay:
     """Hosts, names and queue managers of a trace."""
-    place = found.request.place
-    ends = [x for x in found.ends if x.end == End.QUEUE]
+    place = traced.request.place
+    ends = [x for x in traced.ends if x.end == End.QUEUE]
     hosts = frozenset(x.qmgr for x in ends)
     names = {x.object_name for x in ends}
-    for hop in found.hops:
+    for hop in traced.hops:
         path = hop.plan[c.RESOLUTION_PATH] or ()
         names |= {hop.place.object_name, hop.place.object_qmgr}
         names |= {part for text in path for part in text.split("@")}
-    others = {hop.place.qmgr for hop in found.hops} - hosts
-    return Way(hosts, frozenset(names - {"", *hosts}), frozenset(others), place.object_qmgr)
+    others = {hop.place.qmgr for hop in traced.hops} - hosts
+    return CurrentWay(hosts, frozenset(names - {"", *hosts}), frozenset(others), place.object_qmgr)
 
 
-def _clusters(way: Way, rows: Sequence[Row]) -> set[str]:
+def _clusters(way: CurrentWay, rows: Sequence[Row]) -> set[str]:
     """The clusters in which the hosts share what is on the way."""
     return {
         row[c.CLUSTER]
@@ -178,7 +178,7 @@ def _clusters(way: Way, rows: Sequence[Row]) -> set[str]:
     }
 
 
-def _clusters_to(hosts: frozenset[str], found: Trace) -> set[str]:
+def _clusters_to(hosts: frozenset[str], traced: Trace) -> set[str]:
     """The clusters over which messages come to the hosts."""
-    routes = (route for hop in found.hops for route in hop.routes if not route[c.IS_LOCAL])
+    routes = (route for hop in traced.hops for route in hop.routes if not route[c.IS_LOCAL])
     return {route[c.CLUSTER] for route in routes if route[c.DEST_QMGR] in hosts}

@@ -46,24 +46,24 @@ def tried(
             lines = [f"Starting MQSC for queue manager {new}.", *commands]
             script.write_text("".join(f"{x}\n" for x in lines), encoding="utf-8")
             tables = changed_by_words(lake, snapshot_id, (), [script]).after
-    network = network_of(lake, snapshot_id, request.links, of=topology_of(tables))
-    found = followed(request, network)
-    share = sum(x for end, x in found.ends.items() if (end.end, end.qmgr) == (End.QUEUE, new))
+    network = network_of(lake, snapshot_id, request.links, tables=topology_of(tables))
+    traced = followed(request, network)
+    share = sum(x for end, x in traced.ends.items() if (end.end, end.qmgr) == (End.QUEUE, new))
     if share > 0:
         return share, ""
-    places = [hop.place for hop in found.hops]
+    places = [hop.place for hop in traced.hops]
     return 0.0, next(_losses(places, new, network, request.ladder), _NOWHERE)
 
 
 def _losses(places: Sequence[Place], new: str, network: Network, ladder: Ladder) -> Iterator[str]:
     """Where a rule takes the new host away, and why, in the order of the way."""
-    asked = [
+    requests = [
         Request(network.snapshot_id, x.qmgr, x.object_type, x.object_name, x.object_qmgr, x.via)
         for x in places
     ]
-    found = planned(asked, network.topology, ladder)
-    for request in asked:
-        here = found[request]
+    answers = planned(requests, network.topology, ladder)
+    for request in requests:
+        here = answers[request]
         rows = here.candidates
         words = reasons_why(rows, request.qmgr, request.via, ladder.semantics.algorithm)
         own = [

@@ -22,8 +22,8 @@ from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.spark.parallel import cores
-from clwl_spark.studies.reallocate.events import Event
-from clwl_spark.studies.reallocate.memories import Past, pasts
+from clwl_spark.studies.reallocate.events import LakeEvent
+from clwl_spark.studies.reallocate.memories import PriorHistory, pasts
 from clwl_spark.studies.reallocate.named_qmgr import plans_for_one
 from clwl_spark.studies.reallocate.redrive import Redrive
 from clwl_spark.studies.reallocate.situations import (
@@ -52,7 +52,7 @@ _BLOCK_ARROW: Final = pa.schema(
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 
 
-def redriven(lake: Lake, events: Sequence[Event], ladder: Ladder) -> DataFrame:
+def redriven(lake: Lake, events: Sequence[LakeEvent], ladder: Ladder) -> DataFrame:
     """Let all that waits meet the events; nothing is written.
 
     Grain: one row per block of at most 100,000 reallocations: (qmgr, data, figures).
@@ -60,8 +60,8 @@ def redriven(lake: Lake, events: Sequence[Event], ladder: Ladder) -> DataFrame:
     spark = lake.spark
     channels = _channels(spark, events)
     plans = _plans_of_waiting(lake, channels)
-    met = situations(lake, events)
-    keep = fitting(plans.join(F.broadcast(met), c.QMGR).count())
+    stops = situations(lake, events)
+    keep = fitting(plans.join(F.broadcast(stops), c.QMGR).count())
     published = plans.where(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
     ids = {event.snapshot_id for event in events}
     ids |= {row[0] for row in published.select(c.SNAPSHOT_ID).distinct().collect()}
@@ -70,8 +70,8 @@ def redriven(lake: Lake, events: Sequence[Event], ladder: Ladder) -> DataFrame:
     named = keep(direct.union(plans_for_one(lake, plans, ladder.semantics)).distinct())
     is_systems = F.startswith(c.OBJECT_NAME, F.lit(SYSTEM_PREFIX))
     choosing = plans.where(~is_systems).join(F.broadcast(named), c.PLAN_ID, "left_anti")
-    asked = choosing.select(*ASKED).distinct()
-    judged = judge(lake, asked, met, topology, ladder, keep)
+    requests = choosing.select(*ASKED).distinct()
+    judged = judge(lake, requests, stops, topology, ladder, keep)
     facts = situation_facts(judged, topology, ladder, keep)
     own = _documents(spark, events, pasts(lake, events, checkpoint))
     documents = own.join(facts, c.QMGR, "left").select(c.QMGR, *_DOCUMENTS)
@@ -96,7 +96,7 @@ def reallocation_rows(blocks: DataFrame) -> DataFrame:
     return spread.mapInArrow(unpack, REALLOCATIONS.schema)
 
 
-def _channels(spark: SparkSession, events: Sequence[Event]) -> DataFrame:
+def _channels(spark: SparkSession, events: Sequence[LakeEvent]) -> DataFrame:
     """The channels of the events, (qmgr, channel)."""
     return senders_frame(spark, [x.what.sender for x in events])
 
@@ -114,7 +114,9 @@ def _plans_of_waiting(lake: Lake, channels: DataFrame) -> DataFrame:
     return checkpoint(lake.read(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi"))
 
 
-def _documents(spark: SparkSession, events: Sequence[Event], past: dict[str, Past]) -> DataFrame:
+def _documents(
+    spark: SparkSession, events: Sequence[LakeEvent], past: dict[str, PriorHistory]
+) -> DataFrame:
     """(qmgr, events, past): what a worker has to know beside the plans."""
     rows = []
     for qmgr, before in past.items():

@@ -30,7 +30,7 @@ SAID: Final = pa.schema(
 
 
 @dataclass
-class Names:
+class NameCodes:
     """Channel or queue names as integers; `NOWHERE` stands for null."""
 
     names: list[str]
@@ -125,7 +125,10 @@ def result_of(
 
 
 def gathered(
-    answer: NDArray[np.int64], results: Sequence[ReallocationResult], channels: Names, queues: Names
+    answer: NDArray[np.int64],
+    results: Sequence[ReallocationResult],
+    channels: NameCodes,
+    queues: NameCodes,
 ) -> Ends:
     """The answers as columns.
 
@@ -150,12 +153,12 @@ def gathered(
 def counts_of(ends: Ends) -> dict[str, Any]:
     """Messages by outcome, by reason, and by deciding rule."""
     each = np.bincount(ends.answer, minlength=ends.said.num_rows).tolist()
-    found: dict[str, Any] = {w.WAITING: len(ends.answer), "reasons": {}, "rules": {}}
-    found |= {x.value.lower(): 0 for x in w.Reallocation}
+    counts: dict[str, Any] = {w.WAITING: len(ends.answer), "reasons": {}, "rules": {}}
+    counts |= {x.value.lower(): 0 for x in w.Reallocation}
     for row, count in zip(ends.said.to_pylist(), each, strict=True):
-        found[row[w.OUTCOME].lower()] += count
+        counts[row[w.OUTCOME].lower()] += count
         for name, kind in (("reasons", w.INELIGIBLE_REASON), ("rules", w.DECIDING_RULE)):
             if row[kind] is not None:
-                said = str(row[kind])
-                found[name][said] = found[name].get(said, 0) + count
-    return found
+                label = str(row[kind])
+                counts[name][label] = counts[name].get(label, 0) + count
+    return counts

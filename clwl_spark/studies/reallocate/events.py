@@ -22,7 +22,7 @@ from clwl_spark.studies.reallocate.who_waits import (
     ALL_WAIT,
     Sender,
     WhoWaits,
-    as_told,
+    by_option,
     by_status,
     senders_seen,
 )
@@ -63,7 +63,7 @@ class ChannelEvent:
 
 
 @dataclass(frozen=True, slots=True)
-class Event:
+class LakeEvent:
     """A channel event with its place in the lake.
 
     Attributes:
@@ -107,20 +107,20 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     source = Lake(lake.spark, place or slash) if slash else lake
     moments = {x: F.unix_micros(x) for x in (w.AT, w.SINCE)}
     rows = source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(moments).collect()
-    told = (w.SINCE, c.BACKLOG)
-    if any(row[x] is None for row in rows for x in CHANNEL_EVENTS.names if x not in told):
+    optional = (w.SINCE, c.BACKLOG)
+    if any(row[x] is None for row in rows for x in CHANNEL_EVENTS.names if x not in optional):
         raise UnknownEventError(f"table '{table}' has events with null cells: fill or delete them")
     events = [ChannelEvent(*row) for row in rows]
     for event in events:
         try:
-            check_told(event.at, event.since, event.backlog, told)
+            check_who_waits(event.at, event.since, event.backlog, optional)
         except UsageError as error:
             at = moment_text(moment_at(event.at))
             raise UsageError(f"table '{table}', {event.qmgr} at {at}: {error}") from error
     return events
 
 
-def check_told(
+def check_who_waits(
     at: int,
     since: int | None,
     backlog: int | None,
@@ -158,7 +158,7 @@ def check_backlog(backlog: int | None, name: str = "--backlog") -> None:
         raise UsageError(f"{name} {backlog}: give how many messages wait, 0 or more, below 2^63")
 
 
-def place_events(lake: Lake, wanted: Iterable[ChannelEvent], edition: Edition) -> list[Event]:
+def place_events(lake: Lake, wanted: Iterable[ChannelEvent], edition: Edition) -> list[LakeEvent]:
     """Give each event its snapshot, number and who waits, in the order in which they run.
 
     Args:
@@ -189,7 +189,7 @@ def place_events(lake: Lake, wanted: Iterable[ChannelEvent], edition: Edition) -
     for event, snapshot_id, who in zip(ordered, snapshots, waits, strict=True):
         number += who.is_known
         named = (uuid.uuid4().hex, number) if who.is_known else ("", 0)
-        events.append(Event(*named, event, snapshot_id, who))
+        events.append(LakeEvent(*named, event, snapshot_id, who))
     return events
 
 
@@ -198,8 +198,8 @@ def _order(event: ChannelEvent) -> tuple[object, ...]:
 
     Source: P30, which leaves open what comes first of several of one moment.
     """
-    told = (event.since is None, event.since or 0, event.backlog is None, event.backlog or 0)
-    return event.at, event.qmgr, event.channel, event.status, *told
+    tie_break = (event.since is None, event.since or 0, event.backlog is None, event.backlog or 0)
+    return event.at, event.qmgr, event.channel, event.status, *tie_break
 
 
 def who_waits_at(lake: Lake, events: Sequence[ChannelEvent], edition: Edition) -> list[WhoWaits]:
@@ -210,7 +210,7 @@ def who_waits_at(lake: Lake, events: Sequence[ChannelEvent], edition: Edition) -
     """
     catalog = snapshot_catalog(lake)
     for event in events:
-        if edition != Edition.FIRST and as_told(event.since, event.backlog) is None:
+        if edition != Edition.FIRST and by_option(event.since, event.backlog) is None:
             _snapshot(event, catalog)
     return _who_waits(lake, events, catalog.pins, edition)
 
@@ -219,17 +219,17 @@ def _who_waits(
     lake: Lake, events: Sequence[ChannelEvent], pins: Sequence[Pin], edition: Edition
 ) -> list[WhoWaits]:
     """Which messages wait at each event, all of which have a snapshot in force."""
-    told = [as_told(event.since, event.backlog) for event in events]
+    given = [by_option(event.since, event.backlog) for event in events]
     if edition == Edition.FIRST:
-        return [who or ALL_WAIT for who in told]
-    asked = [event for event, who in zip(events, told, strict=True) if who is None]
+        return [who or ALL_WAIT for who in given]
+    by_snapshot = [event for event, who in zip(events, given, strict=True) if who is None]
     begins = [pin.valid_from for pin in pins]
-    upto = bisect_right(begins, max((event.at for event in asked), default=0))
+    upto = bisect_right(begins, max((event.at for event in by_snapshot), default=0))
     known = [pin.snapshot_id for pin in pins[:upto]]
-    seen = senders_seen(lake, [event.sender for event in asked], known)
+    seen = senders_seen(lake, [event.sender for event in by_snapshot], known)
     return [
         who or by_status(event.sender, pins[: bisect_right(begins, event.at)], seen)
-        for event, who in zip(events, told, strict=True)
+        for event, who in zip(events, given, strict=True)
     ]
 
 

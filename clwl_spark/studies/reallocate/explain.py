@@ -36,7 +36,7 @@ from clwl_spark.studies.reallocate.waiting import (
     waiting_outcomes,
 )
 from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits, senders_frame
-from clwl_spark.studies.reallocate.wording import Happened, in_words, none_waits, sent_before
+from clwl_spark.studies.reallocate.wording import EventOutcome, in_words, none_waits, sent_before
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
@@ -60,7 +60,7 @@ class UnknownMessageError(InputError):
 
 
 @dataclass(frozen=True, slots=True)
-class _Request:
+class _RepeatRequest:
     """What the message asks for again."""
 
     qmgr: str
@@ -92,15 +92,15 @@ def explain_message(
     if qmgr is not None:
         outcomes = outcomes.where(F.col(c.QMGR) == qmgr)
     order = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.DEST_QMGR, w.MESSAGE_KEY, w.DUPLICATE)
-    found = identified(lake, outcomes).orderBy(*order).collect()
-    if not found:
+    matches = identified(lake, outcomes).orderBy(*order).collect()
+    if not matches:
         where = f" on {qmgr}" if qmgr else ""
         raise UnknownMessageError(
             f"no message {message_id.hex().upper()}{where} in table outcomes of {lake.root}: check "
             "the identifier, or route it first"
         )
     rows = _events_of(lake, message_id)
-    return [_story(lake, row, rows, ladder) for row in found]
+    return [_story(lake, row, rows, ladder) for row in matches]
 
 
 def message_id_of(text: str) -> bytes:
@@ -127,7 +127,7 @@ def _events_of(lake: Lake, message_id: bytes) -> list[Row]:
 def _story(lake: Lake, outcome: Row, rows: Sequence[Row], ladder: Ladder) -> Document:
     """All that happened to one outcome."""
     own = [row for row in rows if _same(row, outcome)]
-    request = _Request(*(outcome[x] for x in ASKED))
+    request = _RepeatRequest(*(outcome[x] for x in ASKED))
     judged = _candidates(lake, request, [row for row in own if row[w.OUTCOME] in _CHOSE], ladder)
     events = [_event(row, outcome, judged.get(_situation(row), [])) for row in own]
     channel, xmitq = outcome[c.CHANNEL], outcome[c.XMITQ]
@@ -208,8 +208,8 @@ def _summary(outcome: Row, channel: str | None, xmitq: str | None, own: Sequence
     if channel is None:
         place = f"on the transmission queue {xmitq}" if xmitq else "on a local queue"
         return f"It waits for no channel any more: it is {place}."
-    told = f"It waits for {channel} on {xmitq}."
-    return told if own else f"{told} No stop of that channel was run (clwl reallocate)."
+    sentence = f"It waits for {channel} on {xmitq}."
+    return sentence if own else f"{sentence} No stop of that channel was run (clwl reallocate)."
 
 
 def _situation(row: Row) -> Situation:
@@ -217,40 +217,42 @@ def _situation(row: Row) -> Situation:
 
 
 def _candidates(
-    lake: Lake, request: _Request, chose: Sequence[Row], ladder: Ladder
+    lake: Lake, request: _RepeatRequest, chose: Sequence[Row], ladder: Ladder
 ) -> dict[Situation, list[Document]]:
     """The candidates of the message's choice in each situation, with reasons."""
     if not chose:
         return {}
     spark = lake.spark
-    met = sorted({(request.qmgr, *_situation(row), STATUS_TIERS[row[c.STATUS]]) for row in chose})
+    stops = sorted({(request.qmgr, *_situation(row), STATUS_TIERS[row[c.STATUS]]) for row in chose})
     types = f"qmgr string, snapshot_id string, {STOPPED_CHANNEL} string, {STOPPED_STATUS} string"
-    of = frame_from_rows(spark, met, f"{types}, stopped_tier int")
-    asked = frame_from_rows(
+    stop_frame = frame_from_rows(spark, stops, f"{types}, stopped_tier int")
+    requests = frame_from_rows(
         spark,
         [[getattr(request, name) for name in ASKED]],
         ", ".join(f"{name} string" for name in ASKED),
     )
-    topology = consistent_topology(lake, sorted({x[1] for x in met}), inline)
-    judged = judge(lake, asked, of, topology, ladder, inline)
+    topology = consistent_topology(lake, sorted({x[1] for x in stops}), inline)
+    judged = judge(lake, requests, stop_frame, topology, ladder, inline)
     plan_ids = {
         row[c.PLAN_ID]: (row[c.SNAPSHOT_ID], row[STOPPED_CHANNEL], row[STOPPED_STATUS])
         for row in judged.plans.collect()
     }
-    found: dict[Situation, list[Document]] = {situation: [] for situation in plan_ids.values()}
+    by_situation: dict[Situation, list[Document]] = {
+        situation: [] for situation in plan_ids.values()
+    }
     for candidate in judged.candidates.collect():
-        found[plan_ids[candidate[c.PLAN_ID]]].append(candidate.asDict())
-    for rows in found.values():
+        by_situation[plan_ids[candidate[c.PLAN_ID]]].append(candidate.asDict())
+    for rows in by_situation.values():
         rows.sort(key=lambda row: tuple(row[x] for x in (*ROUTE_ORDER, c.CHANNEL_CLUSTER)))
         whys = reasons_why(rows, request.qmgr, request.via, ladder.algorithm)
         for verdict, why in zip(rows, whys, strict=True):
             verdict["why"] = why
-    return found
+    return by_situation
 
 
 def _event(row: Row, outcome: Row, candidates: list[Document]) -> Document:
     """One event of the message's channel."""
-    happened = Happened(
+    happened = EventOutcome(
         outcome=w.Reallocation(row[w.OUTCOME]),
         channel=row[w.FROM_CHANNEL],
         status=row[c.STATUS],

@@ -28,21 +28,21 @@ class UnknownEventError(InputError):
     """An event of a queue manager, channel or moment that the lake does not know."""
 
 
-def refuse_unknown(lake: Lake, asked: Sequence[tuple[str, str, str]]) -> None:
+def refuse_unknown(lake: Lake, senders: Sequence[tuple[str, str, str]]) -> None:
     """Each queue manager and channel must be in its snapshot, or have messages that go by it.
 
     Args:
         lake: with topology and outcomes.
-        asked: (snapshot_id, qmgr, channel), distinct.
+        senders: (snapshot_id, qmgr, channel), distinct.
 
     Raises:
         UnknownEventError: one is not.
     """
-    if not asked:
+    if not senders:
         return
-    topology = read_topology(lake, sorted({key[0] for key in asked}))
+    topology = read_topology(lake, sorted({key[0] for key in senders}))
     spark = lake.spark
-    frame = frame_from_rows(spark, asked, "snapshot_id string, qmgr string, channel string")
+    frame = frame_from_rows(spark, senders, "snapshot_id string, qmgr string, channel string")
     used = _used_channels(lake, frame)
     channels = _channels(frame, topology)
     missing = frame.join(channels, list(OF_EVENT), "left_anti").join(
@@ -52,18 +52,18 @@ def refuse_unknown(lake: Lake, asked: Sequence[tuple[str, str, str]]) -> None:
         raise _unknown(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.CHANNEL], channels, topology)
 
 
-def _used_channels(lake: Lake, asked: DataFrame) -> DataFrame:
+def _used_channels(lake: Lake, senders: DataFrame) -> DataFrame:
     """(qmgr, channel) of those asked for that messages wait for: they may outlive a channel."""
-    pairs = asked.select(c.QMGR, c.CHANNEL).distinct()
+    pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     outcomes = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
     moved = lake.read_or_empty(REALLOCATIONS.name).select(c.QMGR, w.TO_CHANNEL)
-    met = outcomes.union(moved)
-    return met.join(F.broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
+    used = outcomes.union(moved)
+    return used.join(F.broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
 
 
-def _channels(asked: DataFrame, topology: Topology) -> DataFrame:
+def _channels(senders: DataFrame, topology: Topology) -> DataFrame:
     """The cluster-sender channels of the queue managers asked for: seen, or with a status."""
-    looking = asked.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
+    looking = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     seen = channels_in_view(viewers(looking, topology), topology).where(
         (F.col(c.QMGR) != F.col(VIEWER)) & in_clusters(c.CLUSTER)
     )
@@ -80,11 +80,13 @@ def _unknown(
 ) -> UnknownEventError:
     """What is missing, and what is there instead."""
     of_qmgr = channels.where((F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.QMGR) == qmgr))
-    there = [row[0] for row in of_qmgr.select(c.CHANNEL).orderBy(c.CHANNEL).limit(_SHOWN).collect()]
-    if there or is_defined(qmgr, snapshot_id, topology):
+    existing = [
+        row[0] for row in of_qmgr.select(c.CHANNEL).orderBy(c.CHANNEL).limit(_SHOWN).collect()
+    ]
+    if existing or is_defined(qmgr, snapshot_id, topology):
         return UnknownEventError(
             f"{qmgr} has no cluster-sender channel '{channel}' in snapshot {snapshot_id}: "
-            f"name one of {', '.join(there) or '(none)'}"
+            f"name one of {', '.join(existing) or '(none)'}"
         )
     return UnknownEventError(
         f"no queue manager '{qmgr}' in snapshot {snapshot_id}: check the name (case counts), or "

@@ -22,7 +22,7 @@ from clwl_spark.snapshots.differences import Differences, pair_rows
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
-from clwl_spark.studies.reallocate.events import Event, done_events
+from clwl_spark.studies.reallocate.events import LakeEvent, done_events
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     OUTCOMES,
@@ -36,7 +36,7 @@ Channel = tuple[str, str]
 
 
 @dataclass
-class Past:
+class PriorHistory:
     """What a queue manager remembers before its first new event.
 
     Attributes:
@@ -74,7 +74,7 @@ class Past:
 
 
 @dataclass(frozen=True, slots=True)
-class _Step:
+class _EventStep:
     """An event among others: which snapshots' resets it may bring."""
 
     event_id: str
@@ -82,7 +82,7 @@ class _Step:
     snapshot_id: str
 
 
-def pasts(lake: Lake, events: Sequence[Event], keep: Materialize) -> dict[str, Past]:
+def pasts(lake: Lake, events: Sequence[LakeEvent], keep: Materialize) -> dict[str, PriorHistory]:
     """The past of each event's queue manager, earlier events and all resets counted.
 
     Args:
@@ -92,41 +92,46 @@ def pasts(lake: Lake, events: Sequence[Event], keep: Materialize) -> dict[str, P
     """
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [pin.snapshot_id for pin in snapshot_catalog(lake).pins]
-    found = _routed(lake, qmgrs, order)
+    by_qmgr = _routed(lake, qmgrs, order)
     earlier = _earlier(lake, qmgrs)
-    steps = [_Step(row[w.EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID]) for row in earlier]
-    new = [_Step(x.event_id, x.what.qmgr, x.snapshot_id) for x in events]
-    resetting = _resets(lake, found, [*steps, *new], order, keep)
+    steps = [_EventStep(row[w.EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID]) for row in earlier]
+    new = [_EventStep(x.event_id, x.what.qmgr, x.snapshot_id) for x in events]
+    resetting = _resets(lake, by_qmgr, [*steps, *new], order, keep)
     chosen = _chosen(lake, [step.event_id for step in steps])
     for step, row in zip(steps, earlier, strict=True):
-        past = found[step.qmgr]
+        past = by_qmgr[step.qmgr]
         if _brings_reset(past, step, order, resetting):
             past.reset()
         past.add_choices(chosen[step.event_id], row[w.CHOICES_MADE])
     for step in new:
-        if _brings_reset(found[step.qmgr], step, order, resetting):
-            found[step.qmgr].resetting.append(step.event_id)
-    return found
+        if _brings_reset(by_qmgr[step.qmgr], step, order, resetting):
+            by_qmgr[step.qmgr].resetting.append(step.event_id)
+    return by_qmgr
 
 
-def _routed(lake: Lake, qmgrs: Sequence[str], order: Sequence[str]) -> dict[str, Past]:
+def _routed(lake: Lake, qmgrs: Sequence[str], order: Sequence[str]) -> dict[str, PriorHistory]:
     """The histories after the last routed batch; a choice's number is the counter then."""
-    found = {qmgr: Past(brought=set(order[:1])) for qmgr in qmgrs}
-    rows = _of(lake.read(BALANCE_HISTORY.name), qmgrs).collect()
+    by_qmgr = {qmgr: PriorHistory(brought=set(order[:1])) for qmgr in qmgrs}
+    rows = _of_qmgrs(lake.read(BALANCE_HISTORY.name), qmgrs).collect()
     for row in rows:
-        past = found[row[c.QMGR]]
+        past = by_qmgr[row[c.QMGR]]
         number, factor = row[c.DEST_SEQ_NUMBER], row[c.DEST_SEQ_FACTOR]
         past.balance[row[c.DEST_QMGR], row[c.CHANNEL]] = [number, factor]
         past.counter = max(past.counter, number)
-    used = _of(lake.read(OUTCOMES.name), qmgrs).select(c.QMGR, c.SNAPSHOT_ID).distinct().collect()
+    used = (
+        _of_qmgrs(lake.read(OUTCOMES.name), qmgrs)
+        .select(c.QMGR, c.SNAPSHOT_ID)
+        .distinct()
+        .collect()
+    )
     pinned = [set(x.names) for x in known_snapshots(lake)]
     own: dict[str, set[str]] = defaultdict(set)
     for qmgr, snapshot_id in used:
         own[qmgr].add(snapshot_id)
     for qmgr, snapshot_ids in own.items():
         for snapshot_id in _last_ones(snapshot_ids, order, pinned):
-            found[qmgr].brought |= _brought_by(snapshot_id, order, pinned)
-    return found
+            by_qmgr[qmgr].brought |= _brought_by(snapshot_id, order, pinned)
+    return by_qmgr
 
 
 def _last_ones(used: set[str], order: Sequence[str], pinned: Sequence[set[str]]) -> set[str]:
@@ -151,7 +156,7 @@ def _brought_by(snapshot_id: str, order: Sequence[str], pinned: Sequence[set[str
 
 def _earlier(lake: Lake, qmgrs: Sequence[str]) -> list[Row]:
     """The events that ran before, in order."""
-    return _of(done_events(lake), qmgrs).orderBy(w.EVENT_NUMBER).collect()
+    return _of_qmgrs(done_events(lake), qmgrs).orderBy(w.EVENT_NUMBER).collect()
 
 
 def _chosen(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
@@ -166,8 +171,8 @@ def _chosen(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
 
 def _resets(
     lake: Lake,
-    found: dict[str, Past],
-    steps: Sequence[_Step],
+    by_qmgr: dict[str, PriorHistory],
+    steps: Sequence[_EventStep],
     order: Sequence[str],
     keep: Materialize,
 ) -> set[tuple[str, str]]:
@@ -179,7 +184,7 @@ def _resets(
         for snapshot in order[
             1 : order.index(step.snapshot_id) + 1 if step.snapshot_id in order else 1
         ]
-        if snapshot not in found[step.qmgr].brought
+        if snapshot not in by_qmgr[step.qmgr].brought
     }
     if not wanted:
         return set()
@@ -189,19 +194,21 @@ def _resets(
     known = lake.read_or_empty(SNAPSHOT_RESETS.name).join(
         F.broadcast(pairs.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
     )
-    said = {(row[0], row[1], row[2]): row[3] for row in known.select(*keys, c.IS_RESET).collect()}
-    asked = sorted(wanted - said.keys())
-    if asked:
-        topology = read_topology(lake, sorted({x for _, *two in asked for x in two}), keep)
-        rows = pair_rows(lake.spark, {(later, earlier) for _, later, earlier in asked})
+    verdicts = {
+        (row[0], row[1], row[2]): row[3] for row in known.select(*keys, c.IS_RESET).collect()
+    }
+    missing = sorted(wanted - verdicts.keys())
+    if missing:
+        topology = read_topology(lake, sorted({x for _, *two in missing for x in two}), keep)
+        rows = pair_rows(lake.spark, {(later, earlier) for _, later, earlier in missing})
         differences = Differences(rows, topology, keep)
-        made = resets(frame_from_rows(lake.spark, asked, types), differences, keep)
-        said |= {(row[0], row[1], row[2]): row[3] for row in made.collect()}
-    return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in said.items() if is_reset}
+        computed = resets(frame_from_rows(lake.spark, missing, types), differences, keep)
+        verdicts |= {(row[0], row[1], row[2]): row[3] for row in computed.collect()}
+    return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in verdicts.items() if is_reset}
 
 
 def _brings_reset(
-    past: Past, step: _Step, order: Sequence[str], resetting: set[tuple[str, str]]
+    past: PriorHistory, step: _EventStep, order: Sequence[str], resetting: set[tuple[str, str]]
 ) -> bool:
     """Bring the resets up to the event's snapshot that were not brought; is any one."""
     if step.snapshot_id not in order:
@@ -211,5 +218,5 @@ def _brings_reset(
     return any((step.qmgr, snapshot) in resetting for snapshot in brings)
 
 
-def _of(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:
+def _of_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:
     return frame.where(F.col(c.QMGR).isin(list(qmgrs)))

@@ -23,13 +23,13 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.planning.facts import FACTS, PLANS, read_document
 from clwl_spark.routing.intake.blocks import to_ipc
-from clwl_spark.routing.state.answers import Named
+from clwl_spark.routing.state.answers import AnswerCodes
 from clwl_spark.routing.state.bucket_plans import read_facts
 from clwl_spark.studies.reallocate.choosing import choose
 from clwl_spark.studies.reallocate.ends import (
     NOWHERE,
     Ends,
-    Names,
+    NameCodes,
     counts_of,
     gathered,
     left_alone,
@@ -72,7 +72,7 @@ class Redrive:
         self._events: list[dict[str, Any]] = events
         self._past: dict[str, Any] = json.loads(documents["past"] or "{}")
         self._read_plans(qmgr, documents)
-        self._channels, self._queues = Names([]), Names([])
+        self._channels, self._queues = NameCodes([]), NameCodes([])
         self._channel = self._channels.codes(messages[c.CHANNEL])
         self._xmitq = self._queues.codes(messages[c.XMITQ])
         self._put_time = messages[c.PUT_TIME].to_numpy().copy()
@@ -87,12 +87,12 @@ class Redrive:
 
     def _read_plans(self, qmgr: str, documents: dict[str, str | None]) -> None:
         """Plans, the situations that they are for, and the history over their channels."""
-        found = read_document(documents[FACTS])
-        plans = read_facts({qmgr: found}, sorted(set(found[PLANS][c.SNAPSHOT_ID])))
+        facts = read_document(documents[FACTS])
+        plans = read_facts({qmgr: facts}, sorted(set(facts[PLANS][c.SNAPSHOT_ID])))
         self._index = plans.index
         self._choices = plans.choices_of(0)
         self._to = plans.channels_of(0)
-        self._named = Named(plans)
+        self._named = AnswerCodes(plans)
         self._plan_of: dict[tuple[str, str, str], dict[int, dict[str, Any]]] = {}
         for row in json.loads(documents["situations"] or "[]"):
             key = (row[c.SNAPSHOT_ID], row["stopped_channel"], row["stopped_status"])
@@ -133,23 +133,23 @@ class Redrive:
 
     def _waiting(self, event: dict[str, Any], channel: int) -> NDArray[np.int64]:
         """(waiting,) the channel's messages that wait at an event, in order (SEMANTICS 8)."""
-        there = (self._channel == channel) & (self._put_time <= event[w.AT])
+        is_waiting = (self._channel == channel) & (self._put_time <= event[w.AT])
         if event.get(w.PUT_FROM) is not None:
-            there &= self._put_time >= event[w.PUT_FROM]
-        found: NDArray[np.int64] = np.nonzero(there)[0]
+            is_waiting &= self._put_time >= event[w.PUT_FROM]
+        places: NDArray[np.int64] = np.nonzero(is_waiting)[0]
         last = event.get(c.BACKLOG)
-        return found if last is None else found[max(len(found) - last, 0) :]
+        return places if last is None else places[max(len(places) - last, 0) :]
 
     def _why_not(
         self, waits: NDArray[np.int64], rows: dict[int, dict[str, Any]]
     ) -> NDArray[np.int8]:
         """(waiting,) code of `REASONS`; a topic that is DIRECT now names a queue manager (P31)."""
-        said: NDArray[np.int8] = self._ineligible[waits].copy()
+        codes: NDArray[np.int8] = self._ineligible[waits].copy()
         is_direct = np.array([bool(rows.get(int(x), {}).get("is_direct")) for x in self._keys])
         if is_direct.any():
             names = self._is_publication[waits] & is_direct[self._request[waits]]
-            said[names & ((said == 0) | (said > NAMED_QMGR))] = NAMED_QMGR
-        return said
+            codes[names & ((codes == 0) | (codes > NAMED_QMGR))] = NAMED_QMGR
+        return codes
 
     def _plan_index(
         self, choosing: NDArray[np.int64], rows: dict[int, dict[str, Any]]
@@ -191,15 +191,15 @@ class Redrive:
 
     def _added(self, chosen: NDArray[np.int64]) -> list[list[Any]]:
         """[dest_qmgr, channel, chosen, last, factor] of each channel that the event chose."""
-        made = chosen[chosen != NOT_CHOSEN]
-        channel = self._choices.channel[made]
+        routes = chosen[chosen != NOT_CHOSEN]
+        channel = self._choices.channel[routes]
         size = len(self._to)
         count = np.bincount(channel, minlength=size)
         factor = np.bincount(
-            channel, weights=LARGEST_STEP // self._choices.weight[made], minlength=size
+            channel, weights=LARGEST_STEP // self._choices.weight[routes], minlength=size
         )
         last = np.zeros(size, dtype=np.int64)
-        last[channel] = np.arange(1, len(made) + 1)
+        last[channel] = np.arange(1, len(routes) + 1)
         return [
             [*self._to[at], int(count[at]), int(last[at]), int(factor[at])]
             for at in np.nonzero(count)[0].tolist()
@@ -217,7 +217,7 @@ class Redrive:
         of_message = self._messages.select(
             [c.MESSAGE_ID, c.PUT_SEQ, c.PLAN_ID, w.MESSAGE_KEY, w.DUPLICATE]
         ).take(pa.array(waits))
-        said = ends.said.take(pa.array(answer))
+        of_answer = ends.said.take(pa.array(answer))
         same = {
             w.EVENT_ID: pa.repeat(event[w.EVENT_ID], len(waits)),
             w.FROM_CHANNEL: pa.repeat(event[c.CHANNEL], len(waits)),
@@ -229,5 +229,5 @@ class Redrive:
             w.FROM_XMITQ: self._queues.column(from_xmitq),
             w.TO_XMITQ: self._queues.column(self._xmitq[waits]),
         }
-        columns = [{x: t[x] for x in t.column_names} for t in (of_message, said)]
+        columns = [{x: t[x] for x in t.column_names} for t in (of_message, of_answer)]
         return pa.table({**columns[0], **columns[1], **same, **placed}).combine_chunks()

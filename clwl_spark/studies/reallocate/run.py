@@ -18,7 +18,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.spark.materialize import persisted
 from clwl_spark.studies.reallocate.blocks import EVENTS, FIGURES, reallocation_rows, redriven
-from clwl_spark.studies.reallocate.events import ChannelEvent, Event, place_events
+from clwl_spark.studies.reallocate.events import ChannelEvent, LakeEvent, place_events
 from clwl_spark.studies.reallocate.wording import none_waits, some_are_missing
 from clwl_spark.tables import OUTCOMES, REALLOCATION_CHOICES, REALLOCATION_EVENTS, REALLOCATIONS
 from clwl_spark.tables import columns as c
@@ -37,7 +37,7 @@ class EventSummary:
     Of an event that does not count all counts are 0, and nothing is written.
     """
 
-    event: Event
+    event: LakeEvent
     counts: dict[str, int]
     choices_made: int
     reasons: dict[str, int]
@@ -127,7 +127,7 @@ def reallocate(lake: Lake, wanted: Sequence[ChannelEvent], ladder: Ladder) -> Re
             done.extend(_summaries(blocks, events))
             _write(lake, blocks, done)
     by_id = {x.event.event_id: x for x in done}
-    summaries = tuple(by_id.get(x.event_id) or _nothing(x) for x in placed)
+    summaries = tuple(by_id.get(x.event_id) or _empty_summary(x) for x in placed)
     return ReallocationSummary(summaries, round(time.monotonic() - started, 3))
 
 
@@ -135,25 +135,25 @@ def _iso(moment: int | None) -> str | None:
     return None if moment is None else moment_at(moment).isoformat()
 
 
-def _nothing(event: Event) -> EventSummary:
+def _empty_summary(event: LakeEvent) -> EventSummary:
     """Of an event that does not count."""
     return EventSummary(event, dict.fromkeys(_COUNTS, 0), 0, {}, {}, [])
 
 
-def _summaries(blocks: DataFrame, events: Sequence[Event]) -> Iterator[EventSummary]:
+def _summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator[EventSummary]:
     """What the blocks say of themselves, by event, in order."""
-    said = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
-    figures = {row[w.EVENT_ID]: row for row in (json.loads(x[0]) for x in said)}
+    documents = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
+    figures = {row[w.EVENT_ID]: row for row in (json.loads(x[0]) for x in documents)}
     for event in events:
-        found = figures[event.event_id]
-        counts = {name: found[name] for name in _COUNTS}
+        totals = figures[event.event_id]
+        counts = {name: totals[name] for name in _COUNTS}
         yield EventSummary(
             event,
             counts,
-            found[w.CHOICES_MADE],
-            found["reasons"],
-            found["rules"],
-            found["choices"],
+            totals[w.CHOICES_MADE],
+            totals["reasons"],
+            totals["rules"],
+            totals["choices"],
         )
 
 

@@ -26,7 +26,7 @@ from clwl_spark.rules.routes import choice_reason
 from clwl_spark.snapshots.views import VIEWER, Topology
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.spark.materialize import Materialize
-from clwl_spark.studies.reallocate.events import Event
+from clwl_spark.studies.reallocate.events import LakeEvent
 from clwl_spark.studies.reallocate.waiting import REQUEST_KEY, request_key
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -48,7 +48,7 @@ _SITUATION_TYPES: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class SituationPlans:
     """What requests lead to in their situations.
 
     Attributes:
@@ -61,36 +61,36 @@ class Judged:
     candidates: DataFrame
 
 
-def situations(lake: Lake, events: Sequence[Event]) -> DataFrame:
+def situations(lake: Lake, events: Sequence[LakeEvent]) -> DataFrame:
     """The distinct situations of events, one row each."""
-    found = {
+    rows = {
         (x.what.qmgr, x.snapshot_id, x.what.channel, x.what.status, STATUS_TIERS[x.what.status])
         for x in events
     }
-    return frame_from_rows(lake.spark, sorted(found), _SITUATION_TYPES)
+    return frame_from_rows(lake.spark, sorted(rows), _SITUATION_TYPES)
 
 
 def judge(
     lake: Lake,
-    asked: DataFrame,
-    met: DataFrame,
+    waiting: DataFrame,
+    stops: DataFrame,
     topology: Topology,
     ladder: Ladder,
     keep: Materialize,
-) -> Judged:
+) -> SituationPlans:
     """Plan requests in their situations.
 
     Args:
         lake: its plans are taken where they are there already.
-        asked: `ASKED`, distinct.
-        met: `situations`.
+        waiting: `ASKED`, distinct.
+        stops: `situations`.
         topology: the snapshots of the situations.
         ladder: the lake's rules.
         keep: what to do with frames that several steps read.
     """
-    of_snapshot = met.select(c.QMGR, c.SNAPSHOT_ID).distinct()
+    of_snapshot = stops.select(c.QMGR, c.SNAPSHOT_ID).distinct()
     requests = keep(
-        asked.join(F.broadcast(of_snapshot), c.QMGR)
+        waiting.join(F.broadcast(of_snapshot), c.QMGR)
         # What waits was not kept local, so it has no scope of its own.
         .withColumn(c.SCOPE, F.lit(None).cast("string"))
         .select(plan_id().alias(c.PLAN_ID), *REQUEST)
@@ -100,7 +100,7 @@ def judge(
     situated = (
         plans.join(direct, c.PLAN_ID, "left")
         .fillna({IS_DIRECT: False})
-        .join(F.broadcast(met), [c.QMGR, c.SNAPSHOT_ID])
+        .join(F.broadcast(stops), [c.QMGR, c.SNAPSHOT_ID])
         .withColumn("base_id", F.col(c.PLAN_ID))
         .withColumn(c.PLAN_ID, F.xxhash64("base_id", STOPPED_CHANNEL, STOPPED_STATUS))
         .withColumn(REQUEST_KEY, request_key())
@@ -109,11 +109,11 @@ def judge(
     choosing = situated.where(~F.col(IS_DIRECT))
     rows = _with_event_status(candidates.withColumnRenamed(c.PLAN_ID, "base_id"), choosing)
     again = keep(eliminate(keep(rows), ladder.algorithm, exit_for(ladder, choosing, topology)))
-    said = _verdicts(again, choosing, ladder.algorithm)
-    judged = situated.join(said, c.PLAN_ID, "left").withColumn(
+    verdicts = _verdicts(again, choosing, ladder.algorithm)
+    judged = situated.join(verdicts, c.PLAN_ID, "left").withColumn(
         c.REASON, F.coalesce("choice_reason", c.REASON)
     )
-    return Judged(keep(judged), again.select(*ROUTE_CANDIDATES.names))
+    return SituationPlans(keep(judged), again.select(*ROUTE_CANDIDATES.names))
 
 
 def direct_plans(
@@ -129,12 +129,12 @@ def direct_plans(
         ladder: the lake's rules.
         keep: what to do with frames that several steps read.
     """
-    asked = requests.select(c.PLAN_ID, *REQUEST).withColumnRenamed(c.QMGR, VIEWER)
-    return routed_directly(asked, topology, ladder.semantics.edition, keep)
+    publications = requests.select(c.PLAN_ID, *REQUEST).withColumnRenamed(c.QMGR, VIEWER)
+    return routed_directly(publications, topology, ladder.semantics.edition, keep)
 
 
 def situation_facts(
-    judged: Judged, topology: Topology, ladder: Ladder, keep: Materialize
+    judged: SituationPlans, topology: Topology, ladder: Ladder, keep: Materialize
 ) -> DataFrame:
     """What routing's choice needs of each queue manager, and which plan is whose.
 
@@ -142,10 +142,10 @@ def situation_facts(
     """
     plans = judged.plans
     choosing = plans.where(~F.col(IS_DIRECT))
-    of = keep(plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct())
+    viewer_rows = keep(plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct())
     no_resets = plans.select(c.QMGR, c.SNAPSHOT_ID).where(F.lit(False))
-    about, by_factor = senders(of, topology), ladder.semantics.by_factor
-    found = facts(choosing, judged.candidates, about, no_resets, by_factor=by_factor)
+    about, by_factor = senders(viewer_rows, topology), ladder.semantics.by_factor
+    documents = facts(choosing, judged.candidates, about, no_resets, by_factor=by_factor)
     listed = F.struct(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
@@ -156,7 +156,7 @@ def situation_facts(
         w.DECIDING_RULE,
     )
     by_qmgr = plans.groupBy(c.QMGR).agg(F.to_json(F.collect_list(listed)).alias(SITUATIONS))
-    return by_qmgr.join(found, c.QMGR, "left").select(c.QMGR, FACTS, SITUATIONS)
+    return by_qmgr.join(documents, c.QMGR, "left").select(c.QMGR, FACTS, SITUATIONS)
 
 
 def _plans(
@@ -164,15 +164,17 @@ def _plans(
 ) -> tuple[DataFrame, DataFrame]:
     """Plans and candidates of requests: the lake's, and new ones where it has none."""
     ids = requests.select(c.PLAN_ID)
-    kept = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
-    there = keep(lake.read(ROUTE_PLANS.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi"))
+    columns = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
+    existing = keep(lake.read(ROUTE_PLANS.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi"))
     known = lake.read(ROUTE_CANDIDATES.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi")
-    new = keep(requests.join(there.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
+    new = keep(requests.join(existing.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
     types = {x for (x,) in distinct_rows(new, c.OBJECT_TYPE)}
     if not types:
-        return there.select(*kept), known
-    made = make_plans(new, topology, ladder, keep, types)
-    return there.select(*kept).unionByName(made.plans), known.unionByName(made.candidates)
+        return existing.select(*columns), known
+    planned = make_plans(new, topology, ladder, keep, types)
+    return existing.select(*columns).unionByName(planned.plans), known.unionByName(
+        planned.candidates
+    )
 
 
 def _with_event_status(candidates: DataFrame, plans: DataFrame) -> DataFrame:

@@ -69,13 +69,13 @@ def waiting_outcomes(lake: Lake, channels: DataFrame, at: int | None = None) -> 
     `put_to` and `put_by` are the time, queue manager and channel of the put.
     """
     pairs = F.broadcast(channels)
-    found = lake.read(OUTCOMES.name).where(F.col(c.CHANNEL).isNotNull())
+    outcomes = lake.read(OUTCOMES.name).where(F.col(c.CHANNEL).isNotNull())
     qmgrs = channels.select(c.QMGR).distinct()
     places = _places(lake, qmgrs, at)
     if places is None:
-        found = found.join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
-        return _placed(identified(lake, found), None)
-    named = identified(lake, found.join(F.broadcast(qmgrs), c.QMGR, "left_semi"))
+        outcomes = outcomes.join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
+        return _placed(identified(lake, outcomes), None)
+    named = identified(lake, outcomes.join(F.broadcast(qmgrs), c.QMGR, "left_semi"))
     return _placed(named, places).join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
 
 
@@ -126,9 +126,11 @@ def unsent(outcomes: DataFrame, waits: Mapping[Sender, WhoWaits], at: int) -> Da
         waits: which wait, for each of them.
         at: the moment, in microseconds.
     """
-    told = [(*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()]
-    of = f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint"
-    limits = F.broadcast(frame_from_rows(outcomes.sparkSession, told, of))
+    bounds = [
+        (*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()
+    ]
+    schema = f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint"
+    limits = F.broadcast(frame_from_rows(outcomes.sparkSession, bounds, schema))
     rows = outcomes.join(limits, [c.QMGR, c.CHANNEL])
     is_unsent = F.col(_PUT_FROM).isNull() | (F.col(PUT_AT) >= F.col(_PUT_FROM))
     if any(x.last is not None for x in waits.values()):
@@ -277,8 +279,10 @@ def _ineligible() -> Column:
     ON_GROUP with logical order counts with and without a group id, as section 8 says it.
     """
     default = F.create_map(*(F.lit(x) for pair in _EFFECTIVE.items() for x in pair))
-    asked = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
-    bind = F.when(asked == Bind.AS_Q_DEF.value, default[F.col(c.BIND_DEFAULT)]).otherwise(asked)
+    requested = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
+    bind = F.when(requested == Bind.AS_Q_DEF.value, default[F.col(c.BIND_DEFAULT)]).otherwise(
+        requested
+    )
     binds = ~_is_publication()
     reasons = (
         binds & (bind == Bind.ON_OPEN.value),

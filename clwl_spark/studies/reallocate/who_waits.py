@@ -75,7 +75,7 @@ def senders_frame(spark: SparkSession, senders: Collection[Sender]) -> DataFrame
     return frame_from_rows(spark, sorted(set(senders)), "qmgr string, channel string")
 
 
-def as_told(since: int | None, backlog: int | None) -> WhoWaits | None:
+def by_option(since: int | None, backlog: int | None) -> WhoWaits | None:
     """Who waits by an option; None where none is given.
 
     Args:
@@ -120,12 +120,12 @@ def senders_seen(
     """
     if not senders:
         return {}
-    asked = senders_frame(lake.spark, senders)
+    keys = senders_frame(lake.spark, senders)
     status = F.coalesce(c.STATUS, F.lit(DEFAULT_STATUS))
     rows = (
         lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, snapshot_ids)
         .where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
-        .join(F.broadcast(asked), [c.QMGR, c.CHANNEL], "left_semi")
+        .join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
         .groupBy(c.SNAPSHOT_ID, c.QMGR, c.CHANNEL)
         .agg(F.min(status_tier(status)).alias("tier"), F.sum(c.BACKLOG).alias(c.BACKLOG))
     )

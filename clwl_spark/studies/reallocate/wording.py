@@ -41,7 +41,7 @@ _NOT_ELIGIBLE: Final[dict[str, str]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Happened:
+class EventOutcome:
     """An event of a message's channel, and what became of the message.
 
     Attributes:
@@ -87,11 +87,14 @@ def none_waits(where: str, snapshot_id: str, so: str = "nothing was written") ->
 def sent_before(channel: str, waits: WhoWaits, snapshot_id: str) -> str:
     """Of a message that is not among those that wait for its channel by a snapshot's status."""
     if waits.put_from is None:
-        told, so = f"had {waits.last or 0:,} messages left to send", "is not among the last so many"
+        state, so = (
+            f"had {waits.last or 0:,} messages left to send",
+            "is not among the last so many",
+        )
     else:
-        told, so = f"is down since {moment_text(moment_at(waits.put_from))}", "was put before"
+        state, so = f"is down since {moment_text(moment_at(waits.put_from))}", "was put before"
     return (
-        f"It went by {channel}. {channel} {told}, as snapshot {snapshot_id} has it, and this one "
+        f"It went by {channel}. {channel} {state}, as snapshot {snapshot_id} has it, and this one "
         f"{so}."
     )
 
@@ -111,7 +114,7 @@ def some_are_missing(where: str, missing: int, waiting: int) -> str:
     )
 
 
-def in_words(happened: Happened) -> list[str]:
+def in_words(happened: EventOutcome) -> list[str]:
     """Sentences on what became of the message."""
     if happened.outcome == Reallocation.NOT_ELIGIBLE:
         return _not_eligible(happened)
@@ -125,7 +128,7 @@ def in_words(happened: Happened) -> list[str]:
     return _still_favoured(happened)
 
 
-def _not_eligible(happened: Happened) -> list[str]:
+def _not_eligible(happened: EventOutcome) -> list[str]:
     reason = happened.ineligible_reason or ""
     why = _NOT_ELIGIBLE.get(reason)
     if why is None:
@@ -137,7 +140,7 @@ def _not_eligible(happened: Happened) -> list[str]:
     ]
 
 
-def _moved(happened: Happened) -> str:
+def _moved(happened: EventOutcome) -> str:
     if happened.to_channel is not None:
         return f"It now goes by {happened.to_channel}, and waits on {happened.to_xmitq}."
     if happened.to_xmitq is not None:
@@ -145,7 +148,7 @@ def _moved(happened: Happened) -> str:
     return "It now is on a local queue."
 
 
-def _still_favoured(happened: Happened) -> list[str]:
+def _still_favoured(happened: EventOutcome) -> list[str]:
     rule = happened.deciding_rule or 0
     stays = f"It chose anew and stays with {happened.channel} ({happened.status}): {_RULES[0]}."
     if rule:
@@ -160,22 +163,25 @@ def _still_favoured(happened: Happened) -> list[str]:
     return [stays, put_time, *(_rank_for_priority(happened, rule) if rule in _RANKS else [])]
 
 
-def _rank_for_priority(happened: Happened, rule: int) -> list[str]:
+def _rank_for_priority(happened: EventOutcome, rule: int) -> list[str]:
     """A common misunderstanding: rank is looked at before the status, priority after it."""
     tier = STATUS_TIERS[happened.status]
     outranked = [x for x in happened.candidates if x[c.ELIMINATED_BY] in _RANKS]
     better = [x for x in outranked if x[c.STATUS_TIER] < tier and x[c.PUT_ENABLED]]
-    told = (
+    sentence = (
         f"{_RANKS[rule]} is looked at before the status of channels (rules 8 to 11), so messages "
         "do not leave a channel of the highest rank because it stops."
     )
-    told = told[0].upper() + told[1:]
+    sentence = sentence[0].upper() + sentence[1:]
     if not better:
-        return [told, "No outranked channel has a better status, so CLWLPRTY would not help here."]
+        return [
+            sentence,
+            "No outranked channel has a better status, so CLWLPRTY would not help here.",
+        ]
     best = min(better, key=lambda x: (x[c.STATUS_TIER], x[c.DEST_QMGR], x[c.CHANNEL]))
     instead = (
         f"{best[c.CHANNEL]} to {best[c.DEST_QMGR]} is {best[c.STATUS]}: with CLWLPRTY in place of "
         "CLWLRANK, which is looked at after the status (rules 13 and 14), such messages would go "
         "there while this channel is down, and prefer it again when it is back."
     )
-    return [told, instead]
+    return [sentence, instead]

@@ -10,7 +10,7 @@ from collections import deque
 from clwl_spark.studies.repository.definitions import CONNAME
 from clwl_spark.studies.repository.events import Event
 from clwl_spark.studies.repository.state import Cluster, Node, RepositoryError
-from clwl_spark.studies.repository.words import Key, Kind
+from clwl_spark.studies.repository.words import Key, RecordKind
 
 
 def disconnect(cluster: Cluster, event: Event) -> None:
@@ -60,7 +60,7 @@ def _pair(cluster: Cluster, event: Event) -> tuple[Node, Node]:
 
 def _has_old_conname(node: Node, other: Node) -> bool:
     """Whether what a queue manager knows of another one has not its present CONNAME."""
-    key = Key(Kind.QMGR, other.name, other.qmid)
+    key = Key(RecordKind.QMGR, other.name, other.qmid)
     known, own = node.cache.get(key), other.own[key]
     return known is not None and known.attributes.get(CONNAME) != own.attributes.get(CONNAME)
 

@@ -101,12 +101,12 @@ def refresh_cost(case: RefreshCase) -> RefreshCost:
     pushed = case.topics > 0
     users = other_partials if pushed else case.users
     asked_for = 0 if pushed else case.hosts
-    told = case.full + (other_partials + case.topics - case.own_topics if pushed else 0)
+    introduced = case.full + (other_partials + case.topics - case.own_topics if pushed else 0)
     return RefreshCost(
         publications=own * turned_to,
         between_full=own * (case.full - 1),
         notices=turned_to * (users * (1 + case.own_topics) + case.own_queues * case.users_of_each),
-        welcome=turned_to * told,
+        welcome=turned_to * introduced,
         subscriptions=turned_to * (case.opened + asked_for),
         answers=turned_to * (case.instances + asked_for),
     )

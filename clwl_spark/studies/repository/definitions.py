@@ -10,7 +10,7 @@ from clwl_spark.studies.repository.delivery import introduce_all, subscribe
 from clwl_spark.studies.repository.events import Event
 from clwl_spark.studies.repository.renewal import say
 from clwl_spark.studies.repository.state import Cluster, Node, RepositoryError
-from clwl_spark.studies.repository.words import Key, Kind, Record
+from clwl_spark.studies.repository.words import CacheRecord, Key, RecordKind
 
 CONNAME: Final = "conname"
 
@@ -29,8 +29,8 @@ def define(cluster: Cluster, event: Event) -> None:
     key = Key(*event.want, node.qmid)
     if key in node.own:
         raise RepositoryError(f"define of {key.name} on {node.name}: it is there; alter it")
-    first_topic = key.kind is Kind.TOPIC and not node.knows_topics()
-    node.had_topics |= key.kind is Kind.TOPIC
+    first_topic = key.kind is RecordKind.TOPIC and not node.knows_topics()
+    node.had_topics |= key.kind is RecordKind.TOPIC
     write(cluster, node, key, event.attributes)
     if node.full and first_topic:
         introduce_all(cluster, node)
@@ -52,7 +52,7 @@ def delete(cluster: Cluster, event: Event) -> None:
 def alter_conname(cluster: Cluster, event: Event) -> None:
     """The CONNAME of its CLUSRCVR is another one from now on."""
     node = running(cluster, event)
-    own = node.own[Key(Kind.QMGR, node.name, node.qmid)]
+    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
     write(cluster, node, own.key, {**own.attributes, CONNAME: f"altered {cluster.now:%Y-%m-%d}"})
 
 
@@ -71,7 +71,11 @@ def write(cluster: Cluster, node: Node, key: Key, attributes: dict[str, Any]) ->
     """A new version of an own object."""
     version = _next_version(cluster, node, key)
     cluster.changed.setdefault(key, []).append((version, cluster.now))
-    say(cluster, node, Record(key, node.name, node.incarnation, version, cluster.now, attributes))
+    say(
+        cluster,
+        node,
+        CacheRecord(key, node.name, node.incarnation, version, cluster.now, attributes),
+    )
 
 
 def delete_key(cluster: Cluster, node: Node, key: Key) -> None:

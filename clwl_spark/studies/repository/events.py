@@ -12,12 +12,12 @@ from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration, moment
 from clwl_spark.small_files import read_toml
 from clwl_spark.studies.repository.state import RepositoryError
-from clwl_spark.studies.repository.words import Kind, Want
+from clwl_spark.studies.repository.words import Interest, RecordKind
 
 _Name = Annotated[str, Field(min_length=1, max_length=48)]
 
 
-class Do(StrEnum):
+class EventKind(StrEnum):
     """What happens.
 
     Reasons for a REFRESH: BACKUP and RESTORE (the queue manager goes back to its last backup),
@@ -56,8 +56,8 @@ class Do(StrEnum):
     WAIT = "wait"
 
 
-_OF_OBJECTS = (Do.DEFINE, Do.ALTER, Do.DELETE)
-_OF_TWO = (Do.DISCONNECT, Do.CONNECT)
+_OF_OBJECTS = (EventKind.DEFINE, EventKind.ALTER, EventKind.DELETE)
+_OF_TWO = (EventKind.DISCONNECT, EventKind.CONNECT)
 
 
 class Event(BaseModel):
@@ -80,7 +80,7 @@ class Event(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     at: datetime | timedelta
-    do: Do
+    do: EventKind
     qmgr: _Name | None = None
     queue: _Name | None = None
     topic: _Name | None = None
@@ -92,21 +92,21 @@ class Event(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _read_times(cls, told: Any) -> Any:  # noqa: ANN401  (whatever a file has there)
+    def _read_times(cls, fields: Any) -> Any:  # noqa: ANN401  (whatever a file has there)
         """`at` as written: a moment of TOML, an ISO text, or a duration."""
-        if isinstance(told, dict) and isinstance(told.get("at"), str):
-            return told | {"at": _time(told["at"])}
-        return told
+        if isinstance(fields, dict) and isinstance(fields.get("at"), str):
+            return fields | {"at": _time(fields["at"])}
+        return fields
 
     @model_validator(mode="after")
     def _says_enough(self) -> Self:
         """Each kind of event names what it is about."""
         needs = {
-            "qmgr": self.do is not Do.WAIT,
+            "qmgr": self.do is not EventKind.WAIT,
             "queue or topic": self.do in _OF_OBJECTS,
-            "queue or of": self.do is Do.OPEN,
+            "queue or of": self.do is EventKind.OPEN,
             "of": self.do in _OF_TWO,
-            "qmid": self.do is Do.RESET,
+            "qmid": self.do is EventKind.RESET,
         }
         for what, needed in needs.items():
             given = [name for name in what.split(" or ") if getattr(self, name) is not None]
@@ -115,13 +115,13 @@ class Event(BaseModel):
         return self
 
     @property
-    def want(self) -> Want:
+    def want(self) -> Interest:
         """The object that it is about; a queue manager by its name."""
         if self.queue is not None:
-            return Want(Kind.QUEUE, self.queue)
+            return Interest(RecordKind.QUEUE, self.queue)
         if self.topic is not None:
-            return Want(Kind.TOPIC, self.topic)
-        return Want(Kind.QMGR, str(self.of or self.qmgr))
+            return Interest(RecordKind.TOPIC, self.topic)
+        return Interest(RecordKind.QMGR, str(self.of or self.qmgr))
 
 
 class Story(BaseModel):
@@ -146,9 +146,9 @@ class Story(BaseModel):
             RepositoryError: the calendar has no room around it for renewals and expiry.
         """
         with suppress(OverflowError):
-            found = self.start + at if isinstance(at, timedelta) else at
-            if MINYEAR < found.year < MAXYEAR:
-                return found if found.tzinfo else found.replace(tzinfo=UTC)
+            moment = self.start + at if isinstance(at, timedelta) else at
+            if MINYEAR < moment.year < MAXYEAR:
+                return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
         named = f"{self.start.isoformat()} + {at}" if isinstance(at, timedelta) else at.isoformat()
         raise RepositoryError(
             f"{named} is no moment that a story can have: give one in the years "
@@ -168,20 +168,20 @@ def read_story(path: Path) -> Story:
         RepositoryError: no such file, no TOML, an unknown name, or an event that lacks something.
     """
     try:
-        told, _ = read_toml(path)
+        document, _ = read_toml(path)
     except UsageError as error:
         raise RepositoryError(str(error)) from error
-    return make_story(told, str(path))
+    return make_story(document, str(path))
 
 
-def make_story(told: dict[str, Any], where: str) -> Story:
+def make_story(document: dict[str, Any], where: str) -> Story:
     """The story that these values tell; `where` names their place in errors.
 
     Raises:
         RepositoryError: an unknown name, or an event that lacks something.
     """
     try:
-        story = Story.model_validate(told)
+        story = Story.model_validate(document)
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(str(x) for x in first["loc"])

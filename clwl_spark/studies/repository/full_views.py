@@ -36,12 +36,14 @@ def with_paths(
     clusters = {row[c.CLUSTER] for row in missing}
     full = _full_repositories(objects(lake, [snapshot], viewer), clusters)
     names = sorted({row[NAME] for row in missing})
-    known = {qmgr: _Known(lake, snapshot, qmgr, names) for of in full.values() for qmgr in of}
-    found = [row | _path(row, full.get(row[c.CLUSTER], []), known, viewer) for row in missing]
-    return [row if row[c.CLUSTER] in joined else row | {"stopped": None} for row in found]
+    known = {
+        qmgr: _FullView(lake, snapshot, qmgr, names) for qmgrs in full.values() for qmgr in qmgrs
+    }
+    rows = [row | _path(row, full.get(row[c.CLUSTER], []), known, viewer) for row in missing]
+    return [row if row[c.CLUSTER] in joined else row | {"stopped": None} for row in rows]
 
 
-def _path(row: Row, full: Sequence[str], known: "dict[str, _Known]", viewer: str) -> Row:
+def _path(row: Row, full: Sequence[str], known: "dict[str, _FullView]", viewer: str) -> Row:
     """What the others among the cluster's full repositories know of one object."""
     path = {x: known[x].knows(row) for x in full if x != viewer}
     stopped = where_stopped(row[c.QMGR], path, viewer) if full else None
@@ -52,13 +54,13 @@ def _full_repositories(current: DataFrame, clusters: set[str]) -> dict[str, list
     """The full repositories of each cluster, in order."""
     is_full = F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value
     rows = current.where(is_full & F.col(c.CLUSTER).isin(sorted(clusters)))
-    found: dict[str, list[str]] = {}
+    by_cluster: dict[str, list[str]] = {}
     for row in rows.select(c.CLUSTER, c.QMGR).distinct().orderBy(c.CLUSTER, c.QMGR).collect():
-        found.setdefault(row[0], []).append(row[1])
-    return found
+        by_cluster.setdefault(row[0], []).append(row[1])
+    return by_cluster
 
 
-class _Known:
+class _FullView:
     """What one full repository's own view has of objects of some names."""
 
     def __init__(self, lake: Lake, snapshot: str, qmgr: str, names: Sequence[str]) -> None:

@@ -8,7 +8,14 @@ from typing import Any
 from clwl_spark.studies.repository.overdue import overdue_row
 from clwl_spark.studies.repository.path import where_stopped
 from clwl_spark.studies.repository.state import Cluster, Node
-from clwl_spark.studies.repository.words import How, Key, Kind, Record, Sent, Why
+from clwl_spark.studies.repository.words import (
+    CacheRecord,
+    Key,
+    KnownReason,
+    MessageKind,
+    RecordKind,
+    UnknownReason,
+)
 from clwl_spark.tables.moments import moment_text
 
 Row = dict[str, Any]
@@ -67,12 +74,12 @@ def knowledge_of(cluster: Cluster, name: str, object_name: str | None = None) ->
     )
 
 
-def story_json(cluster: Cluster, found: Sequence[Knowledge]) -> Row:
+def story_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
     """The document of `clwl repository --events --json`."""
     return {
         "cluster": cluster.name,
         "at": moment_text(cluster.now, "seconds"),
-        "messages": {kind.name.lower(): cluster.sent[kind] for kind in Sent},
+        "messages": {kind.name.lower(): cluster.sent[kind] for kind in MessageKind},
         "queue_managers": [
             {
                 "qmgr": knowledge.qmgr,
@@ -82,20 +89,20 @@ def story_json(cluster: Cluster, found: Sequence[Knowledge]) -> Row:
                 "stale": list(knowledge.stale),
                 "overdue": list(knowledge.overdue),
             }
-            for knowledge in found
+            for knowledge in views
         ],
     }
 
 
-def _unknown(cluster: Cluster, node: Node) -> list[Record]:
+def _unknown(cluster: Cluster, node: Node) -> list[CacheRecord]:
     """Objects that others define and this queue manager does not know."""
     others = (other for other in cluster.alive() if other is not node)
-    found = (record for other in others for record in other.own.values())
-    unknown = (record for record in found if record.key not in node.cache)
+    records = (record for other in others for record in other.own.values())
+    unknown = (record for record in records if record.key not in node.cache)
     return sorted(unknown, key=lambda record: record.key)
 
 
-def _named(record: Record) -> Row:
+def _key_columns(record: CacheRecord) -> Row:
     """The columns that say which object it is."""
     return {
         "kind": record.key.kind.value,
@@ -105,10 +112,10 @@ def _named(record: Record) -> Row:
     }
 
 
-def _known(cluster: Cluster, node: Node, record: Record) -> Row:
+def _known(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     own = record.key in node.own
     since = cluster.changed[record.key][0][1] if own else node.learned[record.key]
-    return _named(record) | {
+    return _key_columns(record) | {
         "how": _how(node, record).value,
         "learned": moment_text(since, "seconds"),
         "published": moment_text(record.published, "seconds"),
@@ -117,19 +124,19 @@ def _known(cluster: Cluster, node: Node, record: Record) -> Row:
     }
 
 
-def _how(node: Node, record: Record) -> How:
+def _how(node: Node, record: CacheRecord) -> KnownReason:
     """Why it is known."""
     if record.key in node.own:
-        return How.OWN
+        return KnownReason.OWN
     if node.full:
-        return How.FULL_REPOSITORY
-    return How.SUBSCRIBED if record.wanted_by() in node.wants else How.PUSHED
+        return KnownReason.FULL_REPOSITORY
+    return KnownReason.SUBSCRIBED if record.wanted_by() in node.wants else KnownReason.PUSHED
 
 
-def _missing(cluster: Cluster, node: Node, record: Record) -> Row:
+def _missing(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     why, since = _why(cluster, node, record)
     path = {x.name: record.key in x.cache or record.key in x.own for x in _between(cluster, node)}
-    return _named(record) | {
+    return _key_columns(record) | {
         "why": why.value,
         "since": None if since is None else moment_text(since, "seconds"),
         "text": WHY_TEXTS[why],
@@ -143,21 +150,23 @@ def _between(cluster: Cluster, node: Node) -> list[Node]:
     return cluster.full_repositories(but=node if node.full else None)
 
 
-def _why(cluster: Cluster, node: Node, record: Record) -> tuple[Why, datetime | None]:
+def _why(
+    cluster: Cluster, node: Node, record: CacheRecord
+) -> tuple[UnknownReason, datetime | None]:
     """Why it is not known: the last thing that would have to be otherwise."""
     why, since = node.forgotten.get(record.key, (None, None))
     knowing = (node, *cluster.full_repositories())
     if any(record.incarnation <= x.removed.get(record.key.owner, 0) for x in knowing):
-        return Why.RESET, since
-    wanted = node.full or record.wanted_by() in node.wants or record.key.kind is Kind.TOPIC
-    if why is Why.REFRESHED and wanted:
-        return Why.NOT_RECEIVED, since
+        return UnknownReason.RESET, since
+    wanted = node.full or record.wanted_by() in node.wants or record.key.kind is RecordKind.TOPIC
+    if why is UnknownReason.REFRESHED and wanted:
+        return UnknownReason.NOT_RECEIVED, since
     if why is not None:
         return why, since
-    return (Why.NOT_RECEIVED if wanted else Why.NEVER_OPENED), None
+    return (UnknownReason.NOT_RECEIVED if wanted else UnknownReason.NEVER_OPENED), None
 
 
-def _stale(cluster: Cluster, record: Record) -> Row | None:
+def _stale(cluster: Cluster, record: CacheRecord) -> Row | None:
     """How a known record differs from what its owner has now; None if it does not."""
     owner = cluster.nodes[record.key.owner]
     current = owner.own.get(record.key)
@@ -168,7 +177,7 @@ def _stale(cluster: Cluster, record: Record) -> Row | None:
     else:
         since = _changed_after(cluster, record.key, record.version) or owner.restored or cluster.now
         defined = None if current is None else dict(current.attributes)
-    return _named(record) | {
+    return _key_columns(record) | {
         "seen": dict(record.attributes),
         "defined": defined,
         "since": moment_text(since, "seconds"),
@@ -176,7 +185,7 @@ def _stale(cluster: Cluster, record: Record) -> Row | None:
     }
 
 
-def _same(one: Record, other: Record) -> bool:
+def _same(one: CacheRecord, other: CacheRecord) -> bool:
     """Whether two records say the same; after a restore, one version may have been made twice."""
     return (one.version, dict(one.attributes)) == (other.version, dict(other.attributes))
 
@@ -186,11 +195,12 @@ def _changed_after(cluster: Cluster, key: Key, version: int) -> datetime | None:
     return next((at for number, at in cluster.changed[key] if number > version), None)
 
 
-WHY_TEXTS: dict[Why, str] = {
-    Why.NEVER_OPENED: "never opened there, so a partial repository has not asked for it",
-    Why.REFRESHED: "forgotten by REFRESH CLUSTER and not opened there since",
-    Why.EXPIRED: "its owner did not publish it again in time",
-    Why.RESET: "its owner was removed by RESET CLUSTER; REFRESH CLUSTER there brings it back",
-    Why.NOT_RECEIVED: "asked for, but nothing has come: look at the channels by way of the full "
-    "repositories",
+WHY_TEXTS: dict[UnknownReason, str] = {
+    UnknownReason.NEVER_OPENED: "never opened there, so a partial repository has not asked for it",
+    UnknownReason.REFRESHED: "forgotten by REFRESH CLUSTER and not opened there since",
+    UnknownReason.EXPIRED: "its owner did not publish it again in time",
+    UnknownReason.RESET: "its owner was removed by RESET CLUSTER; REFRESH CLUSTER there brings it "
+    "back",
+    UnknownReason.NOT_RECEIVED: "asked for, but nothing has come: look at the channels by way of "
+    "the full repositories",
 }

@@ -14,10 +14,10 @@ from copy import deepcopy
 from clwl_spark.studies.repository.connections import find_strangers
 from clwl_spark.studies.repository.definitions import delete_key, running, write
 from clwl_spark.studies.repository.delivery import deliver, forget, remove_owner, subscribe
-from clwl_spark.studies.repository.events import Do, Event
+from clwl_spark.studies.repository.events import Event, EventKind
 from clwl_spark.studies.repository.renewal import look_at, say
 from clwl_spark.studies.repository.state import Cluster, Node, RepositoryError, send
-from clwl_spark.studies.repository.words import Key, Kind, Sent, Why
+from clwl_spark.studies.repository.words import Key, MessageKind, RecordKind, UnknownReason
 
 
 def join(cluster: Cluster, event: Event) -> None:
@@ -30,8 +30,10 @@ def join(cluster: Cluster, event: Event) -> None:
             f"join of {name}: cluster {cluster.name} has no full repository; "
             "let one join first, with full = true"
         )
-    made = sum(node.name == name for node in cluster.nodes.values())
-    qmid = event.qmid or f"{name}_{cluster.now:%Y-%m-%d_%H.%M.%S}" + (f".{made}" if made else "")
+    namesakes = sum(node.name == name for node in cluster.nodes.values())
+    qmid = event.qmid or f"{name}_{cluster.now:%Y-%m-%d_%H.%M.%S}" + (
+        f".{namesakes}" if namesakes else ""
+    )
     if qmid in cluster.nodes:
         raise RepositoryError(f"join of {name}: QMID {qmid} was there before; give another one")
     node = Node(name, qmid, event.full, event.prefers)
@@ -39,7 +41,7 @@ def join(cluster: Cluster, event: Event) -> None:
     if node.full:
         _fetch_all(cluster, node)
     words = {"suspended": False, **event.attributes, "qmtype": _qmtype(node)}
-    write(cluster, node, Key(Kind.QMGR, name, qmid), words)
+    write(cluster, node, Key(RecordKind.QMGR, name, qmid), words)
 
 
 def leave(cluster: Cluster, event: Event) -> None:
@@ -88,14 +90,14 @@ def start(cluster: Cluster, event: Event) -> None:
 def suspend(cluster: Cluster, event: Event) -> None:
     """SUSPEND or RESUME QMGR: its own record says so from now on."""
     node = running(cluster, event)
-    own = node.own[Key(Kind.QMGR, node.name, node.qmid)]
-    write(cluster, node, own.key, {**own.attributes, "suspended": event.do is Do.SUSPEND})
+    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
+    write(cluster, node, own.key, {**own.attributes, "suspended": event.do is EventKind.SUSPEND})
 
 
 def change_role(cluster: Cluster, event: Event) -> None:
     """ALTER QMGR REPOS: a full repository from now on, or a partial one."""
     node = running(cluster, event)
-    full = event.do is Do.PROMOTE
+    full = event.do is EventKind.PROMOTE
     if node.full == full:
         raise RepositoryError(f"{event.do.value} of {node.name}: it is that already")
     if not full and not cluster.full_repositories(but=node):
@@ -103,7 +105,7 @@ def change_role(cluster: Cluster, event: Event) -> None:
             f"demote of {node.name}: it is the last full repository of {cluster.name}; "
             "promote another one first"
         )
-    own = node.own[Key(Kind.QMGR, node.name, node.qmid)]
+    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
     node.full = full
     if full:
         node.wants.clear()
@@ -120,10 +122,10 @@ def refresh(cluster: Cluster, event: Event) -> None:
     """
     node = running(cluster, event)
     for key in list(node.cache):
-        forget(node, key, Why.REFRESHED, cluster)
+        forget(node, key, UnknownReason.REFRESHED, cluster)
     if not node.full:
         # It no longer asks for what it lacked before, whatever that was for.
-        node.forgotten = dict.fromkeys(node.forgotten, (Why.REFRESHED, cluster.now))
+        node.forgotten = dict.fromkeys(node.forgotten, (UnknownReason.REFRESHED, cluster.now))
     node.wants.clear()
     node.subscribers.clear()
     node.members.clear()
@@ -157,7 +159,7 @@ def reset(cluster: Cluster, event: Event) -> None:
     remove_owner(cluster, node, *body)
     for other in cluster.alive():
         if other is not node and other is not owner:
-            send(cluster, Sent.REMOVAL, (node, other), body)
+            send(cluster, MessageKind.REMOVAL, (node, other), body)
 
 
 def backup(cluster: Cluster, event: Event) -> None:
@@ -210,7 +212,7 @@ def _fetch_all(cluster: Cluster, node: Node) -> None:
     """A full repository that has to learn everything asks the first other one that runs."""
     others = [full for full in cluster.full_repositories(but=node) if full.up]
     for record in [] if not others else list(others[0].all_known()):
-        send(cluster, Sent.BETWEEN_FULL, (others[0], node), record)
+        send(cluster, MessageKind.BETWEEN_FULL, (others[0], node), record)
     deliver(cluster)
 
 

@@ -27,7 +27,7 @@ from clwl_spark.snapshots.views import (
     viewers,
 )
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.repository.words import Kind
+from clwl_spark.studies.repository.words import RecordKind
 from clwl_spark.tables import QUEUE_MANAGERS, VIEWS
 from clwl_spark.tables import columns as c
 
@@ -36,13 +36,13 @@ ATTRIBUTES: Final = "attributes"
 OBJECT: Final = (c.KIND, NAME, c.QMGR, c.CLUSTER)
 
 OBJECT_TABLES: Final = (
-    ("cluster_channels", Kind.QMGR, c.CHANNEL, CHANNELS_SEEN_BY),
-    ("queues", Kind.QUEUE, c.QUEUE, QUEUES_SEEN_BY),
-    ("topics", Kind.TOPIC, c.TOPIC, TOPICS_SEEN_BY),
+    ("cluster_channels", RecordKind.QMGR, c.CHANNEL, CHANNELS_SEEN_BY),
+    ("queues", RecordKind.QUEUE, c.QUEUE, QUEUES_SEEN_BY),
+    ("topics", RecordKind.TOPIC, c.TOPIC, TOPICS_SEEN_BY),
 )
 """Table, kind of its objects, the column of their names, and that of whose rows a viewer sees."""
 _SHOWN: Final = {
-    Kind.QMGR: (
+    RecordKind.QMGR: (
         c.CLWLRANK,
         c.CLWLPRTY,
         c.CLWLWGHT,
@@ -51,8 +51,8 @@ _SHOWN: Final = {
         c.CONNAME,
         c.QMTYPE,
     ),
-    Kind.QUEUE: (c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.CLWLUSEQ, c.DEFBIND),
-    Kind.TOPIC: (c.TOPICSTR, c.CLROUTE, c.PUB_ENABLED, c.SUB_ENABLED, c.PROXYSUB),
+    RecordKind.QUEUE: (c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.CLWLUSEQ, c.DEFBIND),
+    RecordKind.TOPIC: (c.TOPICSTR, c.CLROUTE, c.PUB_ENABLED, c.SUB_ENABLED, c.PROXYSUB),
 }
 """What DISPLAY CLUSQMGR, QCLUSTER and TCLUSTER show of the attributes in the tables."""
 
@@ -80,7 +80,7 @@ def objects(lake: Lake, snapshots: Sequence[str], viewer: str) -> DataFrame:
     return reduce(
         DataFrame.unionByName,
         (
-            _uniform(_of(lake, table, snapshots, viewer), kind, name)
+            _uniform(_visible_rows(lake, table, snapshots, viewer), kind, name)
             for table, kind, name, _ in OBJECT_TABLES
         ),
     )
@@ -100,10 +100,10 @@ def looking_at(current: DataFrame, snapshot: str, viewer: str) -> DataFrame:
     nothing = frame_from_rows(spark, [], QUEUE_MANAGERS.schema)
     topology = Topology(
         queue_managers=nothing,
-        cluster_channels=rows[Kind.QMGR].withColumnRenamed(NAME, c.CHANNEL),
+        cluster_channels=rows[RecordKind.QMGR].withColumnRenamed(NAME, c.CHANNEL),
         channel_status=nothing,
-        queues=rows[Kind.QUEUE],
-        topics=rows[Kind.TOPIC],
+        queues=rows[RecordKind.QUEUE],
+        topics=rows[RecordKind.TOPIC],
         subscriptions=nothing,
         views=nothing,
     )
@@ -120,7 +120,7 @@ def seen(current: DataFrame, looking: DataFrame) -> DataFrame:
 
     Grain: one row per object, with the observer whose row it is.
     """
-    found = (
+    frames = (
         others_rows(
             looking.select(*VIEW_KEY, CLUSTERS, seen_by),
             current.where(F.col(c.KIND) == kind.value),
@@ -130,10 +130,10 @@ def seen(current: DataFrame, looking: DataFrame) -> DataFrame:
         .select(*OBJECT, F.col(seen_by).alias(c.OBSERVER), ATTRIBUTES)
         for _, kind, _, seen_by in OBJECT_TABLES
     )
-    return reduce(DataFrame.unionByName, found)
+    return reduce(DataFrame.unionByName, frames)
 
 
-def attributes_of(kind: Kind) -> Column:
+def attributes_of(kind: RecordKind) -> Column:
     """What a repository shows of a row of that kind of object, as text by column."""
     pairs = [x for column in _SHOWN[kind] for x in (F.lit(column), F.col(column).cast("string"))]
     return F.create_map(*pairs)
@@ -141,7 +141,7 @@ def attributes_of(kind: Kind) -> Column:
 
 def in_order(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
     """What is known of them, in their order, which a map that Spark brings here has not."""
-    known = ((x, attributes.get(x)) for x in _SHOWN[Kind(kind)])
+    known = ((x, attributes.get(x)) for x in _SHOWN[RecordKind(kind)])
     return {x: value for x, value in known if value is not None}
 
 
@@ -160,13 +160,13 @@ def differing(shown: Column, defined: Column) -> Column:
     return F.map_keys(F.map_filter(shown, differs))
 
 
-def _of(lake: Lake, table: str, snapshots: Sequence[str], viewer: str) -> DataFrame:
+def _visible_rows(lake: Lake, table: str, snapshots: Sequence[str], viewer: str) -> DataFrame:
     """A table's rows of everybody's view and the viewer's."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
     return rows.where(F.col(c.OBSERVER).isin(EVERYBODY, viewer))
 
 
-def _uniform(rows: DataFrame, kind: Kind, name: str) -> DataFrame:
+def _uniform(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
     """A table's rows with the columns that all kinds have."""
     return rows.select(
         c.SNAPSHOT_ID,

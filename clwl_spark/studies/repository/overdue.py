@@ -7,13 +7,13 @@ that an expected update has not come (AMQ9465 and AMQ9466; on z/OS CSQX465I and 
 from typing import Any, Final
 
 from clwl_spark.studies.repository.state import Cluster, Node
-from clwl_spark.studies.repository.words import Record
+from clwl_spark.studies.repository.words import CacheRecord
 from clwl_spark.tables.moments import moment_text
 
 CODES: Final = "AMQ9465/AMQ9466 (z/OS: CSQX465I/CSQX466I)"
 
 
-def overdue_row(cluster: Cluster, node: Node, record: Record) -> dict[str, Any] | None:
+def overdue_row(cluster: Cluster, node: Node, record: CacheRecord) -> dict[str, Any] | None:
     """The warning about an object of another queue manager; None = news of it came in time."""
     expected = record.published + cluster.periods.republish
     if record.key in node.own or expected >= cluster.now:

@@ -67,12 +67,12 @@ def render_view(view: RepositoryView) -> RenderableType:
     return Group(*parts)
 
 
-def render_story(cluster: Cluster, found: Sequence[Knowledge]) -> RenderableType:
+def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
     """What queue managers know at the end of a simulation."""
     parts: list[RenderableType] = [
         Text(f"cluster {cluster.name} at {moment_text(cluster.now, 'seconds')}", style="bold")
     ]
-    for knowledge in found:
+    for knowledge in views:
         role = "full" if knowledge.full else "partial"
         parts.append(Text(f"{knowledge.qmgr}, {role} repository", style="bold"))
         for headings, rows in (
@@ -107,10 +107,10 @@ def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
         table.add_column(heading, justify="right", min_width=widest)
     for row in rows:
         table.add_row(*(f"{row[name]:,}" for name in headings))
-    told = f"{full} full repositories; every other one hosts {queues} queues and uses {queues}"
+    subtitle = f"{full} full repositories; every other one hosts {queues} queues and uses {queues}"
     return Group(
         Text("Messages of REFRESH CLUSTER on one partial repository, and on all", style="bold"),
-        Text(told, style="dim"),
+        Text(subtitle, style="dim"),
         Padding(table, (1, 0, 0, 0)),
     )
 
@@ -131,8 +131,8 @@ def _titled(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType
 
 
 def _seen(row: Row) -> tuple[str, ...]:
-    told = ((name, value) for name, value in row["attributes"].items() if value)
-    shown_as = " ".join(f"{name}({x})" for name, x in told if _USUAL.get(name) != x)
+    attributes = ((name, value) for name, value in row["attributes"].items() if value)
+    shown_as = " ".join(f"{name}({x})" for name, x in attributes if _USUAL.get(name) != x)
     return row["kind"], row["name"], row["qmgr"], row["cluster"], shown_as
 
 

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from clwl_spark.studies.repository.delivery import deliver, forget, publish, subscribe
 from clwl_spark.studies.repository.state import Cluster, Node, arm
-from clwl_spark.studies.repository.words import Key, Record, Want, Why
+from clwl_spark.studies.repository.words import CacheRecord, Interest, Key, UnknownReason
 
 
 def let_pass(cluster: Cluster, until: datetime) -> None:
@@ -26,21 +26,21 @@ def let_pass(cluster: Cluster, until: datetime) -> None:
     cluster.now = until
 
 
-def look_at(cluster: Cluster, node: Node, what: Key | Want) -> None:
+def look_at(cluster: Cluster, node: Node, what: Key | Interest) -> None:
     """A timer went off: renew or expire what it is for, or look again later."""
-    if isinstance(what, Want):
+    if isinstance(what, Interest):
         _renew_subscription(cluster, node, what)
     elif what in node.own:
         _renew_publication(cluster, node, what)
     elif what in node.cache:
         expires = node.cache[what].expires(cluster.periods)
         if expires <= cluster.now:
-            forget(node, what, Why.EXPIRED, cluster)
+            forget(node, what, UnknownReason.EXPIRED, cluster)
         else:
             arm(cluster, node, what, expires)
 
 
-def _renew_subscription(cluster: Cluster, node: Node, want: Want) -> None:
+def _renew_subscription(cluster: Cluster, node: Node, want: Interest) -> None:
     """Subscribe again when it is time; a stopped queue manager does so when it starts."""
     if want not in node.wants or node.full:
         return
@@ -60,12 +60,12 @@ def _renew_publication(cluster: Cluster, node: Node, key: Key) -> None:
         say(cluster, node, node.own[key])
 
 
-def say(cluster: Cluster, node: Node, record: Record) -> None:
+def say(cluster: Cluster, node: Node, record: CacheRecord) -> None:
     """Publish an own object as of now; a stopped queue manager will when it starts."""
     if not record.deleted:
-        said = replace(record, published=cluster.now, incarnation=node.incarnation)
-        node.own[record.key] = said
+        stamped = replace(record, published=cluster.now, incarnation=node.incarnation)
+        node.own[record.key] = stamped
         arm(cluster, node, record.key, cluster.now + cluster.periods.republish)
     else:
-        said = replace(record, published=cluster.now)
-    publish(cluster, node, said)
+        stamped = replace(record, published=cluster.now)
+    publish(cluster, node, stamped)

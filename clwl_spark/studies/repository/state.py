@@ -11,13 +11,13 @@ from typing import Any
 from clwl_spark.errors import InputError
 from clwl_spark.studies.repository.words import (
     SUBSCRIBED_AT,
+    CacheRecord,
+    Interest,
     Key,
-    Kind,
+    MessageKind,
     Periods,
-    Record,
-    Sent,
-    Want,
-    Why,
+    RecordKind,
+    UnknownReason,
 )
 
 Pair = frozenset[str]
@@ -61,28 +61,28 @@ class Node:
     up: bool = True
     ended: datetime | None = None
     incarnation: int = 1
-    own: dict[Key, Record] = field(default_factory=dict)
-    cache: dict[Key, Record] = field(default_factory=dict)
+    own: dict[Key, CacheRecord] = field(default_factory=dict)
+    cache: dict[Key, CacheRecord] = field(default_factory=dict)
     learned: dict[Key, datetime] = field(default_factory=dict)
-    wants: dict[Want, datetime] = field(default_factory=dict)
-    forgotten: dict[Key, tuple[Why, datetime]] = field(default_factory=dict)
-    subscribers: dict[Want, dict[str, datetime]] = field(default_factory=dict)
+    wants: dict[Interest, datetime] = field(default_factory=dict)
+    forgotten: dict[Key, tuple[UnknownReason, datetime]] = field(default_factory=dict)
+    subscribers: dict[Interest, dict[str, datetime]] = field(default_factory=dict)
     members: dict[str, datetime] = field(default_factory=dict)
     removed: dict[str, int] = field(default_factory=dict)
-    deleted: dict[Key, Record] = field(default_factory=dict)
+    deleted: dict[Key, CacheRecord] = field(default_factory=dict)
     inbox: "deque[Message]" = field(default_factory=deque)
     remake: bool = False
     restored: datetime | None = None
     had_topics: bool = False
 
-    def all_known(self) -> Iterator[Record]:
+    def all_known(self) -> Iterator[CacheRecord]:
         """Its own objects and the others that it knows."""
         yield from self.own.values()
         yield from self.cache.values()
 
     def knows_topics(self) -> bool:
         """Whether it knows a cluster topic, which makes the cluster a publish/subscribe one."""
-        return any(record.key.kind is Kind.TOPIC for record in self.all_known())
+        return any(record.key.kind is RecordKind.TOPIC for record in self.all_known())
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ class Message:
         pass_on: of a publication: the receiver passes it on to the other full repositories.
     """
 
-    kind: Sent
+    kind: MessageKind
     sender: str
     to: str
     body: Any
@@ -130,10 +130,10 @@ class Cluster:
     periods: Periods = field(default_factory=Periods)
     nodes: dict[str, Node] = field(default_factory=dict)
     wire: deque[Message] = field(default_factory=deque)
-    sent: Counter[Sent] = field(default_factory=Counter)
+    sent: Counter[MessageKind] = field(default_factory=Counter)
     changed: dict[Key, list[tuple[int, datetime]]] = field(default_factory=dict)
-    timers: list[tuple[datetime, int, str, Key | Want]] = field(default_factory=list)
-    armed: set[tuple[str, Key | Want]] = field(default_factory=set)
+    timers: list[tuple[datetime, int, str, Key | Interest]] = field(default_factory=list)
+    armed: set[tuple[str, Key | Interest]] = field(default_factory=set)
     tick: Iterator[int] = field(default_factory=count)
     cut: set[Pair] = field(default_factory=set)
     strangers: set[Pair] = field(default_factory=set)
@@ -150,22 +150,22 @@ class Cluster:
         Raises:
             RepositoryError: there is none.
         """
-        found = next((x for x in self.alive() if x.name == name), None)
-        if found is None:
+        node = next((x for x in self.alive() if x.name == name), None)
+        if node is None:
             names = ", ".join(sorted(x.name for x in self.alive())) or "none yet"
             raise RepositoryError(
                 f"no queue manager {name} in cluster {self.name} at that time ({names}): "
                 "correct the name, or let it join first"
             )
-        return found
+        return node
 
     def full_repositories(self, but: Node | None = None) -> list[Node]:
         """Full repositories, in order of name."""
-        found = [node for node in self.alive() if node.full and node is not but]
-        return sorted(found, key=lambda node: (node.name, node.qmid))
+        repositories = [node for node in self.alive() if node.full and node is not but]
+        return sorted(repositories, key=lambda node: (node.name, node.qmid))
 
 
-def send(cluster: Cluster, kind: Sent, parties: tuple[Node, Node], body: object) -> None:
+def send(cluster: Cluster, kind: MessageKind, parties: tuple[Node, Node], body: object) -> None:
     """Put one message on the wire, from the first party to the second."""
     sender, to = parties
     cluster.sent[kind] += 1
@@ -178,12 +178,12 @@ def targets(cluster: Cluster, node: Node) -> list[Node]:
     Those that run go before others, and among them those with a manually defined CLUSSDR.
     Source: Hughson's deck, "Considerations for Full Repositories", third page of notes.
     """
-    found = cluster.full_repositories(but=node)
-    found.sort(key=lambda full: (not full.up, full.name not in node.prefers))
-    return found[:SUBSCRIBED_AT]
+    repositories = cluster.full_repositories(but=node)
+    repositories.sort(key=lambda full: (not full.up, full.name not in node.prefers))
+    return repositories[:SUBSCRIBED_AT]
 
 
-def arm(cluster: Cluster, node: Node, what: Key | Want, due: datetime) -> None:
+def arm(cluster: Cluster, node: Node, what: Key | Interest, due: datetime) -> None:
     """Look at something of a node's when it is due; one timer each is enough."""
     if (node.qmid, what) not in cluster.armed:
         cluster.armed.add((node.qmid, what))

@@ -9,7 +9,7 @@ from typing import Final
 
 from clwl_spark.studies.repository import connections, definitions, membership
 from clwl_spark.studies.repository.delivery import deliver
-from clwl_spark.studies.repository.events import Do, Event, Story
+from clwl_spark.studies.repository.events import Event, EventKind, Story
 from clwl_spark.studies.repository.renewal import let_pass
 from clwl_spark.studies.repository.state import Cluster, RepositoryError
 from clwl_spark.studies.repository.words import Periods
@@ -51,28 +51,28 @@ def _wait(_cluster: Cluster, _event: Event) -> None:
     """Nothing but time."""
 
 
-_EVENTS: Final[dict[Do, Callable[[Cluster, Event], None]]] = {
-    Do.JOIN: membership.join,
-    Do.LEAVE: membership.leave,
-    Do.LOSE: membership.lose,
-    Do.RECREATE: membership.recreate,
-    Do.STOP: membership.stop,
-    Do.START: membership.start,
-    Do.SUSPEND: membership.suspend,
-    Do.RESUME: membership.suspend,
-    Do.PROMOTE: membership.change_role,
-    Do.DEMOTE: membership.change_role,
-    Do.REFRESH: membership.refresh,
-    Do.RESET: membership.reset,
-    Do.DEFINE: definitions.define,
-    Do.ALTER: definitions.alter,
-    Do.DELETE: definitions.delete,
-    Do.OPEN: definitions.open_object,
-    Do.BACKUP: membership.backup,
-    Do.RESTORE: membership.restore,
-    Do.PURGE: connections.purge,
-    Do.DISCONNECT: connections.disconnect,
-    Do.CONNECT: connections.connect,
-    Do.CONNAME: definitions.alter_conname,
-    Do.WAIT: _wait,
+_EVENTS: Final[dict[EventKind, Callable[[Cluster, Event], None]]] = {
+    EventKind.JOIN: membership.join,
+    EventKind.LEAVE: membership.leave,
+    EventKind.LOSE: membership.lose,
+    EventKind.RECREATE: membership.recreate,
+    EventKind.STOP: membership.stop,
+    EventKind.START: membership.start,
+    EventKind.SUSPEND: membership.suspend,
+    EventKind.RESUME: membership.suspend,
+    EventKind.PROMOTE: membership.change_role,
+    EventKind.DEMOTE: membership.change_role,
+    EventKind.REFRESH: membership.refresh,
+    EventKind.RESET: membership.reset,
+    EventKind.DEFINE: definitions.define,
+    EventKind.ALTER: definitions.alter,
+    EventKind.DELETE: definitions.delete,
+    EventKind.OPEN: definitions.open_object,
+    EventKind.BACKUP: membership.backup,
+    EventKind.RESTORE: membership.restore,
+    EventKind.PURGE: connections.purge,
+    EventKind.DISCONNECT: connections.disconnect,
+    EventKind.CONNECT: connections.connect,
+    EventKind.CONNAME: definitions.alter_conname,
+    EventKind.WAIT: _wait,
 }

@@ -31,7 +31,7 @@ from clwl_spark.studies.repository.objects import (
     whole_kinds,
 )
 from clwl_spark.studies.repository.state import RepositoryError
-from clwl_spark.studies.repository.words import Kind
+from clwl_spark.studies.repository.words import RecordKind
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_text
 
@@ -264,10 +264,10 @@ def _compared(shown_now: DataFrame, rows: DataFrame) -> DataFrame:
     """
     defined = rows.where(F.col(c.OBSERVER) == EVERYBODY)
     snapshot = [x for x in (c.SNAPSHOT_ID, _WHEN) if x in rows.columns]
-    told = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
+    owners = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
     definitions = defined.select(c.SNAPSHOT_ID, *OBJECT, F.col(ATTRIBUTES).alias("defined"))
     return (
-        shown_now.join(told, [c.KIND, c.QMGR])
+        shown_now.join(owners, [c.KIND, c.QMGR])
         .join(definitions, [c.SNAPSHOT_ID, *OBJECT], "left")
         .withColumn(_DIFFERS, _difference())
     )
@@ -306,38 +306,38 @@ def _refresh(
         current.where(F.col(c.CLUSTER).isin(list(clusters)))
         .groupBy(c.CLUSTER)
         .agg(
-            F.count_distinct(_of_kind(Kind.QMGR, c.QMGR)).alias("qmgrs"),
+            F.count_distinct(_of_kind(RecordKind.QMGR, c.QMGR)).alias("qmgrs"),
             F.count_distinct(F.when(is_full, F.col(c.QMGR))).alias("full"),
-            F.count_distinct(F.concat(_of_kind(Kind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
+            F.count_distinct(F.concat(_of_kind(RecordKind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
                 "topics"
             ),
-            F.count_distinct(F.when(is_own, _of_kind(Kind.TOPIC, NAME))).alias("own_topics"),
+            F.count_distinct(F.when(is_own, _of_kind(RecordKind.TOPIC, NAME))).alias("own_topics"),
         )
     )
-    found = {row[0]: row.asDict() for row in counted.collect()}
+    counts = {row[0]: row.asDict() for row in counted.collect()}
     cases = (
-        (cluster, _case(found[cluster], cluster, known, qmgr))
+        (cluster, _case(counts[cluster], cluster, known, qmgr))
         for cluster, role in clusters.items()
-        if role == "PARTIAL" and 1 <= found[cluster]["full"] < found[cluster]["qmgrs"]
+        if role == "PARTIAL" and 1 <= counts[cluster]["full"] < counts[cluster]["qmgrs"]
     )
     return [{"cluster": cluster, **refresh_cost(case).to_json()} for cluster, case in cases]
 
 
-def _of_kind(kind: Kind, column: str) -> Column:
+def _of_kind(kind: RecordKind, column: str) -> Column:
     """The column in rows of that kind, null in others."""
     return F.when(F.col(c.KIND) == kind.value, F.col(column))
 
 
 def _case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
     """The case that a snapshot shows; what the queue manager sees itself is what it opens again."""
-    queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == Kind.QUEUE]
+    queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == RecordKind.QUEUE]
     mine = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
     opened = [row for row in queues if row[c.QMGR] != qmgr and row[c.OBSERVER] == qmgr]
     others = counts["qmgrs"] - counts["full"] - 1
     full = {
         row[c.QMGR]
         for row in known
-        if row[c.KIND] == Kind.QMGR
+        if row[c.KIND] == RecordKind.QMGR
         and row[c.CLUSTER] == cluster
         and row[ATTRIBUTES].get(c.QMTYPE) == QmType.REPOS
     }

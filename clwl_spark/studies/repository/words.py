@@ -14,7 +14,7 @@ SUBSCRIBED_AT: Final = 2
 """Full repositories that a queue manager publishes to and subscribes with, if there are as many."""
 
 
-class Kind(StrEnum):
+class RecordKind(StrEnum):
     """What a record describes; QMGR is a queue manager with its CLUSRCVR."""
 
     QMGR = "QMGR"
@@ -22,7 +22,7 @@ class Kind(StrEnum):
     TOPIC = "TOPIC"
 
 
-class Sent(StrEnum):
+class MessageKind(StrEnum):
     """Messages between repositories; each carries one record, one subscription or one order."""
 
     PUBLICATION = "publication"
@@ -34,7 +34,7 @@ class Sent(StrEnum):
     REMOVAL = "removal by RESET CLUSTER"
 
 
-class Why(StrEnum):
+class UnknownReason(StrEnum):
     """Why a queue manager does not know an object that its owner defines."""
 
     NEVER_OPENED = "NEVER_OPENED"
@@ -44,7 +44,7 @@ class Why(StrEnum):
     NOT_RECEIVED = "NOT_RECEIVED"
 
 
-class How(StrEnum):
+class KnownReason(StrEnum):
     """Why a queue manager knows an object."""
 
     OWN = "OWN"
@@ -56,15 +56,15 @@ class How(StrEnum):
 class Key(NamedTuple):
     """An object: what it is, its name, and the QMID of the queue manager that owns it."""
 
-    kind: Kind
+    kind: RecordKind
     name: str
     owner: str
 
 
-class Want(NamedTuple):
+class Interest(NamedTuple):
     """What a subscription is for: every object of this kind and name, whoever owns it."""
 
-    kind: Kind
+    kind: RecordKind
     name: str
 
 
@@ -86,13 +86,13 @@ class Periods:
     expiry: timedelta = timedelta(days=90)
     topic_expiry: timedelta = timedelta(days=30)
 
-    def of(self, kind: Kind) -> timedelta:
+    def of(self, kind: RecordKind) -> timedelta:
         """How long a record of that kind lasts without a renewal."""
-        return self.topic_expiry if kind is Kind.TOPIC else self.expiry
+        return self.topic_expiry if kind is RecordKind.TOPIC else self.expiry
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class CacheRecord:
     """An object as its owner defined it at some time.
 
     Attributes:
@@ -122,6 +122,6 @@ class Record:
         """When it is forgotten if nothing new comes."""
         return self.published + periods.of(self.key.kind)
 
-    def wanted_by(self) -> Want:
+    def wanted_by(self) -> Interest:
         """The subscription that asks for it; of a queue manager by its name."""
-        return Want(self.key.kind, self.key.name)
+        return Interest(self.key.kind, self.key.name)

@@ -48,7 +48,7 @@ _LAYOUT_SCHEMA: Final = pa.schema([(x, pa.string()) for x in (*VIEW_KEY, _LAYOUT
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class PlanningScope:
     """What is planned, and for whom.
 
     Attributes:
@@ -69,16 +69,16 @@ class Asked:
     known: DataFrame
 
 
-def asked(of: DataFrame, topology: Topology, edition: Edition) -> Asked:
+def planning_scope(view_keys: DataFrame, topology: Topology, edition: Edition) -> PlanningScope:
     """What to plan for these queue managers.
 
     Args:
-        of: (snapshot_id, viewer), distinct, of one snapshot.
+        view_keys: (snapshot_id, viewer), distinct, of one snapshot.
         topology: the snapshot.
         edition: of the semantics.
     """
-    facts = checkpoint(senders(of, topology))
-    found = checkpoint(_with_askers(viewers(of, topology), facts))
+    facts = checkpoint(senders(view_keys, topology))
+    askers = checkpoint(_with_askers(viewers(view_keys, topology), facts))
     shared = topology.queues.where(
         (F.col(c.OBSERVER) == EVERYBODY) & (F.col(c.CLUSTER) != "") & ~_is_qmgr_alias()
     )
@@ -87,13 +87,13 @@ def asked(of: DataFrame, topology: Topology, edition: Edition) -> Asked:
     planned_in = replace(
         topology,
         queues=checkpoint(topology.queues.unionByName(stand_ins)),
-        cluster_channels=checkpoint(_with_stand_in_channels(found, topology)),
+        cluster_channels=checkpoint(_with_stand_in_channels(askers, topology)),
     )
-    rows = checkpoint(_known_to(of, topology.queues))
-    requests = _of_kinds(found, planned_in, edition).union(_of_own(rows))
-    return Asked(
+    rows = checkpoint(_known_to(view_keys, topology.queues))
+    requests = _of_kinds(askers, planned_in, edition).union(_of_own(rows))
+    return PlanningScope(
         planned_in,
-        checkpoint(found.select(*VIEW_KEY, ASKER)),
+        checkpoint(askers.select(*VIEW_KEY, ASKER)),
         facts,
         checkpoint(_as_requests(requests)),
         kinds,
@@ -138,8 +138,8 @@ def _layout(queues: TransmissionQueues) -> str:
         for key, xmitq in queues.current.items()
         if xmitq != after_next_start(key[0], queues)
     )
-    said: list[Any] = [queues.defclxq, sorted(queues.definitions), pending]
-    return json.dumps(said)
+    layout: list[Any] = [queues.defclxq, sorted(queues.definitions), pending]
+    return json.dumps(layout)
 
 
 def _kinds(shared: DataFrame) -> DataFrame:
@@ -161,34 +161,34 @@ def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
     )
 
 
-def _with_stand_in_channels(found: DataFrame, topology: Topology) -> DataFrame:
+def _with_stand_in_channels(askers: DataFrame, topology: Topology) -> DataFrame:
     """The CLUSRCVRs, and those by which stand-ins are in their clusters."""
     table = topology.cluster_channels
-    members = found.where(is_stand_in(ASKER)).select(
+    members = askers.where(is_stand_in(ASKER)).select(
         c.SNAPSHOT_ID, ASKER, F.explode(CLUSTERS).alias(c.CLUSTER)
     )
-    told = {c.OBSERVER: F.lit(EVERYBODY), c.QMGR: F.col(ASKER), c.CHANNEL: F.col(ASKER)}
+    identity = {c.OBSERVER: F.lit(EVERYBODY), c.QMGR: F.col(ASKER), c.CHANNEL: F.col(ASKER)}
     nothing = {x.name: F.lit(None).cast(x.dataType) for x in table.schema}
     given = {x: F.col(x) for x in (c.SNAPSHOT_ID, c.CLUSTER)}
-    columns = [(nothing | told | given)[x].alias(x) for x in table.columns]
+    columns = [(nothing | identity | given)[x].alias(x) for x in table.columns]
     rows = members.distinct().select(*columns).fillna(DEFAULTS["cluster_channels"])
     return table.unionByName(rows)
 
 
-def _known_to(of: DataFrame, queues: DataFrame) -> DataFrame:
+def _known_to(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
     """The rows of what viewers define or see for themselves: (viewer, queue, qtype, cluster)."""
     own = F.col(c.QMGR) == F.col(VIEWER)
     seen = F.col(c.OBSERVER) == F.col(VIEWER)
     everybodys = queues.where(F.col(c.OBSERVER) == EVERYBODY).withColumn(VIEWER, F.col(c.QMGR))
     theirs = queues.where(F.col(c.OBSERVER) != EVERYBODY).withColumn(VIEWER, F.col(c.OBSERVER))
     rows = everybodys.unionByName(theirs).where(own | seen)
-    kept = rows.join(of, list(VIEW_KEY), "left_semi")
-    return kept.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
+    of_viewers = rows.join(view_keys, list(VIEW_KEY), "left_semi")
+    return of_viewers.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
 
 
-def _of_kinds(found: DataFrame, topology: Topology, edition: Edition) -> DataFrame:
+def _of_kinds(with_askers: DataFrame, topology: Topology, edition: Edition) -> DataFrame:
     """(snapshot_id, who asks, kind) of the kinds that are seen."""
-    askers = found.select(c.SNAPSHOT_ID, F.col(ASKER).alias(VIEWER)).distinct()
+    askers = with_askers.select(c.SNAPSHOT_ID, F.col(ASKER).alias(VIEWER)).distinct()
     known = with_first_opens(viewers(askers, topology), topology, edition)
     kinds = replace(topology, queues=topology.queues.where(is_stand_in(c.QUEUE)))
     return seen_queues(known, kinds).select(*VIEW_KEY, NAME)

@@ -18,7 +18,7 @@ from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import VIEWER
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE, Planned, planned
+from clwl_spark.studies.explain.planned import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.studies.trace.places import MOST_HOPS, Network, Place, hop_of
 from clwl_spark.tables import columns as c
 
@@ -87,31 +87,31 @@ def _reached(start: Place, known: Mapping[Place, _Stop]) -> Iterator[Place]:
 
 def _stops(places: Sequence[Place], network: Network, ladder: Ladder) -> dict[Place, _Stop]:
     """Plan the puts of several places in one pass."""
-    asked = {
+    requests = {
         x: Request(network.snapshot_id, x.qmgr, x.object_type, x.object_name, x.object_qmgr, x.via)
         for x in places
     }
-    found = planned(asked.values(), network.topology, ladder)
+    plans = planned(requests.values(), network.topology, ladder)
     queues = _transmission_queues({x.qmgr for x in places}, network)
-    return {x: _stop(x, found[request], queues[x.qmgr], network) for x, request in asked.items()}
+    return {x: _stop(x, plans[request], queues[x.qmgr], network) for x, request in requests.items()}
 
 
 def _transmission_queues(qmgrs: Iterable[str], network: Network) -> dict[str, TransmissionQueues]:
     """What queue managers choose transmission queues from, by name."""
     rows = [(network.snapshot_id, x) for x in sorted(qmgrs)]
     spark = network.topology.queues.sparkSession
-    of = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    found = senders(of, network.topology).collect()
-    return {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in found}
+    view_keys = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
+    facts = senders(view_keys, network.topology).collect()
+    return {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in facts}
 
 
-def _stop(place: Place, found: Planned, queues: TransmissionQueues, network: Network) -> _Stop:
-    plan = found.plan
+def _stop(place: Place, answer: PutPlan, queues: TransmissionQueues, network: Network) -> _Stop:
+    plan = answer.plan
     if plan[c.REASON] == 0 and plan[c.KIND] == PlanKind.XMITQ:
         to = network.other_end(place.qmgr, plan[c.XMITQ], plan[c.RESOLVED_QMGR])
         leg = Leg(place.qmgr, plan[c.XMITQ], None, to or plan[c.RESOLVED_QMGR])
         return _Stop(frozenset([leg]), [x for x, _ in hop_of(place, plan, [], network).onward])
-    rows = [x for x in found.candidates if x[c.ELIMINATED_BY] not in CONFIGURED]
+    rows = [x for x in answer.candidates if x[c.ELIMINATED_BY] not in CONFIGURED]
     routes = [_as_route(row, len(rows)) for row in rows]
     onward = [to for to, _ in hop_of(place, plan, routes, network).onward]
     remote = [row for row in rows if not row[c.IS_LOCAL]]

@@ -24,24 +24,27 @@ from clwl_spark.tables import columns as c
 _NO_CHANNEL: Final = "(named by a definition)"
 
 
-def headline(found: Separation) -> str:
+def headline(separation: Separation) -> str:
     """What was looked at, and how much of it there is."""
-    whose = f"{found.qmgr}, snapshot" if found.qmgr else "snapshot"
-    count = f"{found.lines_total:,} channel{'s'[: found.lines_total != 1]} on transmission queues"
+    whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
+    channels = separation.lines_total
+    count = f"{channels:,} channel{'s'[: channels != 1]} on transmission queues"
     more = (
-        f", the first {len(found.lines):,} of them" if found.lines_total > len(found.lines) else ""
+        f", the first {len(separation.lines):,} of them"
+        if separation.lines_total > len(separation.lines)
+        else ""
     )
-    return f"{whose} {found.snapshot_id}: {count}{more}"
+    return f"{whose} {separation.snapshot_id}: {count}{more}"
 
 
-def render(found: Separation) -> RenderableType:
+def render(separation: Separation) -> RenderableType:
     """The whole answer."""
-    parts: list[RenderableType] = [Text(headline(found), style="bold")]
-    if found.lines:
-        parts.append(_lines_table(found.lines, with_qmgr=not found.qmgr))
-    if found.queues:
-        parts += [Text("\nWho is beside whom", style="bold"), _queues_table(found.queues)]
-    elif not found.qmgr and found.lines:
+    parts: list[RenderableType] = [Text(headline(separation), style="bold")]
+    if separation.lines:
+        parts.append(_lines_table(separation.lines, with_qmgr=not separation.qmgr))
+    if separation.queues:
+        parts += [Text("\nWho is beside whom", style="bold"), _queues_table(separation.queues)]
+    elif not separation.qmgr and separation.lines:
         parts.append(Padding("--qmgr QM tells it of each queue of one queue manager", (1, 0, 0, 0)))
     return Group(*parts)
 

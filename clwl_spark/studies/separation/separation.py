@@ -19,9 +19,9 @@ from clwl_spark.snapshots.defined import check_qmgr, defined_qmgrs, names_define
 from clwl_spark.snapshots.views import VIEWER, Topology
 from clwl_spark.spark.frames import MOST_ROWS
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.studies.separation.alike import asked
+from clwl_spark.studies.separation.alike import planning_scope
 from clwl_spark.studies.separation.sharing import BESIDE, QUEUES, lines, neighbours, with_names
-from clwl_spark.studies.separation.ways import WAY, Found, find_ways
+from clwl_spark.studies.separation.ways import WAY, PlannedWays, find_ways
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -96,13 +96,13 @@ def separation(
     topology: Topology, snapshot_id: str, question: SeparationQuestion, ladder: Ladder
 ) -> Separation:
     """Say it of a topology of one snapshot."""
-    of = checkpoint(_viewers(topology, question.qmgr))
-    found = find_ways(asked(of, topology, ladder.semantics.edition), ladder)
-    by_way = checkpoint(lines(found))
+    view_keys = checkpoint(_viewers(topology, question.qmgr))
+    survey = find_ways(planning_scope(view_keys, topology, ladder.semantics.edition), ladder)
+    by_way = checkpoint(lines(survey))
     most = min(question.limit, MOST_ROWS)
     first = by_way.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *WAY).limit(most)
-    named = with_names(found, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
-    queues = _queues(found, by_way, question) if question.qmgr else []
+    named = with_names(survey, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
+    queues = _queues(survey, by_way, question) if question.qmgr else []
     return Separation(
         snapshot_id,
         question.qmgr,
@@ -121,14 +121,14 @@ def _viewers(topology: Topology, qmgr: str) -> DataFrame:
     return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined
 
 
-def _queues(found: Found, by_way: DataFrame, question: SeparationQuestion) -> list[Row]:
+def _queues(survey: PlannedWays, by_way: DataFrame, question: SeparationQuestion) -> list[Row]:
     """The queues of one queue manager, with the others beside them."""
-    rows = _rows(neighbours(found, by_way, question.objects, min(question.limit, MOST_ROWS)))
+    rows = _rows(neighbours(survey, by_way, question.objects, min(question.limit, MOST_ROWS)))
     rows.sort(key=lambda x: (-x.pop(QUEUES), x[c.QUEUE]))
-    there = {row[c.QUEUE] for row in rows}
-    missing = [x for x in question.objects if x not in there]
+    listed = {row[c.QUEUE] for row in rows}
+    missing = [x for x in question.objects if x not in listed]
     if missing and len(rows) < question.limit:
-        known = sorted(row[c.QUEUE] for row in found.asked.kinds.select(c.QUEUE).collect())
+        known = sorted(row[c.QUEUE] for row in survey.asked.kinds.select(c.QUEUE).collect())
         raise UnknownQueueError(
             f"no message for '{missing[0]}' leaves {question.qmgr}: name a queue of its clusters "
             f"({near_names(missing[0], known) or 'there is none'})"

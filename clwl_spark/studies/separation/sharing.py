@@ -14,7 +14,7 @@ from pyspark.sql import functions as F
 from clwl_spark.snapshots.views import VIEWER
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.separation.alike import ASKER, KIND, is_stand_in
-from clwl_spark.studies.separation.ways import NEXT_XMITQ, UNIT, WAY, Found
+from clwl_spark.studies.separation.ways import NEXT_XMITQ, UNIT, WAY, PlannedWays
 from clwl_spark.tables import columns as c
 
 QUEUES: Final = "queues"
@@ -31,27 +31,27 @@ _OTHER: Final = "other"
 _SAME_CHANNEL: Final = "same_channel"
 
 
-def lines(found: Found) -> DataFrame:
+def lines(survey: PlannedWays) -> DataFrame:
     """Transmission queues with their channels, and how many queues' messages can be there.
 
     Grain: one row per (viewer, *WAY): `queues` that can take the way, `beside` = those on the same
     transmission queue that can not, and `next_xmitq`.
     """
-    by_way = _counted(found, (*WAY, NEXT_XMITQ))
-    by_xmitq = _counted(found, (c.XMITQ,)).withColumnRenamed(QUEUES, BESIDE)
+    by_way = _counted(survey, (*WAY, NEXT_XMITQ))
+    by_xmitq = _counted(survey, (c.XMITQ,)).withColumnRenamed(QUEUES, BESIDE)
     joined = by_way.join(by_xmitq, [VIEWER, c.XMITQ])
     return joined.withColumn(BESIDE, F.col(BESIDE) - F.col(QUEUES))
 
 
-def _counted(found: Found, key: Sequence[str]) -> DataFrame:
+def _counted(survey: PlannedWays, key: Sequence[str]) -> DataFrame:
     """How many queues each viewer has by a key of ways: (viewer, *key, queues), none left out."""
-    ways = found.ways.select(ASKER, UNIT, *key).distinct()
-    sizes = found.asked.kinds.groupBy(F.col(KIND).alias(UNIT)).agg(F.count(F.lit(1)).alias(QUEUES))
-    askers = found.asked.askers.select(VIEWER, ASKER)
+    ways = survey.ways.select(ASKER, UNIT, *key).distinct()
+    sizes = survey.asked.kinds.groupBy(F.col(KIND).alias(UNIT)).agg(F.count(F.lit(1)).alias(QUEUES))
+    askers = survey.asked.askers.select(VIEWER, ASKER)
     of_kinds = ways.join(sizes, UNIT).groupBy(ASKER, *key).agg(F.sum(QUEUES).alias(QUEUES))
     parts = (
         askers.join(of_kinds, ASKER),
-        askers.join(_known_of_kinds(found), VIEWER).join(ways, [ASKER, UNIT]),
+        askers.join(_known_of_kinds(survey), VIEWER).join(ways, [ASKER, UNIT]),
         _own(ways).withColumn(QUEUES, F.lit(1)),
     )
     rows = reduce(DataFrame.union, (x.select(VIEWER, *key, QUEUES) for x in parts))
@@ -59,10 +59,10 @@ def _counted(found: Found, key: Sequence[str]) -> DataFrame:
     return counted.where(F.col(QUEUES) > 0)
 
 
-def _known_of_kinds(found: Found) -> DataFrame:
+def _known_of_kinds(survey: PlannedWays) -> DataFrame:
     """What counts less, as a viewer knows it for itself: (viewer, unit, queues below 0)."""
-    kinds = found.asked.kinds.withColumnRenamed(KIND, UNIT)
-    known = found.asked.known.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
+    kinds = survey.asked.kinds.withColumnRenamed(KIND, UNIT)
+    known = survey.asked.known.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
     return known.agg((-F.count(F.lit(1))).alias(QUEUES))
 
 
@@ -71,21 +71,21 @@ def _own(ways: DataFrame) -> DataFrame:
     return ways.where(~is_stand_in(UNIT)).withColumn(VIEWER, F.col(ASKER))
 
 
-def with_names(found: Found, shown: DataFrame) -> DataFrame:
+def with_names(survey: PlannedWays, shown: DataFrame) -> DataFrame:
     """Add the first names of the queues to a few rows of `lines`."""
-    asker = shown.select(VIEWER, *WAY).join(found.asked.askers.select(VIEWER, ASKER), VIEWER)
-    units = asker.join(found.ways.where(is_stand_in(UNIT)), [ASKER, *WAY])
-    own = _own(found.ways).join(shown.select(VIEWER, *WAY), [VIEWER, *WAY])
-    named = _named(found, units).unionByName(own.select(VIEWER, *WAY, F.col(UNIT).alias(c.QUEUE)))
+    asker = shown.select(VIEWER, *WAY).join(survey.asked.askers.select(VIEWER, ASKER), VIEWER)
+    units = asker.join(survey.ways.where(is_stand_in(UNIT)), [ASKER, *WAY])
+    own = _own(survey.ways).join(shown.select(VIEWER, *WAY), [VIEWER, *WAY])
+    named = _named(survey, units).unionByName(own.select(VIEWER, *WAY, F.col(UNIT).alias(c.QUEUE)))
     names = named.groupBy(VIEWER, *WAY).agg(_first_names(F.col(c.QUEUE)).alias(NAMES))
     return shown.join(names, [VIEWER, *WAY])
 
 
-def _named(found: Found, units: DataFrame) -> DataFrame:
+def _named(survey: PlannedWays, units: DataFrame) -> DataFrame:
     """The queues of kinds, less those that the viewer knows for itself: (viewer, *WAY, queue)."""
-    kinds = found.asked.kinds.withColumnRenamed(KIND, UNIT)
+    kinds = survey.asked.kinds.withColumnRenamed(KIND, UNIT)
     rows = units.join(kinds, UNIT).select(VIEWER, *WAY, c.QUEUE)
-    return rows.join(found.asked.known, [VIEWER, c.QUEUE], "left_anti").select(
+    return rows.join(survey.asked.known, [VIEWER, c.QUEUE], "left_anti").select(
         VIEWER, *WAY, c.QUEUE
     )
 
@@ -94,11 +94,13 @@ def _first_names(name: Column) -> Column:
     return F.slice(F.array_sort(F.collect_set(name)), 1, NAMED)
 
 
-def neighbours(found: Found, by_way: DataFrame, names: Sequence[str], limit: int) -> DataFrame:
+def neighbours(
+    survey: PlannedWays, by_way: DataFrame, names: Sequence[str], limit: int
+) -> DataFrame:
     """The queues of one viewer, those with most others on their channel first, and the others.
 
     Args:
-        found: of one viewer.
+        survey: of one viewer.
         by_way: `lines`.
         names: only these queues; none = all.
         limit: so many queues at most.
@@ -107,8 +109,8 @@ def neighbours(found: Found, by_way: DataFrame, names: Sequence[str], limit: int
     (`on_channel`) and only beside it on its transmission queues (`on_xmitq`), and the first names
     of either. A channel is `NAME to QM`.
     """
-    members = checkpoint(_members(found))
-    ways = checkpoint(members.join(found.ways, UNIT).select(UNIT, c.QUEUE, *WAY).distinct())
+    members = checkpoint(_members(survey))
+    ways = checkpoint(members.join(survey.ways, UNIT).select(UNIT, c.QUEUE, *WAY).distinct())
     busiest = ways.join(by_way.select(*WAY, QUEUES), list(WAY))
     ranked = busiest.groupBy(c.QUEUE, UNIT).agg(F.max(QUEUES).alias(QUEUES))
     if names:
@@ -126,11 +128,11 @@ def neighbours(found: Found, by_way: DataFrame, names: Sequence[str], limit: int
     return counted.withColumns(named).join(shown.select(c.QUEUE, QUEUES), c.QUEUE)
 
 
-def _members(found: Found) -> DataFrame:
+def _members(survey: PlannedWays) -> DataFrame:
     """The queues of one viewer's units: (unit, queue)."""
-    kinds = found.asked.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
-    others = kinds.join(found.asked.known, c.QUEUE, "left_anti")
-    own = found.ways.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
+    kinds = survey.asked.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
+    others = kinds.join(survey.asked.known, c.QUEUE, "left_anti")
+    own = survey.ways.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
     return others.unionByName(own).distinct()
 
 

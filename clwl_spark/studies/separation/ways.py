@@ -22,7 +22,7 @@ from clwl_spark.planning.facts import transmission_queues
 from clwl_spark.planning.plans import Ladder, Plans, make_plans
 from clwl_spark.snapshots.views import VIEWER
 from clwl_spark.spark.materialize import checkpoint, fitting
-from clwl_spark.studies.separation.alike import ASKER, Asked
+from clwl_spark.studies.separation.alike import ASKER, PlanningScope
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.arrow import from_arrow_schema
 
@@ -36,7 +36,7 @@ _SCHEMA: Final = pa.schema(
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class PlannedWays:
     """What was asked, and the ways.
 
     Attributes:
@@ -47,20 +47,20 @@ class Found:
             transmission queue.
     """
 
-    asked: Asked
+    asked: PlanningScope
     ways: DataFrame
 
 
-def find_ways(asked: Asked, ladder: Ladder) -> Found:
+def find_ways(scope: PlanningScope, ladder: Ladder) -> PlannedWays:
     """Plan what is asked, and find the ways."""
-    made = make_plans(
-        asked.requests,
-        asked.topology,
+    planned = make_plans(
+        scope.requests,
+        scope.topology,
         replace(ladder, exit_function=None),
-        fitting(asked.requests.count()),
+        fitting(scope.requests.count()),
         (ObjectType.QUEUE.value,),
     )
-    return Found(asked, checkpoint(_ways(made, asked)))
+    return PlannedWays(scope, checkpoint(_ways(planned, scope)))
 
 
 def is_possible() -> Column:
@@ -69,16 +69,16 @@ def is_possible() -> Column:
     return number.isNull() | ~number.isin(*CONFIGURED)
 
 
-def _ways(made: Plans, asked: Asked) -> DataFrame:
+def _ways(planned: Plans, scope: PlanningScope) -> DataFrame:
     """The ways of all plans."""
     asker = F.col(c.QMGR).alias(ASKER)
     unit = F.col(c.OBJECT_NAME).alias(UNIT)
-    of_plan = made.plans.select(c.PLAN_ID, asker, unit)
-    rows = made.candidates.where(is_possible() & ~F.col(c.IS_LOCAL))
+    of_plan = planned.plans.select(c.PLAN_ID, asker, unit)
+    rows = planned.candidates.where(is_possible() & ~F.col(c.IS_LOCAL))
     taken = checkpoint(
         rows.join(of_plan, c.PLAN_ID).select(ASKER, UNIT, c.DEST_QMGR, c.CHANNEL).distinct()
     )
-    named = made.plans.where(
+    named = planned.plans.where(
         (F.col(c.KIND) == PlanKind.XMITQ.value) & (F.col(c.REASON) == 0)
     ).select(
         asker,
@@ -89,22 +89,22 @@ def _ways(made: Plans, asked: Asked) -> DataFrame:
         F.col(c.XMITQ).alias(NEXT_XMITQ),
     )
     channels = taken.select(ASKER, c.CHANNEL, c.DEST_QMGR).distinct()
-    queues = _transmission_queues(channels, asked)
+    queues = _transmission_queues(channels, scope)
     over = taken.join(queues, [ASKER, c.CHANNEL, c.DEST_QMGR])
     columns = (ASKER, UNIT, *WAY, NEXT_XMITQ)
     return over.select(*columns).unionByName(named.select(*columns)).distinct()
 
 
-def _transmission_queues(channels: DataFrame, asked: Asked) -> DataFrame:
+def _transmission_queues(channels: DataFrame, scope: PlanningScope) -> DataFrame:
     """The transmission queues of channels: (asker, channel, dest_qmgr, xmitq, next_xmitq).
 
     Args:
         channels: (asker, channel, dest_qmgr), distinct.
-        asked: which queue managers an asker stands for: all of one layout.
+        scope: which queue managers an asker stands for: all of one layout.
     """
-    stood_for = asked.askers.groupBy(ASKER).agg(F.min(VIEWER).alias(VIEWER))
-    themselves = asked.askers.select(F.col(VIEWER).alias(ASKER), VIEWER)
-    facts = asked.facts.join(stood_for.union(themselves).distinct(), VIEWER)
+    stood_for = scope.askers.groupBy(ASKER).agg(F.min(VIEWER).alias(VIEWER))
+    themselves = scope.askers.select(F.col(VIEWER).alias(ASKER), VIEWER)
+    facts = scope.facts.join(stood_for.union(themselves).distinct(), VIEWER)
     listed = channels.groupBy(ASKER).agg(
         F.collect_list(F.struct(c.CHANNEL, c.DEST_QMGR)).alias(_CHANNELS)
     )

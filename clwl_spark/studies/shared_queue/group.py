@@ -26,13 +26,13 @@ class SharingGroupError(InputError):
     """A queue-sharing group that cannot be simulated."""
 
 
-class _Told(BaseModel):
+class _FrozenModel(BaseModel):
     """Frozen; a name that is not known is refused."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
-class Member(_Told):
+class Member(_FrozenModel):
     """A queue manager of the group.
 
     Attributes:
@@ -60,7 +60,7 @@ class Member(_Told):
         return 1 / (1 - self.busy)
 
 
-class Putter(_Told):
+class Putter(_FrozenModel):
     """An application that puts to the queue.
 
     Attributes:
@@ -84,7 +84,7 @@ class Putter(_Told):
         return (1 - self.persistent) * (1 - self.syncpoint)
 
 
-class SharingGroup(_Told):
+class SharingGroup(_FrozenModel):
     """A queue-sharing group, a shared queue and those who use it.
 
     Attributes:
@@ -144,14 +144,14 @@ def read_entries(path: Path) -> dict[str, Any]:
         raise SharingGroupError(str(error)) from error
 
 
-def make_group(told: Mapping[str, Any], where: str) -> SharingGroup:
+def make_group(entries: Mapping[str, Any], where: str) -> SharingGroup:
     """The group that these values tell; `where` names their place in errors.
 
     Raises:
         SharingGroupError: an unknown name, a value that cannot be, or a group without getters.
     """
     try:
-        return SharingGroup.model_validate(told)
+        return SharingGroup.model_validate(entries)
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(str(x) for x in first["loc"])

@@ -26,8 +26,8 @@ def members_of(lake: Lake, group: str, queue: str, snapshot: str | None = None) 
     """
     chosen = chosen_snapshot(lake, snapshot)
     of_snapshot = F.col(c.SNAPSHOT_ID) == chosen
-    found = lake.read_or_empty(QUEUE_MANAGERS.name).where(of_snapshot & (F.col(c.QSGNAME) != ""))
-    groups = found.select(c.QSGNAME, c.QMGR).distinct().orderBy(c.QSGNAME, c.QMGR).collect()
+    qmgrs = lake.read_or_empty(QUEUE_MANAGERS.name).where(of_snapshot & (F.col(c.QSGNAME) != ""))
+    groups = qmgrs.select(c.QSGNAME, c.QMGR).distinct().orderBy(c.QSGNAME, c.QMGR).collect()
     members = [str(row[1]) for row in groups if row[0] == group]
     if not members:
         others = ", ".join(sorted({str(row[0]) for row in groups})) or "none"
@@ -49,9 +49,9 @@ def _check_queue(lake: Lake, snapshot: str, members: list[str], queue: str) -> N
         .distinct()
         .collect()
     )
-    found = {str(row[0] or "QMGR") for row in defined}
-    if SHARED not in found:
-        how = f"is {', '.join(sorted(found))}" if found else "does not exist"
+    dispositions = {str(row[0] or "QMGR") for row in defined}
+    if SHARED not in dispositions:
+        how = f"is {', '.join(sorted(dispositions))}" if dispositions else "does not exist"
         raise SharingGroupError(
             f"queue {queue} {how} on {', '.join(members)} in snapshot {snapshot}: "
             "name a queue with QSGDISP(SHARED) with --queue"

@@ -31,13 +31,13 @@ def headline(result: SharingResult) -> str:
 def render(result: SharingResult) -> RenderableType:
     """Shares per queue manager, how messages were got, notifications, for 100 columns or more."""
     group = result.group
-    told = (
+    subtitle = (
         f"{group.runs:,} runs of {group.messages:,} messages, seed {group.seed}; "
         f"intervals of {group.confidence:.0%} confidence; counts per run"
     )
     parts: list[RenderableType] = [
         Text(headline(result), style="bold"),
-        Text(told, style="dim"),
+        Text(subtitle, style="dim"),
         Padding(_members(result), (1, 0, 1, 0)),
     ]
     for name, part in zip(HOW, result.how, strict=True):

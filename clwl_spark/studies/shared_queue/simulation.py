@@ -76,14 +76,14 @@ class SharingResult:
 
     def to_json(self) -> dict[str, Any]:
         """The document of `clwl share-queue --json`."""
-        told = self.group
+        group = self.group
         return {
-            "group": told.name,
-            "queue": told.queue,
-            "messages": told.messages,
-            "runs": told.runs,
-            "seed": told.seed,
-            "confidence": told.confidence,
+            "group": group.name,
+            "queue": group.queue,
+            "messages": group.messages,
+            "runs": group.runs,
+            "seed": group.seed,
+            "confidence": group.confidence,
             "queue_managers": [_member_json(member) for member in self.members],
             "how": _how_json(self.how),
             "transitions": self.transitions.to_json(),

@@ -27,8 +27,8 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.studies.attributes_set import by_recent_use
 from clwl_spark.studies.shares.expected import SHARE, route_shares
-from clwl_spark.studies.shares.traffic import Puts, traffic_from
-from clwl_spark.studies.sweep.sweep import Base, base_of
+from clwl_spark.studies.shares.traffic import PutVolume, traffic_from
+from clwl_spark.studies.sweep.sweep import Baseline, base_of
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -65,7 +65,7 @@ class Advice:
     """
 
     snapshot_id: str
-    put: Puts
+    put: PutVolume
     wanted: Mapping[str, int]
     weights: Sequence[Row]
     error: Fraction
@@ -100,7 +100,7 @@ class Advice:
 
 
 def advise(
-    put: Puts, wanted: Mapping[str, int], snapshot_id: str, topology: Topology, ladder: Ladder
+    put: PutVolume, wanted: Mapping[str, int], snapshot_id: str, topology: Topology, ladder: Ladder
 ) -> Advice:
     """Find the weights that come nearest to the shares that are wanted.
 
@@ -124,12 +124,12 @@ def advise(
     weights_now = _weights_of(base, put)
     hosts = _hosts(put, wanted, weights_now)
     numbers = [len(hosts[x]) for x in wanted]
-    found = nearest_weights([*wanted.values()], numbers)
+    nearest = nearest_weights([*wanted.values()], numbers)
     error = _error_of(wanted, weights_now)
     advised: dict[Channel, int] = dict(weights_now)
-    if error > found.error:
-        error = found.error
-        for host, weight in zip(wanted, found.weights, strict=True):
+    if error > nearest.error:
+        error = nearest.error
+        for host, weight in zip(wanted, nearest.weights, strict=True):
             advised |= dict.fromkeys(hosts[host], weight)
     before, after = _shares(base.ends), _shares(_ends_with(base, topology, advised))
     own, others = _compared(put, before, after)
@@ -169,19 +169,19 @@ def wanted_shares(words: str) -> dict[str, int]:
     Raises:
         UsageError: it is not said so, or a queue manager comes twice.
     """
-    found: dict[str, int] = {}
+    by_qmgr: dict[str, int] = {}
     for word in words.split(","):
         name, _, number = (x.strip() for x in word.partition("="))
-        if not name or not number.isdecimal() or not int(number) or name in found:
+        if not name or not number.isdecimal() or not int(number) or name in by_qmgr:
             raise UsageError(
                 f'--want "{words}": say each queue manager once and how often against the others, '
                 'as in "QM2=2,QM3=1"; weights give nobody nothing: SUSPEND QMGR does'
             )
-        found[name] = int(number)
-    return found
+        by_qmgr[name] = int(number)
+    return by_qmgr
 
 
-def _puts_to(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[Puts]:
+def _puts_to(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
     """The puts whose messages may go to the hosts.
 
     To cluster queues and routed topics that one of the hosts has, whichever way the queue manager
@@ -199,16 +199,16 @@ def _puts_to(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[Puts]:
     topics = topology.topics.where(is_seen & of_hosts & is_routed).select(
         c.TOPICSTR, F.lit(""), F.lit(ObjectType.TOPIC.value)
     )
-    return [Puts(qmgr, *x) for x in sorted(queues.union(topics).distinct().collect())]
+    return [PutVolume(qmgr, *x) for x in sorted(queues.union(topics).distinct().collect())]
 
 
-def _plan_of(base: Base, put: Puts) -> DataFrame:
+def _plan_of(base: Baseline, put: PutVolume) -> DataFrame:
     """(plan_id) of a put."""
     is_it = (F.col(x) == getattr(put, x) for x in _PUT)
     return base.plans.where(reduce(and_, is_it)).select(c.PLAN_ID)
 
 
-def _refuse_limit(base: Base, topology: Topology, put: Puts) -> None:
+def _refuse_limit(base: Baseline, topology: Topology, put: PutVolume) -> None:
     """Refuse a put that CLWLMRUC keeps to fewer routes than it has.
 
     Raises:
@@ -223,7 +223,7 @@ def _refuse_limit(base: Base, topology: Topology, put: Puts) -> None:
         )
 
 
-def _weights_of(base: Base, put: Puts) -> dict[Channel, int]:
+def _weights_of(base: Baseline, put: PutVolume) -> dict[Channel, int]:
     """CLWLWGHT of the channels that a put chooses from."""
     mine = base.ends.join(_plan_of(base, put), c.PLAN_ID, "left_semi")
     rows = mine.select(c.REASON, c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT).collect()
@@ -238,7 +238,7 @@ def _weights_of(base: Base, put: Puts) -> dict[Channel, int]:
 
 
 def _hosts(
-    put: Puts, wanted: Mapping[str, int], weights: Mapping[Channel, int]
+    put: PutVolume, wanted: Mapping[str, int], weights: Mapping[Channel, int]
 ) -> dict[str, list[Channel]]:
     """The channels to each host.
 
@@ -269,7 +269,7 @@ def _error_of(wanted: Mapping[str, int], weights: Mapping[Channel, int]) -> Frac
     return max(served) / min(served) - 1
 
 
-def _ends_with(base: Base, topology: Topology, weights: Mapping[Channel, int]) -> DataFrame:
+def _ends_with(base: Baseline, topology: Topology, weights: Mapping[Channel, int]) -> DataFrame:
     """Where messages go with other weights; no rule looks at them, so the routes are the same."""
     rows = [(*channel, weight) for channel, weight in weights.items()]
     changed = frame_from_rows(
@@ -285,17 +285,19 @@ def _ends_with(base: Base, topology: Topology, weights: Mapping[Channel, int]) -
     return checkpoint(route_shares(base.plans, candidates, topology))
 
 
-def _shares(ends: DataFrame) -> dict[Puts, dict[str, float]]:
+def _shares(ends: DataFrame) -> dict[PutVolume, dict[str, float]]:
     """Shares by put and queue manager, of puts whose messages get somewhere."""
     goes = ends.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
-    found: dict[Puts, dict[str, float]] = defaultdict(dict)
+    by_put: dict[PutVolume, dict[str, float]] = defaultdict(dict)
     for *put, qmgr, share in goes.groupBy(*_PUT, c.DEST_QMGR).agg(F.sum(SHARE)).collect():
-        found[Puts(*put)][qmgr] = float(share)
-    return found
+        by_put[PutVolume(*put)][qmgr] = float(share)
+    return by_put
 
 
 def _compared(
-    put: Puts, before: Mapping[Puts, dict[str, float]], after: Mapping[Puts, dict[str, float]]
+    put: PutVolume,
+    before: Mapping[PutVolume, dict[str, float]],
+    after: Mapping[PutVolume, dict[str, float]],
 ) -> tuple[dict[str, dict[str, float]], list[Row]]:
     """Shares of the put, and the other objects that are moved, the most first."""
     rows = []
@@ -303,7 +305,7 @@ def _compared(
         then = after[other]
         moved = sum(max(then.get(x, 0.0) - was.get(x, 0.0), 0.0) for x in then)
         if other != put and moved > _MOVED:
-            told = {x: getattr(other, x) for x in _OBJECT}
-            rows.append({**told, "moved": moved, _BEFORE: was, _AFTER: then})
+            key = {x: getattr(other, x) for x in _OBJECT}
+            rows.append({**key, "moved": moved, _BEFORE: was, _AFTER: then})
     own = {_BEFORE: before[put], _AFTER: after[put]}
     return own, sorted(rows, key=lambda x: (-x["moved"], *(x[name] for name in _OBJECT)))

@@ -14,9 +14,9 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import DEFAULTS, VIEWER, Topology, own_rows
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE, Planned, planned
+from clwl_spark.studies.explain.planned import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.shares.traffic import MESSAGES_OF, Puts
+from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -51,7 +51,9 @@ class Balance:
         }
 
 
-def balance(puts: Sequence[Puts], snapshot_id: str, topology: Topology, ladder: Ladder) -> Balance:
+def balance(
+    puts: Sequence[PutVolume], snapshot_id: str, topology: Topology, ladder: Ladder
+) -> Balance:
     """Work out where puts of one queue manager go, which share its history.
 
     Args:
@@ -60,8 +62,8 @@ def balance(puts: Sequence[Puts], snapshot_id: str, topology: Topology, ladder: 
         topology: its tables.
         ladder: the rules.
     """
-    asked = [x.request(snapshot_id) for x in puts]
-    found = planned(asked, topology, ladder)
+    to_plan = [x.request(snapshot_id) for x in puts]
+    plans = planned(to_plan, topology, ladder)
     sender = frame_from_rows(
         topology.queues.sparkSession,
         [(snapshot_id, puts[0].qmgr)],
@@ -69,7 +71,7 @@ def balance(puts: Sequence[Puts], snapshot_id: str, topology: Topology, ladder: 
     )
     mruc = own_rows(sender, topology.queue_managers, ()).select(c.CLWLMRUC).collect()
     most = int(mruc[0][0]) if mruc else int(DEFAULTS["queue_managers"][c.CLWLMRUC])
-    together = [(put, found[request]) for put, request in zip(puts, asked, strict=True)]
+    together = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
     choosing = [(put, plan) for put, plan in together if _chooses(plan)]
     by_factor = ladder.semantics.by_factor
     shares, is_exact = _mixed(choosing, most, by_factor) if len(choosing) > 1 else ({}, True)
@@ -78,7 +80,7 @@ def balance(puts: Sequence[Puts], snapshot_id: str, topology: Topology, ladder: 
 
 
 def _mixed(
-    choosing: Sequence[tuple[Puts, Planned]],
+    choosing: Sequence[tuple[PutVolume, PutPlan]],
     mruc: int,
     by_factor: bool,  # noqa: FBT001
 ) -> tuple[dict[int, list[float]], bool]:
@@ -87,24 +89,24 @@ def _mixed(
 
     streams = [Stream(_routes(plan), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
-    found = {
+    by_plan = {
         id(plan): [float(x) for x in shares]
         for (_, plan), shares in zip(choosing, mixed.shares, strict=True)
     }
-    return found, mixed.is_exact
+    return by_plan, mixed.is_exact
 
 
-def _chooses(plan: Planned) -> bool:
+def _chooses(plan: PutPlan) -> bool:
     """Whether messages of a plan choose, in one choice each; copies of a publication do not mix."""
     remote = [row for row in plan.routes if not row[c.IS_LOCAL]]
     return bool(remote) and plan.plan["choices"] == 1
 
 
-def _routes(plan: Planned) -> list[Route]:
+def _routes(plan: PutPlan) -> list[Route]:
     return [Route(x[c.DEST_QMGR], x[c.CHANNEL], x[c.IS_LOCAL], x[c.CLWLWGHT]) for x in plan.routes]
 
 
-def _request(put: Puts, plan: Planned, shares: Sequence[float] | None) -> Row:
+def _request(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     within = alone if shares is None else shares
     routes = [
@@ -121,17 +123,17 @@ def _request(put: Puts, plan: Planned, shares: Sequence[float] | None) -> Row:
     }
 
 
-def _without_choice(together: Sequence[tuple[Puts, Planned]]) -> dict[str, float]:
+def _without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, float]:
     """Messages by queue manager that get there without a choice.
 
     They stay on a queue that no cluster has, or a definition names their transmission queue.
     """
-    found = defaultdict[str, float](float)
+    by_qmgr = defaultdict[str, float](float)
     for put, plan in together:
         if plan.plan[c.REASON] == 0 and not plan.routes:
             stays = plan.plan[c.KIND] == PlanKind.LOCAL.value
-            found[put.qmgr if stays else plan.plan[c.RESOLVED_QMGR]] += put.messages
-    return found
+            by_qmgr[put.qmgr if stays else plan.plan[c.RESOLVED_QMGR]] += put.messages
+    return by_qmgr
 
 
 def _summed(

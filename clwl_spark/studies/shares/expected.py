@@ -100,8 +100,8 @@ def route_shares(
 def _recently_used(plans: DataFrame, topology: Topology) -> DataFrame:
     """CLWLMRUC of the senders that have rows, by (snapshot_id, qmgr)."""
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    found = own_rows(senders, topology.queue_managers, ())
-    return found.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
+    qmgrs = own_rows(senders, topology.queue_managers, ())
+    return qmgrs.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
 
 
 def _shape() -> Column:
@@ -119,14 +119,14 @@ def _shape() -> Column:
         routes,
         lambda x: F.concat(F.when(x[c.IS_LOCAL], "L").otherwise("R"), x[c.CLWLWGHT].cast("string")),
     )
-    kept = F.least(F.col(c.CLWLMRUC), F.size(routes)).cast("string")
-    return F.concat_ws("|", F.concat_ws(",", weights), kept, own)
+    mruc = F.least(F.col(c.CLWLMRUC), F.size(routes)).cast("string")
+    return F.concat_ws("|", F.concat_ws(",", weights), mruc, own)
 
 
 @lru_cache(maxsize=100_000)
 def shares_of_shape(shape: str) -> list[float]:
     """The shares of the routes of a shape, in route order; none for no routes."""
-    weights, kept, channels = shape.split("|")
+    weights, mruc, channels = shape.split("|")
     if not weights:  # Spark calls it where there are no routes, too, and drops the answer.
         return []
     words = weights.split(",")
@@ -135,7 +135,7 @@ def shares_of_shape(shape: str) -> list[float]:
         Route(key, key, word[0] == "L", int(word[1:]))
         for word, key in zip(words, keys, strict=True)
     ]
-    return [float(share) for share in long_run_shares(routes, int(kept))]
+    return [float(share) for share in long_run_shares(routes, int(mruc))]
 
 
 def _shares_of(shape: Column) -> Column:

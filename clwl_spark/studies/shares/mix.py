@@ -109,20 +109,20 @@ def _period(messages: Sequence[int], most: int) -> tuple[list[int], bool]:
 def _spaced(counts: Sequence[int]) -> NDArray[np.int32]:
     """Which request each message of a period is of: message k of n stands at (k + 1/2) / n."""
     place = np.concatenate([(np.arange(n) + 0.5) / n for n in counts])
-    of = np.concatenate([np.full(n, at, dtype=np.int32) for at, n in enumerate(counts)])
-    ordered: NDArray[np.int32] = of[np.lexsort((of, place))]
+    request = np.concatenate([np.full(n, at, dtype=np.int32) for at, n in enumerate(counts)])
+    ordered: NDArray[np.int32] = request[np.lexsort((request, place))]
     return ordered
 
 
 def _of_counts(streams: Sequence[Stream], counts: Longs) -> list[list[Fraction]]:
     """Shares of each request's own choices."""
-    found, start = [], 0
+    shares, start = [], 0
     for stream in streams:
         own = counts[start : start + len(stream.routes)]
         total = int(own.sum())
-        found.append([Fraction(int(x), total) for x in own])
+        shares.append([Fraction(int(x), total) for x in own])
         start += len(stream.routes)
-    return found
+    return shares
 
 
 class _Kernel:

@@ -26,7 +26,7 @@ _PLACE: Final = "place"
 
 
 @dataclass(frozen=True, slots=True)
-class Puts:
+class PutVolume:
     """So many messages that a queue manager's applications put to an object.
 
     Attributes:
@@ -58,8 +58,8 @@ def traffic_of_lake(lake: Lake, snapshot_id: str) -> DataFrame:
     Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def). Messages that
     routing would reject are left out, and so are the copies that it has set aside as duplicates.
     """
-    found = with_requests(lake.read(MESSAGES.name), [Pin(snapshot_id, _EVER)])
-    counted = _once(lake, found.where(F.col(c.ERROR).isNull())).groupBy(*REQUEST)
+    messages = with_requests(lake.read(MESSAGES.name), [Pin(snapshot_id, _EVER)])
+    counted = _once(lake, messages.where(F.col(c.ERROR).isNull())).groupBy(*REQUEST)
     by_default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)) == Bind.AS_Q_DEF.value
     sums = {MESSAGES_OF: F.count(F.lit(1)), AS_Q_DEF: F.count_if(by_default)}
     summed = counted.agg(*(x.cast("double").alias(name) for name, x in sums.items()))
@@ -86,7 +86,7 @@ def _once(lake: Lake, messages: DataFrame) -> DataFrame:
     return named.join(keys, list(KEY), "left_anti").unionByName(first)
 
 
-def traffic_from(spark: SparkSession, snapshot_id: str, puts: Iterable[Puts]) -> DataFrame:
+def traffic_from(spark: SparkSession, snapshot_id: str, puts: Iterable[PutVolume]) -> DataFrame:
     """The same of puts that are told, bound as the queue says; equal requests are summed."""
     rows = [(*x.request(snapshot_id), float(x.messages)) for x in puts]
     schema = f"{REQUEST_TYPES}, {MESSAGES_OF} double"

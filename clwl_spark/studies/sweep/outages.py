@@ -18,13 +18,14 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.snapshots.defined import names_defined
 from clwl_spark.snapshots.views import Topology
+from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.tables import columns as c
 
 _STOPPED: Final = "STOPPED"
 _RETRYING: Final = "RETRYING"
 
 
-class Part(StrEnum):
+class OutageKind(StrEnum):
     """What kind of thing fails."""
 
     CHANNEL = "channel"
@@ -32,7 +33,16 @@ class Part(StrEnum):
     CLUSTER = "cluster"
 
 
-class NothingHitError(InputError):
+SWEPT_KINDS: Final = {
+    Swept.CHANNELS: (OutageKind.CHANNEL,),
+    Swept.QUEUE_MANAGERS: (OutageKind.QMGR,),
+    Swept.CLUSTERS: (OutageKind.CLUSTER,),
+    Swept.ALL: tuple(OutageKind),
+}
+"""What each word of `--sweep` takes away."""
+
+
+class UnknownOutageError(InputError):
     """A failure of something that the snapshot does not have."""
 
 
@@ -47,7 +57,7 @@ class Outage:
         on: of a channel, the queue manager whose CLUSSDR it is; '' = every one.
     """
 
-    part: Part
+    part: OutageKind
     name: str
     to: str = ""
     on: str = ""
@@ -55,7 +65,7 @@ class Outage:
     def __str__(self) -> str:
         """As an administrator says it."""
         to, on = f" to {self.to}" if self.to else "", f" on {self.on}" if self.on else ""
-        verb = "stopped" if self.part is Part.CHANNEL else "down"
+        verb = "stopped" if self.part is OutageKind.CHANNEL else "down"
         return f"{self.part} {self.name}{to}{on} {verb}"
 
 
@@ -90,24 +100,24 @@ class Channels:
     rows: frozenset[tuple[str, str, str]]
     defined: frozenset[str] = frozenset()
 
-    def outages(self, parts: Iterable[Part] = tuple(Part)) -> list[Outage]:
+    def outages(self, parts: Iterable[OutageKind] = tuple(OutageKind)) -> list[Outage]:
         """Every single failure of these kinds, in order."""
-        found = set[Outage]()
+        outages = set[Outage]()
         for part in parts:
             for qmgr, channel, cluster in self.rows:
-                if part is Part.CHANNEL:
-                    found.add(Outage(part, channel, to=qmgr))
-                elif part is Part.QMGR:
-                    found.add(Outage(part, qmgr))
+                if part is OutageKind.CHANNEL:
+                    outages.add(Outage(part, channel, to=qmgr))
+                elif part is OutageKind.QMGR:
+                    outages.add(Outage(part, qmgr))
                 elif cluster:
-                    found.add(Outage(part, cluster))
-        return sorted(found)
+                    outages.add(Outage(part, cluster))
+        return sorted(outages)
 
     def hits(self, case: Sequence[Outage]) -> list[Hit]:
         """The channels that a case hits, each once for a sender, in the worst of its states.
 
         Raises:
-            NothingHitError: the snapshot has no such thing.
+            UnknownOutageError: the snapshot has no such thing.
         """
         worst: dict[tuple[str, str, str], Hit] = {}
         for outage in case:
@@ -118,37 +128,37 @@ class Channels:
         return sorted(worst.values(), key=lambda hit: (hit.on, hit.dest_qmgr, hit.channel))
 
     def _hits_of(self, outage: Outage) -> list[Hit]:
-        found = [
-            Hit(outage.on, qmgr, channel, _RETRYING if outage.part is Part.QMGR else _STOPPED)
+        hits = [
+            Hit(outage.on, qmgr, channel, _RETRYING if outage.part is OutageKind.QMGR else _STOPPED)
             for qmgr, channel, cluster in self.rows
             if outage.name == _name(outage.part, qmgr, channel, cluster)
             and outage.to in ("", qmgr)
             and outage.on != qmgr
         ]
-        is_known = outage.part is Part.QMGR and outage.name in self.defined
-        if not found and not is_known:
-            raise NothingHitError(f"{outage}: the snapshot has no such {self._near(outage)}")
-        return found
+        is_known = outage.part is OutageKind.QMGR and outage.name in self.defined
+        if not hits and not is_known:
+            raise UnknownOutageError(f"{outage}: the snapshot has no such {self._near(outage)}")
+        return hits
 
     def _near(self, outage: Outage) -> str:
         """What there is of an outage's kind: of its name in other letters, or some."""
-        there = sorted({x.name for x in self.outages([outage.part])})
-        near = [x for x in there if x.upper() == outage.name.upper()] or there[:8]
-        more = ", ..." if len(there) > len(near) else ""
+        names = sorted({x.name for x in self.outages([outage.part])})
+        near = [x for x in names if x.upper() == outage.name.upper()] or names[:8]
+        more = ", ..." if len(names) > len(near) else ""
         return f"{outage.part} (case counts); it has {', '.join(near) or 'none'}{more}"
 
 
-def _name(part: Part, qmgr: str, channel: str, cluster: str) -> str:
-    return {Part.CHANNEL: channel, Part.QMGR: qmgr, Part.CLUSTER: cluster}[part]
+def _name(part: OutageKind, qmgr: str, channel: str, cluster: str) -> str:
+    return {OutageKind.CHANNEL: channel, OutageKind.QMGR: qmgr, OutageKind.CLUSTER: cluster}[part]
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
     """The queue managers that are down, on which nothing is put."""
-    return frozenset(x.name for x in case if x.part is Part.QMGR)
+    return frozenset(x.name for x in case if x.part is OutageKind.QMGR)
 
 
 def channels_of(topology: Topology) -> Channels:
     """The CLUSRCVRs of a snapshot; a few thousand at most, so the driver holds them."""
     rows = topology.cluster_channels.select(c.QMGR, c.CHANNEL, F.coalesce(c.CLUSTER, F.lit("")))
-    found = frozenset((x[0], x[1], x[2]) for x in rows.distinct().collect())
-    return Channels(found, names_defined(topology))
+    receivers = frozenset((x[0], x[1], x[2]) for x in rows.distinct().collect())
+    return Channels(receivers, names_defined(topology))

@@ -21,7 +21,7 @@ from clwl_spark.studies.sweep.sweep import (
     REQUEST_PLAN,
     SHARE_BEFORE,
     WAITS,
-    Base,
+    Baseline,
     case_ends,
     not_put,
     with_waits,
@@ -77,7 +77,7 @@ class Survival:
         return {**asdict(self), "case": [str(outage) for outage in self.case]}
 
 
-def survivals(base: Base, cases: Sequence[Case]) -> list[Survival]:
+def survivals(base: Baseline, cases: Sequence[Case]) -> list[Survival]:
     """What each case costs, in the order of the cases.
 
     Args:
@@ -85,33 +85,33 @@ def survivals(base: Base, cases: Sequence[Case]) -> list[Survival]:
         cases: failures.
 
     Raises:
-        NothingHitError: a case names something that the snapshot does not have.
+        UnknownOutageError: a case names something that the snapshot does not have.
     """
     if not cases:
         return []
     ends = checkpoint(case_ends(base, cases))
     silent = not_put(base, cases)
-    found: dict[int, dict[str, Any]] = {number: {} for number in range(len(cases))}
+    costs: dict[int, dict[str, Any]] = {number: {} for number in range(len(cases))}
     for frame in (
         _moves(base, ends),
         _silenced(base, silent),
         _busiest(base, ends, silent, len(cases)),
     ):
         for row in frame.collect():
-            found[row[CASE]].update(row.asDict())
+            costs[row[CASE]].update(row.asDict())
     return [
-        Survival(case, **{x: _rounded(value) for x, value in found[at].items() if x != CASE})
+        Survival(case, **{x: _rounded(value) for x, value in costs[at].items() if x != CASE})
         for at, case in enumerate(cases)
     ]
 
 
-def copies_of(base: Base) -> float:
+def copies_of(base: Baseline) -> float:
     """All messages that are sent; of a publication each copy is one."""
     copies = F.sum(F.col(MESSAGES_OF) * F.col("choices"))
     return float(base.plans.agg(copies).collect()[0][0] or 0.0)
 
 
-def waiting_already(base: Base) -> tuple[float, int]:
+def waiting_already(base: Baseline) -> tuple[float, int]:
     """Messages that wait though nothing more fails, and the requests of which all do."""
     waits = F.sum(F.when(F.col(WAITS), F.col(SHARE)).otherwise(0.0))
     of_choice = (
@@ -128,7 +128,7 @@ def waiting_already(base: Base) -> tuple[float, int]:
     return float(_rounded(messages or 0.0)), int(requests)
 
 
-def failing_already(base: Base) -> float:
+def failing_already(base: Baseline) -> float:
     """Messages that end with an MQRC though nothing fails; a copy of a publication is one."""
     fails = base.ends.where(F.col(c.REASON) != 0)
     messages = fails.agg(F.sum(F.col(MESSAGES_OF) * F.col(SHARE))).collect()[0][0]
@@ -139,13 +139,15 @@ def _rounded(value: object) -> Any:  # noqa: ANN401  (what the column holds)
     return round(value, _ROUNDED) if isinstance(value, float) else value
 
 
-def _moves(base: Base, ends: DataFrame) -> DataFrame:
+def _moves(base: Baseline, ends: DataFrame) -> DataFrame:
     """Messages that move or wait, and requests.
 
     Grain: one row per case of which a request is looked at.
     """
     is_local = F.coalesce(c.IS_LOCAL, F.lit(False))
-    kept = F.when(~F.col(WAITS) & ~is_local, F.least(SHARE, F.coalesce(SHARE_BEFORE, F.lit(0.0))))
+    unmoved = F.when(
+        ~F.col(WAITS) & ~is_local, F.least(SHARE, F.coalesce(SHARE_BEFORE, F.lit(0.0)))
+    )
     waiting = F.sum(F.when(F.col(WAITS), F.col(SHARE)).otherwise(0.0))
     # Whichever of its own CLUSRCVRs is chosen, the message stays on the queue manager.
     stays = F.sum(F.when(is_local, F.col(SHARE)).otherwise(0.0))
@@ -156,7 +158,7 @@ def _moves(base: Base, ends: DataFrame) -> DataFrame:
             F.first(MESSAGES_OF).alias(MESSAGES_OF),
             waiting.alias("waiting"),
             stays.alias("stays"),
-            F.sum(F.coalesce(kept, F.lit(0.0))).alias("leaves_as_before"),
+            F.sum(F.coalesce(unmoved, F.lit(0.0))).alias("leaves_as_before"),
         )
         .join(
             before.agg(waiting.alias("waiting_before"), stays.alias("stayed")),
@@ -179,17 +181,17 @@ def _moves(base: Base, ends: DataFrame) -> DataFrame:
     )
 
 
-def _silenced(base: Base, silent: DataFrame) -> DataFrame:
+def _silenced(base: Baseline, silent: DataFrame) -> DataFrame:
     """Messages that are not put.
 
     Grain: one row per case with a queue manager down that puts.
     """
     of_qmgr = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGES_OF).alias(MESSAGES_OF))
-    found = of_qmgr.join(F.broadcast(silent), c.QMGR).groupBy(CASE)
-    return found.agg(F.sum(MESSAGES_OF).alias("messages_not_put"))
+    by_case = of_qmgr.join(F.broadcast(silent), c.QMGR).groupBy(CASE)
+    return by_case.agg(F.sum(MESSAGES_OF).alias("messages_not_put"))
 
 
-def _busiest(base: Base, ends: DataFrame, silent: DataFrame, cases: int) -> DataFrame:
+def _busiest(base: Baseline, ends: DataFrame, silent: DataFrame, cases: int) -> DataFrame:
     """The channel with the highest load in each case.
 
     Load of a case = load before, less that of the requests that it hits or silences, and what

@@ -43,7 +43,7 @@ _HIT_SCHEMA: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Base:
+class Baseline:
     """Traffic as it goes before anything fails.
 
     Attributes:
@@ -65,7 +65,7 @@ class Base:
 
 def base_of(
     traffic: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize = checkpoint
-) -> Base:
+) -> Baseline:
     """Plan the traffic.
 
     Args:
@@ -82,7 +82,7 @@ def bases_of(
     topology: Topology,
     ladders: Sequence[Ladder],
     keep: Materialize = checkpoint,
-) -> list[Base]:
+) -> list[Baseline]:
     """Plan the traffic once, by the rules of each ladder, which are of one edition.
 
     Arguments as of `base_of`.
@@ -92,22 +92,22 @@ def bases_of(
     by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
     meanwhile = fitting(sum(by_type.values()))
     types = by_type or tuple(ObjectType)
-    found = unjudged(meanwhile(requests), topology, ladders[0], meanwhile, types)
+    resolved = unjudged(meanwhile(requests), topology, ladders[0], meanwhile, types)
     channels = channels_of(topology)
 
-    def planned(ladder: Ladder) -> Base:
-        made = judged_by(ladder, found, keep)
-        return Base(*_with_shares(made, traffic, topology, keep), topology, channels, ladder)
+    def planned(ladder: Ladder) -> Baseline:
+        judged = judged_by(ladder, resolved, keep)
+        return Baseline(*_with_shares(judged, traffic, topology, keep), topology, channels, ladder)
 
     return [planned(x) for x in ladders]
 
 
 def _with_shares(
-    made: Plans, traffic: DataFrame, topology: Topology, keep: Materialize
+    judged: Plans, traffic: DataFrame, topology: Topology, keep: Materialize
 ) -> tuple[DataFrame, DataFrame, DataFrame]:
-    """Plans, candidates and ends, as `Base` has them."""
-    plans = keep(made.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
-    ends = keep(route_shares(plans, made.candidates, topology))
+    """Plans, candidates and ends, as `Baseline` has them."""
+    plans = keep(judged.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
+    ends = keep(route_shares(plans, judged.candidates, topology))
     # One row per route: the row of its lowest cluster alone is in play.
     shares = ends.where(F.col(c.CHANNEL).isNotNull()).select(
         c.PLAN_ID,
@@ -117,10 +117,10 @@ def _with_shares(
         F.col(SHARE).alias(SHARE_BEFORE),
     )
     keys = [c.PLAN_ID, c.CHOICE, *ROUTE_ORDER, c.CHANNEL_CLUSTER]
-    return plans, keep(made.candidates.join(shares, keys, "left")), ends
+    return plans, keep(judged.candidates.join(shares, keys, "left")), ends
 
 
-def case_ends(base: Base, cases: Sequence[Case]) -> DataFrame:
+def case_ends(base: Baseline, cases: Sequence[Case]) -> DataFrame:
     """Where the messages of the requests that cases hit go then.
 
     Args:
@@ -133,7 +133,7 @@ def case_ends(base: Base, cases: Sequence[Case]) -> DataFrame:
     stay on the transmission queue. Requests of a queue manager that is down are left out.
 
     Raises:
-        NothingHitError: a case names something that the snapshot does not have.
+        UnknownOutageError: a case names something that the snapshot does not have.
     """
     hits = _hits(base, cases)
     affected = checkpoint(_with_likes(base, _affected(base, hits, cases), cases))
@@ -141,8 +141,8 @@ def case_ends(base: Base, cases: Sequence[Case]) -> DataFrame:
     plans = base.plans.join(affected.drop(c.QMGR), c.PLAN_ID).withColumns(
         {REQUEST_PLAN: F.col(c.PLAN_ID), c.PLAN_ID: own_id}
     )
-    met = base.candidates.join(affected.where(F.col(c.PLAN_ID) == F.col(_LIKE)), c.PLAN_ID)
-    rows = _with_hits(met, hits).withColumn(c.PLAN_ID, own_id)
+    candidates = base.candidates.join(affected.where(F.col(c.PLAN_ID) == F.col(_LIKE)), c.PLAN_ID)
+    rows = _with_hits(candidates, hits).withColumn(c.PLAN_ID, own_id)
     names = [x for x in ROUTE_CANDIDATES.names if x != c.ELIMINATED_BY]
     exit_function = exit_for(base.ladder, plans, base.topology)
     rows = rows.select(*names, SHARE_BEFORE)
@@ -153,7 +153,7 @@ def case_ends(base: Base, cases: Sequence[Case]) -> DataFrame:
     return with_waits(ends)
 
 
-def _ending_as_before(ends: DataFrame, base: Base) -> DataFrame:
+def _ending_as_before(ends: DataFrame, base: Baseline) -> DataFrame:
     """Give choices without a route, which only an exit can leave, the share that they had before.
 
     Grain: as `ends`.
@@ -173,7 +173,7 @@ def with_waits(ends: DataFrame) -> DataFrame:
     return ends.withColumn(WAITS, F.coalesce(waits, F.lit(False)))
 
 
-def _hits(base: Base, cases: Sequence[Case]) -> DataFrame:
+def _hits(base: Baseline, cases: Sequence[Case]) -> DataFrame:
     """The channels that each case hits.
 
     Grain: one row per (case, sender or '' for all, queue manager, channel).
@@ -186,14 +186,14 @@ def _hits(base: Base, cases: Sequence[Case]) -> DataFrame:
     return frame_from_rows(base.plans.sparkSession, rows, _HIT_SCHEMA)
 
 
-def _affected(base: Base, hits: DataFrame, cases: Sequence[Case]) -> DataFrame:
+def _affected(base: Baseline, hits: DataFrame, cases: Sequence[Case]) -> DataFrame:
     """The requests that each case hits: (case_id, plan_id, qmgr), less those not put then."""
     rows = base.candidates.where(~F.col(c.IS_LOCAL))
     if base.ladder.exit_function is None:
         later = F.col(c.ELIMINATED_BY).isin(*_AFTER_NETPRTY)
         rows = rows.where(F.col(c.ELIMINATED_BY).isNull() | later)
     of_sender = base.plans.select(c.PLAN_ID, c.QMGR)
-    found = (
+    affected = (
         rows.select(c.PLAN_ID, c.DEST_QMGR, c.CHANNEL, c.STATUS_TIER)
         .join(F.broadcast(hits), [c.DEST_QMGR, c.CHANNEL])
         .where(F.col(c.STATUS_TIER) < F.col("hit_tier"))
@@ -202,10 +202,10 @@ def _affected(base: Base, hits: DataFrame, cases: Sequence[Case]) -> DataFrame:
         .select(CASE, c.PLAN_ID, c.QMGR)
         .distinct()
     )
-    return found.join(F.broadcast(not_put(base, cases)), [CASE, c.QMGR], "left_anti")
+    return affected.join(F.broadcast(not_put(base, cases)), [CASE, c.QMGR], "left_anti")
 
 
-def _with_likes(base: Base, affected: DataFrame, cases: Sequence[Case]) -> DataFrame:
+def _with_likes(base: Baseline, affected: DataFrame, cases: Sequence[Case]) -> DataFrame:
     """Add the request whose candidates meet the rules for all that have the same in a case.
 
     An exit may tell requests apart by more than their candidates.
@@ -214,9 +214,9 @@ def _with_likes(base: Base, affected: DataFrame, cases: Sequence[Case]) -> DataF
     """
     if base.ladder.exit_function is not None:
         return affected.withColumn(_LIKE, F.col(c.PLAN_ID))
-    told = [x for x in base.candidates.columns if x != c.PLAN_ID]
+    columns = [x for x in base.candidates.columns if x != c.PLAN_ID]
     # The hash of a row passes nulls over, wherever they are.
-    row = F.xxhash64(*told, *(F.col(x).isNull() for x in told))
+    row = F.xxhash64(*columns, *(F.col(x).isNull() for x in columns))
     alike = base.candidates.groupBy(c.PLAN_ID).agg(F.bit_xor(row).alias(_CANDIDATES))
     seen_by_one = any(outage.on for case in cases for outage in case)
     same = Window.partitionBy(CASE, _CANDIDATES, *([c.QMGR] if seen_by_one else []))
@@ -227,7 +227,7 @@ def _with_likes(base: Base, affected: DataFrame, cases: Sequence[Case]) -> DataF
     )
 
 
-def not_put(base: Base, cases: Sequence[Case]) -> DataFrame:
+def not_put(base: Baseline, cases: Sequence[Case]) -> DataFrame:
     """The queue managers that are down in each case, where nothing is put: (case_id, qmgr)."""
     rows = [(number, qmgr) for number, case in enumerate(cases) for qmgr in down_qmgrs(case)]
     return frame_from_rows(base.plans.sparkSession, rows, "case_id int, qmgr string")
@@ -238,9 +238,11 @@ def _with_hits(rows: DataFrame, hits: DataFrame) -> DataFrame:
     of_all = hits.where(F.col("on_qmgr") == "").drop("on_qmgr")
     of_one = hits.where(F.col("on_qmgr") != "").withColumnRenamed("on_qmgr", c.QMGR)
     worse = ~F.col(c.IS_LOCAL) & (F.col("hit_tier") > F.col(c.STATUS_TIER))
-    for found in (of_all, of_one):
-        keys: list[str] = [x for x in (CASE, c.QMGR, c.DEST_QMGR, c.CHANNEL) if x in found.columns]
-        joined = rows.join(F.broadcast(found), keys, "left")
+    for some_hits in (of_all, of_one):
+        keys: list[str] = [
+            x for x in (CASE, c.QMGR, c.DEST_QMGR, c.CHANNEL) if x in some_hits.columns
+        ]
+        joined = rows.join(F.broadcast(some_hits), keys, "left")
         rows = joined.withColumns(
             {
                 c.STATUS: F.when(worse, F.col("hit_status")).otherwise(F.col(c.STATUS)),

@@ -19,12 +19,12 @@ from clwl_spark.studies.switch.beside import MessageChannel, message_channels, n
 from clwl_spark.studies.switch.causes import (
     KINDS,
     UNKNOWN,
-    Cause,
-    Present,
+    CurrentXmitq,
+    SwitchCause,
+    backlog_text,
     cause_of,
-    cause_told,
-    dynamic_told,
-    held_told,
+    cause_text,
+    dynamic_text,
     is_dynamic,
 )
 from clwl_spark.studies.switch.present import Pair, one_viewer, present_queues, queues_of
@@ -54,7 +54,7 @@ class Association:
     next: str
     matches: Sequence[Match]
     defclxq: str
-    present: Present = UNKNOWN
+    present: CurrentXmitq = UNKNOWN
     beside: Sequence[MessageChannel] = ()
 
     @property
@@ -72,8 +72,8 @@ class Association:
         """Why `next` is the queue that it is, in words."""
         if not self.matches:
             words = f"no CLCHNAME fits, and DEFCLXQ is {self.defclxq}"
-            made = is_dynamic(self.next, self.channel)
-            return f"{words}; {dynamic_told(self.next)}" if made else words
+            dynamic = is_dynamic(self.next, self.channel)
+            return f"{words}; {dynamic_text(self.next)}" if dynamic else words
         queue, clchname = self.matches[0]
         words = f"CLCHNAME({clchname}) of {queue} {_form(clchname)}"
         if not self.overlap:
@@ -81,7 +81,7 @@ class Association:
         return f"{words}, before {self.matches[1][0]}: {_before(*self.matches[:2])}"
 
     @property
-    def cause(self) -> Cause | None:
+    def cause(self) -> SwitchCause | None:
         """Which change makes a switch pending; None = none is."""
         return cause_of(self.present, self.next, self.matches) if self.pending else None
 
@@ -93,8 +93,8 @@ class Association:
             return None
         return (
             f"{self.channel} to {self.remote_qmgr}: the next start switches from {self.current} to "
-            f"{self.next}, as {cause_told(cause, self.present, self.next, self.defclxq)}. "
-            f"{held_told(self.present)}"
+            f"{self.next}, as {cause_text(cause, self.present, self.next, self.defclxq)}. "
+            f"{backlog_text(self.present)}"
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -133,19 +133,22 @@ def associations(lake: Lake, qmgr: str, snapshot_id: str) -> list[Association]:
             f"no queue manager '{qmgr}' in snapshot {snapshot_id}: check the name (case counts), "
             "or ingest its definitions"
         )
-    of = one_viewer(lake, qmgr, snapshot_id)
-    queues = queues_of(of, topology)
-    seen = channels_in_view(viewers(of, topology), topology)
+    view_key = one_viewer(lake, qmgr, snapshot_id)
+    queues = queues_of(view_key, topology)
+    seen = channels_in_view(viewers(view_key, topology), topology)
     remote = seen.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
     pairs = sorted({(row[0], row[1]) for row in remote.select(c.CHANNEL, c.QMGR).collect()})
-    presents = present_queues(lake, of, topology, queues)
+    presents = present_queues(lake, view_key, topology, queues)
     others = message_channels(lake, qmgr, snapshot_id)
-    found = [_association(channel, to, queues, presents) for channel, to in pairs]
-    return [replace(x, beside=naming(others, (x.current, x.next))) for x in found]
+    by_channel = [_association(channel, to, queues, presents) for channel, to in pairs]
+    return [replace(x, beside=naming(others, (x.current, x.next))) for x in by_channel]
 
 
 def _association(
-    channel: str, remote_qmgr: str, queues: t.TransmissionQueues, presents: Mapping[Pair, Present]
+    channel: str,
+    remote_qmgr: str,
+    queues: t.TransmissionQueues,
+    presents: Mapping[Pair, CurrentXmitq],
 ) -> Association:
     return Association(
         channel,

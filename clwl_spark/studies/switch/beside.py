@@ -52,8 +52,8 @@ def message_channels(lake: Lake, qmgr: str, snapshot_id: str) -> list[MessageCha
     rows = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != "")
     )
-    found = rows.select(c.CHANNEL, c.CHLTYPE, c.XMITQ, c.CONNAME).collect()
-    return [MessageChannel(x[0], x[1], x[2], x[3] or "") for x in sorted(found)]
+    channels = rows.select(c.CHANNEL, c.CHLTYPE, c.XMITQ, c.CONNAME).collect()
+    return [MessageChannel(x[0], x[1], x[2], x[3] or "") for x in sorted(channels)]
 
 
 def naming(
@@ -63,7 +63,7 @@ def naming(
     return tuple(x for x in channels if x.xmitq in queues)
 
 
-def beside_told(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
+def beside_sentences(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
     """Sentences on each channel that is beside cluster-senders, in order of names.
 
     Args:
@@ -73,5 +73,5 @@ def beside_told(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[
     for cluster_sender, channels in beside:
         for x in channels:
             senders.setdefault(x, []).append(cluster_sender)
-    told = sorted(senders.items(), key=lambda x: x[0].channel)
-    return [channel.beside(names) for channel, names in told]
+    by_name = sorted(senders.items(), key=lambda x: x[0].channel)
+    return [channel.beside(names) for channel, names in by_name]

@@ -18,7 +18,7 @@ MODEL_QUEUE: Final = f"{SYSTEM_CLUSTER_TRANSMIT}.MODEL.QUEUE"
 Match = tuple[str, str]
 
 
-class Cause(StrEnum):
+class SwitchCause(StrEnum):
     """What made a switch pending."""
 
     PRESENT_IS_GONE = "PRESENT_IS_GONE"
@@ -28,16 +28,16 @@ class Cause(StrEnum):
 
 
 KINDS: Final = {
-    Cause.PRESENT_IS_GONE: 1,
-    Cause.PRESENT_FITS_LESS: 1,
-    Cause.ANOTHER_FITS_BETTER: 2,
-    Cause.DEFCLXQ_CHANGED: 3,
+    SwitchCause.PRESENT_IS_GONE: 1,
+    SwitchCause.PRESENT_FITS_LESS: 1,
+    SwitchCause.ANOTHER_FITS_BETTER: 2,
+    SwitchCause.DEFCLXQ_CHANGED: 3,
 }
 """The kinds of change, as IBM's page counts them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Present:
+class CurrentXmitq:
     """What a snapshot says of the queue that a channel has now.
 
     Attributes:
@@ -55,7 +55,7 @@ class Present:
     backlog: int | None = None
 
 
-UNKNOWN: Final = Present()
+UNKNOWN: Final = CurrentXmitq()
 """Of a channel whose association nothing tells."""
 
 
@@ -69,7 +69,7 @@ def is_dynamic(queue: str, channel: str) -> bool:
     return queue == f"{SYSTEM_CLUSTER_TRANSMIT}.{channel}"
 
 
-def cause_of(present: Present, following: str, matches: Sequence[Match]) -> Cause | None:
+def cause_of(present: CurrentXmitq, following: str, matches: Sequence[Match]) -> SwitchCause | None:
     """Which change makes the channel's next start switch queues; None = it does not.
 
     Args:
@@ -81,35 +81,39 @@ def cause_of(present: Present, following: str, matches: Sequence[Match]) -> Caus
     if queue is None or queue == following:
         return None
     if is_default(queue):
-        return Cause.DEFCLXQ_CHANGED if is_default(following) else Cause.ANOTHER_FITS_BETTER
+        return (
+            SwitchCause.DEFCLXQ_CHANGED
+            if is_default(following)
+            else SwitchCause.ANOTHER_FITS_BETTER
+        )
     if present.is_gone:
-        return Cause.PRESENT_IS_GONE
+        return SwitchCause.PRESENT_IS_GONE
     fitting = dict(matches)
     if queue not in fitting or following not in fitting:
-        return Cause.PRESENT_FITS_LESS
+        return SwitchCause.PRESENT_FITS_LESS
     before = present.clchname_before or present.clchname
-    held = precedence((queue, before)) < precedence((following, fitting[following]))
+    would_stay = precedence((queue, before)) < precedence((following, fitting[following]))
     # As it was, it would still be the channel's.
-    return Cause.PRESENT_FITS_LESS if held else Cause.ANOTHER_FITS_BETTER
+    return SwitchCause.PRESENT_FITS_LESS if would_stay else SwitchCause.ANOTHER_FITS_BETTER
 
 
-def cause_told(cause: Cause, present: Present, following: str, defclxq: str) -> str:
+def cause_text(cause: SwitchCause, present: CurrentXmitq, following: str, defclxq: str) -> str:
     """The change, in words."""
     queue = present.queue
     was = f", which was CLCHNAME({present.clchname_before})," if present.clchname_before else ""
     texts = {
-        Cause.PRESENT_IS_GONE: f"{queue} is no longer defined; a queue can be deleted while its "
-        "channel is stopped",
-        Cause.PRESENT_FITS_LESS: f"the CLCHNAME of {queue}{was} does not fit the channel any more, "
-        "or less well",
-        Cause.ANOTHER_FITS_BETTER: f"{following} was added, or its CLCHNAME altered, and fits "
-        "better",
-        Cause.DEFCLXQ_CHANGED: f"no CLCHNAME fits, and DEFCLXQ has become {defclxq}",
+        SwitchCause.PRESENT_IS_GONE: f"{queue} is no longer defined; a queue can be deleted while "
+        "its channel is stopped",
+        SwitchCause.PRESENT_FITS_LESS: f"the CLCHNAME of {queue}{was} does not fit the channel any "
+        "more, or less well",
+        SwitchCause.ANOTHER_FITS_BETTER: f"{following} was added, or its CLCHNAME altered, and "
+        "fits better",
+        SwitchCause.DEFCLXQ_CHANGED: f"no CLCHNAME fits, and DEFCLXQ has become {defclxq}",
     }
     return f"{texts[cause]} (kind {KINDS[cause]} of the changes that switch a channel)"
 
 
-def held_told(present: Present) -> str:
+def backlog_text(present: CurrentXmitq) -> str:
     """What the queue that a channel leaves still holds for it."""
     queue, backlog = present.queue, present.backlog
     if present.is_gone:
@@ -124,6 +128,6 @@ def held_told(present: Present) -> str:
     )
 
 
-def dynamic_told(queue: str) -> str:
+def dynamic_text(queue: str) -> str:
     """Where a queue of the channel's own comes from."""
     return f"{queue} is permanent dynamic: made of {MODEL_QUEUE} when the channel first needs it"

@@ -41,10 +41,10 @@ BLOCK_SCHEMA: Final = "data binary, figures string"
 _BLOCK_ARROW: Final = pa.schema([(DATA, pa.binary()), (FIGURES, pa.string())])
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _HOW: Final = {
-    LEFT: w.Placed.LEFT.value,
-    SWITCHED: w.Placed.SWITCHED.value,
-    REBALANCED: w.Placed.REBALANCED.value,
-    PUT_ON_NEW: w.Placed.PUT_ON_NEW.value,
+    LEFT: w.Placement.LEFT.value,
+    SWITCHED: w.Placement.SWITCHED.value,
+    REBALANCED: w.Placement.REBALANCED.value,
+    PUT_ON_NEW: w.Placement.PUT_ON_NEW.value,
 }
 COUNTS: Final = {
     "switched": SWITCHED,
@@ -106,7 +106,7 @@ def _in_order(messages: pa.Table) -> pa.Table:
 
 
 @dataclass(frozen=True, slots=True)
-class _Placed:
+class _Placements:
     """What `switch_in_steps` says of the messages, and when they arrived."""
 
     arrived: Longs
@@ -126,7 +126,7 @@ def _played(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBat
     pairs = [(stop, NEVER if start is None else start) for stop, start in request.interruptions]
     table = np.array(pairs, dtype=np.int64).reshape(len(pairs), 2)
     stopped = Interruptions(table[:, 0].copy(), table[:, 1].copy())
-    placed = _Placed(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
+    placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
     rows = _placed_rows(messages, placed, request.association)
     for at in range(0, rows.num_rows, ROWS_AT_A_TIME):
         is_last = at + ROWS_AT_A_TIME >= rows.num_rows
@@ -140,17 +140,17 @@ def _played(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBat
         )
 
 
-def _figures(of: _Placed, start: int) -> dict[str, Any]:
+def _figures(placement: _Placements, start: int) -> dict[str, Any]:
     """The counts of a switch, and how deep the old queue became."""
-    was_on_old = of.how != PUT_ON_NEW
-    arrived = of.arrived[was_on_old]
-    left = np.where(of.how == LEFT, NEVER, of.placed)[was_on_old]
+    was_on_old = placement.how != PUT_ON_NEW
+    arrived = placement.arrived[was_on_old]
+    left = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
     depth, deepest, deepest_at = greatest_depth(arrived, left, start)
     return {
-        w.WAITING: int((of.arrived <= start).sum()),
-        **{name: int((of.how == code).sum()) for name, code in COUNTS.items()},
-        "rolled_back": int(of.undone),
-        "step_2_at": None if of.step_2 == NEVER else int(of.step_2),
+        w.WAITING: int((placement.arrived <= start).sum()),
+        **{name: int((placement.how == code).sum()) for name, code in COUNTS.items()},
+        "rolled_back": int(placement.undone),
+        "step_2_at": None if placement.step_2 == NEVER else int(placement.step_2),
         "arrived_in_step_1": int((arrived > start).sum()),
         "last_arrival_in_step_1": int(arrived.max(initial=start)),
         "depth_at_start": depth,
@@ -159,20 +159,22 @@ def _figures(of: _Placed, start: int) -> dict[str, Any]:
     }
 
 
-def _placed_rows(messages: pa.Table, of: _Placed, association: Association) -> pa.Table:
+def _placed_rows(messages: pa.Table, placement: _Placements, association: Association) -> pa.Table:
     """The columns of `switched_messages` that differ from message to message."""
     words = pa.array([_HOW[code] for code in sorted(_HOW)])
     queues = pa.array([association.current, association.next], pa.string())
-    on_new = pa.array(((of.how == SWITCHED) | (of.how == PUT_ON_NEW)).astype(np.int32))
-    away = pa.array(of.how == REBALANCED)
+    on_new = pa.array(
+        ((placement.how == SWITCHED) | (placement.how == PUT_ON_NEW)).astype(np.int32)
+    )
+    away = pa.array(placement.how == REBALANCED)
     return pa.table(
         {
-            w.POSITION: np.arange(len(of.arrived), dtype=np.int64),
+            w.POSITION: np.arange(len(placement.arrived), dtype=np.int64),
             c.PUT_SEQ: messages[c.PUT_SEQ],
             c.MESSAGE_ID: messages[c.MESSAGE_ID],
-            w.ARRIVED_AT: of.arrived,
-            w.PLACED_AT: of.placed,
-            w.HOW: pa.DictionaryArray.from_arrays(of.how, words).cast(pa.string()),
+            w.ARRIVED_AT: placement.arrived,
+            w.PLACED_AT: placement.placed,
+            w.HOW: pa.DictionaryArray.from_arrays(placement.how, words).cast(pa.string()),
             c.XMITQ: pc.if_else(away, messages[w.TO_XMITQ], queues.take(on_new)),
         }
     )
@@ -189,12 +191,12 @@ def figures_of_nothing(request: SwitchRequest) -> dict[str, Any]:
     return {**counts, **depths, "step_2_at": None if end == NEVER else end}
 
 
-def rows_of(blocks: DataFrame, switch_id: str, asked: SwitchRequest) -> DataFrame:
+def rows_of(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFrame:
     """The blocks as rows of `switched_messages`."""
     same = {
         w.SWITCH_ID: switch_id,
-        c.QMGR: asked.qmgr,
-        c.CHANNEL: asked.association.channel,
+        c.QMGR: request.qmgr,
+        c.CHANNEL: request.association.channel,
     }
 
     def unpack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -13,7 +13,7 @@ from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.views import VIEWER, Topology, own_rows, read_topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.switch.causes import Present, is_default
+from clwl_spark.studies.switch.causes import CurrentXmitq, is_default
 from clwl_spark.tables import CHANNEL_STATUS
 from clwl_spark.tables import columns as c
 
@@ -27,34 +27,34 @@ def one_viewer(lake: Lake, qmgr: str, snapshot_id: str) -> DataFrame:
     return frame_from_rows(lake.spark, row, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
 
 
-def queues_of(of: DataFrame, topology: Topology) -> TransmissionQueues:
+def queues_of(view_key: DataFrame, topology: Topology) -> TransmissionQueues:
     """What `one_viewer` has to choose transmission queues from."""
-    return transmission_queues(senders(of, topology).collect()[0].asDict(recursive=True))
+    return transmission_queues(senders(view_key, topology).collect()[0].asDict(recursive=True))
 
 
 def present_queues(
-    lake: Lake, of: DataFrame, topology: Topology, queues: TransmissionQueues
-) -> dict[Pair, Present]:
+    lake: Lake, view_key: DataFrame, topology: Topology, queues: TransmissionQueues
+) -> dict[Pair, CurrentXmitq]:
     """What is known of the queues that channels have now, by (channel, remote queue manager).
 
     Args:
         lake: with topology; the valid snapshot before tells what CLCHNAMEs were.
-        of: (snapshot_id, viewer), one row.
+        view_key: (snapshot_id, viewer), one row.
         topology: the snapshot.
         queues: the queue manager's transmission queues.
     """
-    snapshot_id, qmgr = of.collect()[0]
+    snapshot_id, qmgr = view_key.collect()[0]
     used = sorted({x for x in queues.current.values() if x})
-    own = own_rows(of, topology.queues, (c.QUEUE, c.CLUSTER))
-    there = {row[0] for row in own.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE).collect()}
+    own = own_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
+    existing = {row[0] for row in own.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE).collect()}
     backlogs = _backlogs(lake, snapshot_id, qmgr)
     names, before = dict(queues.definitions), _clchnames_before(lake, snapshot_id, qmgr)
     # One whose last queue was deleted has none; its channels still tell that it is defined.
-    is_told = not own.isEmpty() or (bool(before) and _is_defined(of, topology))
+    is_told = not own.isEmpty() or (bool(before) and _is_defined(view_key, topology))
     return {
-        pair: Present(
+        pair: CurrentXmitq(
             queue,
-            is_told and not is_default(queue) and queue not in there,
+            is_told and not is_default(queue) and queue not in existing,
             before.get(queue),
             names.get(queue, ""),
             backlogs.get(pair),
@@ -64,9 +64,9 @@ def present_queues(
     }
 
 
-def _is_defined(of: DataFrame, topology: Topology) -> bool:
+def _is_defined(view_key: DataFrame, topology: Topology) -> bool:
     """Whether the snapshot has a cluster-receiver that the queue manager defines."""
-    return not own_rows(of, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
+    return not own_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
 def _backlogs(lake: Lake, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
@@ -74,9 +74,9 @@ def _backlogs(lake: Lake, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
     rows = lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
     )
-    told = rows.where(F.col(c.BACKLOG).isNotNull())
-    found = told.groupBy(c.CHANNEL, c.REMOTE_QMGR).agg(F.sum(c.BACKLOG)).collect()
-    return {(row[0], row[1]): int(row[2]) for row in found}
+    reported = rows.where(F.col(c.BACKLOG).isNotNull())
+    sums = reported.groupBy(c.CHANNEL, c.REMOTE_QMGR).agg(F.sum(c.BACKLOG)).collect()
+    return {(row[0], row[1]): int(row[2]) for row in sums}
 
 
 def _clchnames_before(lake: Lake, snapshot_id: str, qmgr: str) -> dict[str, str]:

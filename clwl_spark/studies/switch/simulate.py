@@ -80,15 +80,15 @@ class SwitchSummary:
 
     def to_json(self) -> dict[str, Any]:
         """The document of `clwl xmitq --start-at ... --json`."""
-        end, asked = self.figures["step_2_at"], self.request
+        end, request = self.figures["step_2_at"], self.request
         return {
             w.SWITCH_ID: self.switch_id,
-            c.QMGR: asked.qmgr,
-            c.CHANNEL: asked.association.channel,
-            c.SNAPSHOT_ID: asked.snapshot_id,
-            w.FROM_XMITQ: asked.association.current,
-            w.TO_XMITQ: asked.association.next,
-            "started_at": moment_at(asked.pace.start).isoformat(),
+            c.QMGR: request.qmgr,
+            c.CHANNEL: request.association.channel,
+            c.SNAPSHOT_ID: request.snapshot_id,
+            w.FROM_XMITQ: request.association.current,
+            w.TO_XMITQ: request.association.next,
+            "started_at": moment_at(request.pace.start).isoformat(),
             "step_2_at": None if end is None else moment_at(end).isoformat(),
             **{name: self.figures[name] for name in (w.WAITING, *COUNTS, "rolled_back")},
             "outrun": self.outrun,
@@ -112,13 +112,13 @@ def simulate(lake: Lake, request: SwitchRequest, ladder: Ladder) -> SwitchSummar
     """
     lake.create((*WRITTEN, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
     switch_id = uuid.uuid4().hex
-    asked = _stop(request)
-    (waits,) = who_waits_at(lake, [asked], ladder.semantics.edition)
+    stop = _stop(request)
+    (waits,) = who_waits_at(lake, [stop], ladder.semantics.edition)
     all_of_it = _messages(lake, request, waits, ladder).groupBy()
     with persisted(all_of_it.applyInArrow(playing(request), BLOCK_SCHEMA)) as blocks:
-        said = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
-        figures = json.loads(said[0][0]) if said else figures_of_nothing(request)
-        note = _note(lake, asked, waits, figures[w.WAITING])
+        figure_rows = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
+        figures = json.loads(figure_rows[0][0]) if figure_rows else figures_of_nothing(request)
+        note = _note(lake, stop, waits, figures[w.WAITING])
         summary = SwitchSummary(switch_id, request, figures, waits, note)
         lake.append(SWITCHED_MESSAGES.name, rows_of(blocks, switch_id, request))
         lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_row(summary)]))
@@ -137,11 +137,11 @@ def _stop(request: SwitchRequest) -> ChannelEvent:
     )
 
 
-def _note(lake: Lake, asked: ChannelEvent, waits: WhoWaits, waiting: int) -> str | None:
+def _note(lake: Lake, stop: ChannelEvent, waits: WhoWaits, waiting: int) -> str | None:
     """A sentence on who waits, where the steps do not say it all."""
-    where = f"{moment_text(moment_at(asked.at))}: {asked.channel} of {asked.qmgr}"
+    where = f"{moment_text(moment_at(stop.at))}: {stop.channel} of {stop.qmgr}"
     if not waits.is_known:
-        snapshot_id = str(snapshot_catalog(lake).in_force(asked.at))
+        snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
         return none_waits(where, snapshot_id, "the switch has only what is put later to move")
     missing = max((waits.last or 0) - waiting, 0)
     return some_are_missing(where, missing, waiting) if missing else None
@@ -159,35 +159,35 @@ def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: Ladde
     sender, at = (request.qmgr, request.association.channel), request.looked_at
     channels = senders_frame(lake.spark, [sender])
     arrived = F.coalesce(MOVED_AT, F.unix_micros(c.PUT_TIME))
-    found = (
+    messages = (
         unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)
         .select(*ORDER, w.ARRIVED_AT)
         .withColumn(IS_LATER, F.col(w.ARRIVED_AT) > request.pace.start)
     )
     if request.stopped_at is None or not waits.is_known:
-        return found.withColumns({GOES: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")})
+        return messages.withColumns({GOES: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")})
     events = place_events(lake, [_stop(request)], ladder.semantics.edition)
     chosen = reallocation_rows(redriven(lake, events, ladder))
     moved = chosen.where(F.col(w.OUTCOME) == w.Reallocation.MOVED.value).select(
         w.MESSAGE_KEY, w.DUPLICATE, w.TO_XMITQ, F.lit(True).alias(GOES)
     )
-    return found.join(moved, [w.MESSAGE_KEY, w.DUPLICATE], "left").fillna({GOES: False})
+    return messages.join(moved, [w.MESSAGE_KEY, w.DUPLICATE], "left").fillna({GOES: False})
 
 
 def _row(summary: SwitchSummary) -> tuple[Any, ...]:
     """The row of `switches`."""
-    found, asked = summary.figures, summary.request
-    end = found["step_2_at"]
+    figures, request = summary.figures, summary.request
+    end = figures["step_2_at"]
     values = {
         w.SWITCH_ID: summary.switch_id,
-        c.QMGR: asked.qmgr,
-        c.CHANNEL: asked.association.channel,
-        c.SNAPSHOT_ID: asked.snapshot_id,
-        w.FROM_XMITQ: asked.association.current,
-        w.TO_XMITQ: asked.association.next,
-        "started_at": moment_at(asked.pace.start),
+        c.QMGR: request.qmgr,
+        c.CHANNEL: request.association.channel,
+        c.SNAPSHOT_ID: request.snapshot_id,
+        w.FROM_XMITQ: request.association.current,
+        w.TO_XMITQ: request.association.next,
+        "started_at": moment_at(request.pace.start),
         "step_2_at": None if end is None else moment_at(end),
-        **{name: found[name] for name in (w.WAITING, *COUNTS, "rolled_back")},
+        **{name: figures[name] for name in (w.WAITING, *COUNTS, "rolled_back")},
     }
     return tuple(values[name] for name in SWITCHES.names)

@@ -144,9 +144,9 @@ def examined_at(arrived: Longs, stop: int, per_second: int) -> Longs:
 
     It goes through what is on the queue at the stop, in queue order; NEVER for later arrivals.
     """
-    there = arrived <= stop
-    place = np.cumsum(there)
-    return np.where(there, stop + place * SECOND // per_second, NEVER).astype(np.int64)
+    is_queued = arrived <= stop
+    place = np.cumsum(is_queued)
+    return np.where(is_queued, stop + place * SECOND // per_second, NEVER).astype(np.int64)
 
 
 def greatest_depth(arrived: Longs, placed: Longs, start: int) -> tuple[int, int, int]:

@@ -9,7 +9,7 @@ from clwl_spark.tables import waiting as w
 from clwl_spark.tables.moments import SECOND, moment_at, moment_text
 
 
-def steps_told(summary: SwitchSummary) -> list[str]:
+def step_sentences(summary: SwitchSummary) -> list[str]:
     """One sentence or two per step and interruption, in order of time."""
     end = summary.figures["step_2_at"]
     pairs = summary.request.interruptions
@@ -37,26 +37,26 @@ def amq7341(channel: str, queue: str) -> str:
 
 def _balancing(summary: SwitchSummary) -> list[str]:
     """What workload balancing took while the channel was stopped, and after."""
-    asked = summary.request
-    if asked.stopped_at is None:
+    request = summary.request
+    if request.stopped_at is None:
         return []
     words = (
-        f"{_at(asked.stopped_at)} The channel stops ({asked.stopped_status}): workload balancing "
-        f"goes through its messages, {asked.rebalanced_per_second:,} a second, and sends "
-        f"{summary.figures['rebalanced']:,} by other channels before the switch has them."
+        f"{_at(request.stopped_at)} The channel stops ({request.stopped_status}): workload "
+        f"balancing goes through its messages, {request.rebalanced_per_second:,} a second, and "
+        f"sends {summary.figures['rebalanced']:,} by other channels before the switch has them."
     )
     return [words]
 
 
 def _step_1(summary: SwitchSummary) -> str:
-    of = summary.request.association
-    found = summary.figures
-    later = found["arrived_in_step_1"]
+    xmitqs = summary.request.association
+    figures = summary.figures
+    later = figures["arrived_in_step_1"]
     return (
         f"{_at(summary.request.pace.start)} Step 1: the channel starts. The switch moves its "
-        f"messages from {of.current} to {of.next} in order, {summary.request.pace.per_second:,} a "
-        f"second; new ones still go to {of.current} ({later:,} do), which is what the channel's "
-        "status shows."
+        f"messages from {xmitqs.current} to {xmitqs.next} in order, "
+        f"{summary.request.pace.per_second:,} a second; new ones still go to {xmitqs.current} "
+        f"({later:,} do), which is what the channel's status shows."
     )
 
 
@@ -78,15 +78,15 @@ def _outrun(summary: SwitchSummary) -> list[str]:
     """Arrivals that come faster than the switch moves, and what that means for its end."""
     if not summary.outrun:
         return []
-    found, pace = summary.figures, summary.request.pace
+    figures, pace = summary.figures, summary.request.pace
     old = summary.request.association.current
-    seconds = max(found["last_arrival_in_step_1"] - pace.start, 1) / SECOND
-    rate = found["arrived_in_step_1"] / seconds
+    seconds = max(figures["last_arrival_in_step_1"] - pace.start, 1) / SECOND
+    rate = figures["arrived_in_step_1"] / seconds
     words = (
-        f"Arrivals outrun the move: {old} grows from {found['depth_at_start']:,} to "
-        f"{found['deepest']:,} messages by {_at(found['deepest_at'])}"
+        f"Arrivals outrun the move: {old} grows from {figures['depth_at_start']:,} to "
+        f"{figures['deepest']:,} messages by {_at(figures['deepest_at'])}"
     )
-    if found["step_2_at"] is None:
+    if figures["step_2_at"] is None:
         return [f"{words}."]
     if rate < pace.per_second:
         return [f"{words}; on average {rate:,.1f} a second arrive, so it ends all the same."]
@@ -98,18 +98,18 @@ def _outrun(summary: SwitchSummary) -> list[str]:
 
 
 def _step_2(summary: SwitchSummary) -> str:
-    of = summary.request.association
+    xmitqs = summary.request.association
     end = summary.figures["step_2_at"]
     if end is None:
         return (
             f"Step 2 is not reached: {summary.figures['left_on_old']:,} messages are still on "
-            f"{of.current}, and the switch goes on when the channel starts."
+            f"{xmitqs.current}, and the switch goes on when the channel starts."
         )
-    new = summary.figures[w.Placed.PUT_ON_NEW.value.lower()]
+    new = summary.figures[w.Placement.PUT_ON_NEW.value.lower()]
     left = "none of those that are known is left" if summary.is_short else "none is left"
     return (
-        f"{_at(end)} Step 2: {left} on {of.current}; new messages go straight to {of.next} "
-        f"({new:,} do). {amq7341(of.channel, of.next)}"
+        f"{_at(end)} Step 2: {left} on {xmitqs.current}; new messages go straight to {xmitqs.next} "
+        f"({new:,} do). {amq7341(xmitqs.channel, xmitqs.next)}"
     )
 
 

@@ -122,8 +122,8 @@ class GenerateSpec:
             _refuse(f"{name} is {value}: give 1 or more", when=value < 1)
         for name in (*_COUNTS, "seed"):
             value = getattr(self, name)
-            told = f"{name} is {value}: give one that 64 bits with a sign hold"
-            _refuse(told, when=not -(2**63) <= value < 2**63)
+            message = f"{name} is {value}: give one that 64 bits with a sign hold"
+            _refuse(message, when=not -(2**63) <= value < 2**63)
         for name in _SHARES:
             value = getattr(self, name)
             _refuse(f"{name} is {value}: give a share from 0 to 1", when=not 0 <= value <= 1)

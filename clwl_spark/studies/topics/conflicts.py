@@ -60,8 +60,8 @@ def conflicts(definitions: DataFrame) -> DataFrame:
     `tables.TOPIC_CONFLICTS`. The earliest by ALTERED, then by queue manager, is the one that was
     there first; who agrees with it is told by AMQ9466, who does not by AMQ9465.
     """
-    said = F.explode(F.map_from_arrays(*_attributes(definitions)))
-    each = definitions.select("*", said.alias(ATTRIBUTE, VALUE))
+    pairs = F.explode(F.map_from_arrays(*_attributes(definitions)))
+    each = definitions.select("*", pairs.alias(ATTRIBUTE, VALUE))
     of_topic = Window.partitionBy(c.SNAPSHOT_ID, c.CLUSTER, c.TOPIC, ATTRIBUTE)
     altered = F.col(c.ALTERED) if c.ALTERED in definitions.columns else F.lit("")
     first = F.min_by(VALUE, F.struct(altered, F.col(c.QMGR))).over(of_topic)

@@ -93,13 +93,13 @@ class TopicCost:
         direct, hosted = ClusterRoute.DIRECT.value, ClusterRoute.TOPICHOST.value
         most = strings if subscribers < members else strings - strings // members
         # What a queue manager asks for itself is not held there: each string is missing once.
-        held = {direct: strings * (members - 1), hosted: strings * hosts}
-        held[hosted] -= round(strings * hosts / members)
+        proxies = {direct: strings * (members - 1), hosted: strings * hosts}
+        proxies[hosted] -= round(strings * hosts / members)
         others = members - hosts
         return TopicCost(
             self.cluster, self.topic, self.topicstr, self.clroute, members, hosts, subscribers,
             strings,
-            {direct: (held[direct], most), hosted: (held[hosted], most if hosts else 0)},
+            {direct: (proxies[direct], most), hosted: (proxies[hosted], most if hosts else 0)},
             {
                 direct: (members * (members - 1), 2 * (members - 1)),
                 hosted: (
@@ -123,7 +123,7 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
     members = members_of(channels)
     topics = one_row_each(definitions)
     hosts = definitions.select(*OF_TOPIC, c.QMGR, F.lit(True).alias(IS_HOST))
-    asked = _asked(topics, members, subscriptions)
+    string_counts = _string_counts(topics, members, subscriptions)
     size = Window.partitionBy(*OF_CLUSTER)
     of_topic = Window.partitionBy(*OF_TOPIC)
     wanted = F.when(F.col(FORCED), 1).otherwise(F.col(SUBSCRIBED))
@@ -131,7 +131,7 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
         members.withColumn(MEMBERS, F.count(F.lit(1)).over(size))
         .join(topics, list(OF_CLUSTER))
         .join(hosts, [*OF_TOPIC, c.QMGR], "left")
-        .join(asked, [*OF_TOPIC, c.QMGR], "left")
+        .join(string_counts, [*OF_TOPIC, c.QMGR], "left")
         .fillna({IS_HOST: False, SUBSCRIBED: 0})
         .withColumn(SUBSCRIBED, wanted.cast("bigint"))
     )
@@ -177,9 +177,9 @@ def summed(costs: DataFrame) -> list[TopicCost]:
 _SUMMED: Final = (DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
 
 
-def _channels(found: tuple[int, int]) -> tuple[int, int]:
+def _channels(counts: tuple[int, int]) -> tuple[int, int]:
     """Sum and most; in the sum each channel counts once, not at both its ends."""
-    total, most = found
+    total, most = counts
     return total // 2, most
 
 
@@ -201,7 +201,7 @@ def one_row_each(definitions: DataFrame) -> DataFrame:
     )
 
 
-def _asked(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
+def _string_counts(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
     """How many different topic strings each queue manager's own subscriptions ask a topic for.
 
     Grain: one row per (snapshot_id, cluster, topic, qmgr) with subscriptions that go to others.

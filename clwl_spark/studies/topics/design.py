@@ -106,20 +106,22 @@ def design_of(lake: Lake, question: TopicQuestion) -> TopicDesign:
     definitions = checkpoint(cluster_definitions(frames[TOPICS.name]))
     string = question.topic_string
     # What a topic costs depends on those below it: all are looked at, whatever is shown.
-    asked = _met(definitions, string, snapshot_id) if string else frozenset[Name]()
+    selected = _topics_above(definitions, string, snapshot_id) if string else frozenset[Name]()
     others = (frames[CLUSTER_CHANNELS.name], frames[SUBSCRIPTIONS.name])
-    costs = checkpoint(_of(topic_costs(definitions, *others), asked))
+    costs = checkpoint(_only_topics(topic_costs(definitions, *others), selected))
     topics = summed(costs)
-    found = _of(conflicts(definitions), asked).orderBy(*TOPIC_CONFLICTS.keys).collect()
+    conflicting = (
+        _only_topics(conflicts(definitions), selected).orderBy(*TOPIC_CONFLICTS.keys).collect()
+    )
     shown = costs.where(F.col(c.QMGR) == question.qmgr) if question.qmgr else costs
     rows = shown.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR).collect()
     return TopicDesign(
         snapshot_id,
         topics,
-        [row.asDict() for row in found],
+        [row.asDict() for row in conflicting],
         [row.asDict() for row in rows],
         [topic.grown_to(size) for topic in topics for size in question.sizes],
-        [x for x in topic_scopes(definitions, *others) if not asked or _name(x) in asked],
+        [x for x in topic_scopes(definitions, *others) if not selected or _name(x) in selected],
     )
 
 
@@ -145,16 +147,16 @@ def _check(question: TopicQuestion) -> None:
 def _frames(lake: Lake, snapshot_id: str, topology: Topology) -> dict[str, DataFrame]:
     """The snapshot's rows; of user subscriptions sub_scope is the effective one (P39)."""
     names = (TOPICS.name, CLUSTER_CHANNELS.name)
-    found = {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in names}
+    frames = {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in names}
     is_user = F.col(c.SUBTYPE) == SubType.USER.value
-    held = topology.subscriptions.withColumn(PATTERN, F.col(c.TOPICSTR))
-    told = with_scopes(held.where(is_user), topology, checkpoint)
-    users = told.withColumn(c.SUB_SCOPE, F.col(REACH)).select(*topology.subscriptions.columns)
-    found[SUBSCRIPTIONS.name] = users.unionByName(topology.subscriptions.where(~is_user))
-    return found
+    subscriptions = topology.subscriptions.withColumn(PATTERN, F.col(c.TOPICSTR))
+    scoped = with_scopes(subscriptions.where(is_user), topology, checkpoint)
+    users = scoped.withColumn(c.SUB_SCOPE, F.col(REACH)).select(*topology.subscriptions.columns)
+    frames[SUBSCRIPTIONS.name] = users.unionByName(topology.subscriptions.where(~is_user))
+    return frames
 
 
-def _met(definitions: DataFrame, string: str, snapshot_id: str) -> frozenset[Name]:
+def _topics_above(definitions: DataFrame, string: str, snapshot_id: str) -> frozenset[Name]:
     """The topic that a publication meets, in each cluster (SEMANTICS 9).
 
     Its definitions may have other strings as well.
@@ -176,9 +178,9 @@ def _name(row: Row) -> Name:
     return row[c.CLUSTER], row[c.TOPIC]
 
 
-def _of(rows: DataFrame, asked: frozenset[Name]) -> DataFrame:
+def _only_topics(rows: DataFrame, selected: frozenset[Name]) -> DataFrame:
     """The rows of the topics that are asked for; none = of all."""
-    if not asked:
+    if not selected:
         return rows
-    wanted = ((F.col(c.CLUSTER) == name) & (F.col(c.TOPIC) == topic) for name, topic in asked)
+    wanted = ((F.col(c.CLUSTER) == name) & (F.col(c.TOPIC) == topic) for name, topic in selected)
     return rows.where(reduce(or_, wanted))

@@ -68,8 +68,8 @@ def _table(headings: Sequence[str], numbers: int) -> Table:
 def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Table:
     table = _table(("message", "cluster", "topic", "queue manager", "attribute"), 0)
     for row in rows:
-        said = f"{row[ATTRIBUTE]}({row[VALUE]})"
-        cells = (_with_zos_code(row[CODE]), row[c.CLUSTER], row[c.TOPIC], row[c.QMGR], said)
+        setting = f"{row[ATTRIBUTE]}({row[VALUE]})"
+        cells = (_with_zos_code(row[CODE]), row[c.CLUSTER], row[c.TOPIC], row[c.QMGR], setting)
         table.add_row(*cells)
     return table
 

@@ -46,10 +46,10 @@ def topic_scopes(
     """
     topics = one_row_each(definitions)
     members = members_of(channels)
-    asked = asked_strings(topics, members, subscriptions)
+    strings = asked_strings(topics, members, subscriptions)
     hosts = definitions.select(*OF_TOPIC, c.QMGR).join(members, [*OF_CLUSTER, c.QMGR], "left_semi")
     sizes = members.groupBy(*OF_CLUSTER).agg(F.count(F.lit(1)).alias(MEMBERS))
-    saying = [_said(definitions, x).alias(x) for x in (c.PUB_SCOPE, c.SUB_SCOPE)]
+    saying = [_defined_scope(definitions, x).alias(x) for x in (c.PUB_SCOPE, c.SUB_SCOPE)]
     stays, forced = F.col(STAYS), F.col(FORCED)
     rows = (
         definitions.groupBy(*OF_TOPIC)
@@ -57,8 +57,8 @@ def topic_scopes(
         .join(topics.select(*OF_TOPIC, FORCED), list(OF_TOPIC))
         .join(sizes, list(OF_CLUSTER), "left")
         .join(hosts.groupBy(*OF_TOPIC).agg(F.count(F.lit(1)).alias(_HOSTS)), list(OF_TOPIC), "left")
-        .join(_counts(asked, hosts), list(OF_TOPIC), "left")
-        .join(_held(topics, members, subscriptions), list(OF_TOPIC), "left")
+        .join(_counts(strings, hosts), list(OF_TOPIC), "left")
+        .join(_proxy_counts(topics, members, subscriptions), list(OF_TOPIC), "left")
         .fillna(0)
         # With PROXYSUB(FORCE) a queue manager asks for all, whatever its subscriptions do.
         .withColumn("saved_direct", F.when(forced, 0).otherwise(stays * (F.col(MEMBERS) - 1)))
@@ -72,36 +72,38 @@ def topic_scopes(
     return [row.asDict() for row in rows.select(*names, *more).collect()]
 
 
-def _counts(asked: DataFrame, hosts: DataFrame) -> DataFrame:
+def _counts(strings: DataFrame, hosts: DataFrame) -> DataFrame:
     """Strings that are asked for, by topic: all, those that stay, and those that stay on a host.
 
     Args:
-        asked: `costs.asked_strings`.
+        strings: `costs.asked_strings`.
         hosts: (snapshot_id, cluster, topic, qmgr); a host does not hold what it asks for itself.
     """
-    told = asked.join(hosts.withColumn(IS_HOST, F.lit(True)), [*OF_TOPIC, c.QMGR], "left")
+    marked = strings.join(hosts.withColumn(IS_HOST, F.lit(True)), [*OF_TOPIC, c.QMGR], "left")
     stays = F.col(STAYS)
-    return told.groupBy(*OF_TOPIC).agg(
+    return marked.groupBy(*OF_TOPIC).agg(
         F.count(F.lit(1)).alias("asked"),
         F.count_if(stays).alias(STAYS),
         F.count_if(stays & F.col(IS_HOST).isNotNull()).alias(_AT_HOST),
     )
 
 
-def _said(definitions: DataFrame, scope: str) -> Column:
+def _defined_scope(definitions: DataFrame, scope: str) -> Column:
     """A scope as the definitions of a topic have it."""
     if scope not in definitions.columns:
         return F.max(F.lit(AS_PARENT))
     return F.concat_ws(" and ", F.sort_array(F.collect_set(scope)))
 
 
-def _held(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
+def _proxy_counts(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
     """Proxy subscriptions of the snapshot that reach each topic.
 
     Grain: one row per topic that has some: (snapshot_id, cluster, topic, held).
     """
     proxies = subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value)
-    told = (x.alias(name) for name, x in pattern_of(subscriptions).items())
-    held = proxies.select(c.SNAPSHOT_ID, c.QMGR, *told).join(members, [c.SNAPSHOT_ID, c.QMGR])
-    pairs = reaching(topics.select(*OF_TOPIC, c.TOPICSTR), held, OF_CLUSTER)
+    pattern = (x.alias(name) for name, x in pattern_of(subscriptions).items())
+    in_cluster = proxies.select(c.SNAPSHOT_ID, c.QMGR, *pattern).join(
+        members, [c.SNAPSHOT_ID, c.QMGR]
+    )
+    pairs = reaching(topics.select(*OF_TOPIC, c.TOPICSTR), in_cluster, OF_CLUSTER)
     return pairs.groupBy(*OF_TOPIC).agg(F.count(F.lit(1)).alias("held"))

@@ -67,10 +67,10 @@ def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
     """
     if wschema == WildcardSchema.CHAR.value:
         return topic_matches(pattern, wschema, topic) or _can_begin(pattern, f"{topic}/")
-    asked, given = pattern.split("/"), topic.split("/")
-    compared = min(asked.index("#"), len(given)) if "#" in asked else len(given)
-    return len(asked) >= compared and all(
-        x in ("+", y) for x, y in zip(asked[:compared], given[:compared], strict=True)
+    levels, given = pattern.split("/"), topic.split("/")
+    compared = min(levels.index("#"), len(given)) if "#" in levels else len(given)
+    return len(levels) >= compared and all(
+        x in ("+", y) for x, y in zip(levels[:compared], given[:compared], strict=True)
     )
 
 
@@ -89,13 +89,13 @@ def _can_begin(pattern: str, start: str) -> bool:
 
 def _behind_stars(pattern: str, places: set[int]) -> set[int]:
     """The places, and those behind the `*` at them, which may match nothing."""
-    found = set(places)
+    reached = set(places)
     for at in places:
         end = at
         while end < len(pattern) and pattern[end] == "*":
             end += 1
-            found.add(end)
-    return found
+            reached.add(end)
+    return reached
 
 
 def _reaching_rows(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:

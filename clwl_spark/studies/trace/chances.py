@@ -65,7 +65,7 @@ def chances(ways: Ways) -> Chances:
         if is_closed:
             visits[group] = np.inf if entering > 0 else 0.0
             continue
-        visits[group] = _settled(ways, group, coming[group]) if goes_round else coming[group]
+        visits[group] = _loop_visits(ways, group, coming[group]) if goes_round else coming[group]
         _send_on(ways, group, visits, coming)
     loops.sort(key=lambda loop: loop.places)
     return Chances([round(float(x), ROUNDED) for x in visits], loops)
@@ -82,7 +82,7 @@ def _send_on(
                 coming[other] += visits[place] * share
 
 
-def _settled(ways: Ways, group: list[int], coming: NDArray[np.float64]) -> NDArray[np.float64]:
+def _loop_visits(ways: Ways, group: list[int], coming: NDArray[np.float64]) -> NDArray[np.float64]:
     """Visits of the places of a loop that can be left: those that come in, and come round."""
     at = {place: position for position, place in enumerate(group)}
     inner = np.zeros((len(group), len(group)))
@@ -96,8 +96,8 @@ def _settled(ways: Ways, group: list[int], coming: NDArray[np.float64]) -> NDArr
 def _is_closed(ways: Ways, group: list[int]) -> bool:
     """Whether nothing leads out of the places, neither to others nor to an end."""
     inside = set(group)
-    kept = (sum(x for other, x in ways[place].items() if other in inside) for place in group)
-    return all(1 - share < _NOTHING_LEFT for share in kept)
+    staying = (sum(x for other, x in ways[place].items() if other in inside) for place in group)
+    return all(1 - share < _NOTHING_LEFT for share in staying)
 
 
 def _groups(ways: Ways) -> list[list[int]]:
@@ -117,14 +117,14 @@ def _groups(ways: Ways) -> list[list[int]]:
 
 def _reached(ways: Ways, start: int) -> set[int]:
     """The places that a place leads to; itself only where it leads back."""
-    found: set[int] = set()
+    reached: set[int] = set()
     waiting = list(ways[start])
     while waiting:
         place = waiting.pop()
-        if place not in found:
-            found.add(place)
+        if place not in reached:
+            reached.add(place)
             waiting.extend(ways[place])
-    return found
+    return reached
 
 
 def _round(ways: Ways, start: int) -> tuple[int, ...]:

@@ -46,7 +46,7 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class WayEnd:
     """A way that ends: how, on which queue manager, and at which object."""
 
     end: End
@@ -73,7 +73,7 @@ class Hop:
     plan: Row
     routes: Sequence[Row] = ()
     onward: Sequence[tuple[Place, float]] = ()
-    endings: Sequence[tuple[Ending, float]] = ()
+    endings: Sequence[tuple[WayEnd, float]] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,27 +112,27 @@ def hops_at(places: Sequence[Place], network: Network, ladder: Ladder) -> list[H
     Returns:
         (places,) what happens at each.
     """
-    asked = [
+    requests = [
         Request(network.snapshot_id, x.qmgr, x.object_type, x.object_name, x.object_qmgr, x.via)
         for x in places
     ]
-    found = planned(asked, network.topology, replace(ladder, is_onward=True))
+    plans = planned(requests, network.topology, replace(ladder, is_onward=True))
     return [
-        hop_of(place, found[request].plan, found[request].routes, network)
-        for place, request in zip(places, asked, strict=True)
+        hop_of(place, plans[request].plan, plans[request].routes, network)
+        for place, request in zip(places, requests, strict=True)
     ]
 
 
 def hop_of(place: Place, plan: Row, routes: Sequence[Row], network: Network) -> Hop:
     """Where the messages of a place go on to, and where they end."""
     if plan[c.REASON] != 0:
-        dead = Ending(
+        dead = WayEnd(
             End.DEAD_END, place.qmgr, place.object_name, place.object_qmgr, plan[c.REASON]
         )
         return Hop(place, plan, endings=[(dead, 1.0)])
     if plan[c.KIND] == PlanKind.LOCAL:
-        kept = Ending(_kept(place), place.qmgr, plan[c.RESOLVED_OBJECT])
-        return Hop(place, plan, endings=[(kept, 1.0)])
+        ending = WayEnd(_local_end(place), place.qmgr, plan[c.RESOLVED_OBJECT])
+        return Hop(place, plan, endings=[(ending, 1.0)])
     if plan[c.KIND] == PlanKind.XMITQ:
         return _by_transmission_queue(place, plan, network)
     return _by_routes(place, plan, routes, network)
@@ -143,7 +143,7 @@ def _by_transmission_queue(place: Place, plan: Row, network: Network) -> Hop:
     name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
     other = network.other_end(place.qmgr, xmitq, for_qmgr)
     if other is None:
-        left = Ending(End.LEAVES, place.qmgr, name, for_qmgr, xmitq=xmitq)
+        left = WayEnd(End.LEAVES, place.qmgr, name, for_qmgr, xmitq=xmitq)
         return Hop(place, plan, endings=[(left, 1.0)])
     return Hop(place, plan, onward=[(Place(other, name, for_qmgr), 1.0)])
 
@@ -156,7 +156,7 @@ def _by_routes(place: Place, plan: Row, routes: Sequence[Row], network: Network)
     if to_host:
         name, asked_for = place.object_name, place.qmgr
     onward: dict[Place, float] = {}
-    endings: list[tuple[Ending, float]] = []
+    endings: list[tuple[WayEnd, float]] = []
     for route in routes:
         ending = _ending(place, route, asked_for, network, to_host=to_host)
         if ending is not None:
@@ -170,20 +170,20 @@ def _by_routes(place: Place, plan: Row, routes: Sequence[Row], network: Network)
 
 def _ending(
     place: Place, route: Row, asked_for: str, network: Network, *, to_host: bool
-) -> Ending | None:
+) -> WayEnd | None:
     """How a route's messages end, or None where they are put again at its other end."""
     dest, name = route[c.DEST_QMGR], route[c.DEST_OBJECT]
     is_topic = place.object_type == ObjectType.TOPIC
     if route[c.IS_LOCAL] or (is_topic and not to_host):
-        return Ending(_kept(place), dest, name)
+        return WayEnd(_local_end(place), dest, name)
     if dest in network.defined:
         return None
     if is_topic:
-        return Ending(End.TOPIC, dest, name)
+        return WayEnd(End.TOPIC, dest, name)
     if asked_for:
-        return Ending(End.LEAVES, place.qmgr, name, asked_for, xmitq=route[c.XMITQ])
-    return Ending(End.QUEUE, dest, name)
+        return WayEnd(End.LEAVES, place.qmgr, name, asked_for, xmitq=route[c.XMITQ])
+    return WayEnd(End.QUEUE, dest, name)
 
 
-def _kept(place: Place) -> End:
+def _local_end(place: Place) -> End:
     return End.TOPIC if place.object_type == ObjectType.TOPIC else End.QUEUE

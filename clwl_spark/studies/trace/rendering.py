@@ -11,7 +11,7 @@ from rich.text import Text
 
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
-from clwl_spark.studies.trace.places import Ending, Hop, Place
+from clwl_spark.studies.trace.places import Hop, Place, WayEnd
 from clwl_spark.studies.trace.trace import Trace
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import End
@@ -21,11 +21,11 @@ _HEADINGS: Final = ("hop", "at", "put to", "comes to", "share", "goes on to", "o
 
 def headline(trace: Trace) -> str:
     """One sentence: how many final queues or subscribing queue managers, and whether it circles."""
-    what = _ends_told(trace)
+    what = _ends_text(trace)
     dead = sum(share for x, share in trace.dead_ends() if x.end == End.DEAD_END)
     dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
     unknown = sum(share for x, share in trace.dead_ends() if x.end != End.DEAD_END)
-    words = f"{_named(trace.request.place, trace.request.place.qmgr)}: {what} in snapshot "
+    words = f"{_put_text(trace.request.place, trace.request.place.qmgr)}: {what} in snapshot "
     words += trace.snapshot_id
     if dead > 0:
         words += f"; {dead:.1%} never come to a queue"
@@ -36,7 +36,7 @@ def headline(trace: Trace) -> str:
     return words
 
 
-def _ends_told(trace: Trace) -> str:
+def _ends_text(trace: Trace) -> str:
     """How many queues a put comes to; of a publication, on how many queue managers it is wanted."""
     queues = {(x.qmgr, x.object_name) for x in trace.ends if x.end == End.QUEUE}
     # What is sent to a queue manager was asked for; what stays may be wanted by nobody.
@@ -51,7 +51,7 @@ def _ends_told(trace: Trace) -> str:
     return " and ".join(parts)
 
 
-def _is_sent(ending: Ending, hop: Hop) -> bool:
+def _is_sent(ending: WayEnd, hop: Hop) -> bool:
     """Whether it is that of a publication which goes to another queue manager."""
     return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
@@ -83,7 +83,7 @@ def _counted(count: int, what: str) -> str:
     return f"{count or 'no'} {what}{'' if count == 1 else 's'}"
 
 
-def _named(place: Place, qmgr: str) -> str:
+def _put_text(place: Place, qmgr: str) -> str:
     on = f" on {place.object_qmgr}" if place.object_qmgr else ""
     return f"{qmgr} puts to {place.object_name}{on}"
 
@@ -95,21 +95,21 @@ def _hops_table(trace: Trace) -> Table:
         table.add_column(heading, justify="right" if right else "left", overflow="fold")
     for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
         lines = list(_lines(hop))
-        first = (str(level), hop.place.qmgr, _asked(hop), _shown(visits))
+        first = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
         for at, line in enumerate(lines):
             head = first if at == 0 else ("", "", "", "")
             table.add_row(*head, *line)
     return table
 
 
-def _asked(hop: Hop) -> str:
+def _request_text(hop: Hop) -> str:
     word = "from" if hop.place.object_type == ObjectType.TOPIC else "on"
     on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
     came = " (by cluster)" if hop.place.via == Via.CLUSTER else ""
     return f"{hop.place.object_name}{on}{came}"
 
 
-def _shown(visits: float) -> str:
+def _visits_text(visits: float) -> str:
     return f"{visits:.1%}" if isfinite(visits) else "for ever"
 
 
@@ -127,20 +127,20 @@ def _lines(hop: Hop) -> list[tuple[str, str, str]]:
 
 def _over(hop: Hop, qmgr: str) -> str:
     """The channels by which messages of a hop go to a queue manager."""
-    there = [x for x in hop.routes if x[c.DEST_QMGR] == qmgr and not x[c.IS_LOCAL]]
-    return ", ".join(dict.fromkeys(x[c.CHANNEL] for x in there if x[EXPECTED_SHARE]))
+    routes = [x for x in hop.routes if x[c.DEST_QMGR] == qmgr and not x[c.IS_LOCAL]]
+    return ", ".join(dict.fromkeys(x[c.CHANNEL] for x in routes if x[EXPECTED_SHARE]))
 
 
-def _ending_text(ending: Ending) -> str:
+def _ending_text(ending: WayEnd) -> str:
     on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
-    told = {
+    texts = {
         End.QUEUE: f"queue {ending.object_name} on {ending.qmgr}",
         End.TOPIC: f"subscriptions of {ending.qmgr}",
         End.LEAVES: f"{ending.object_name}{on} by {ending.xmitq}, whose other end is not known",
         End.MORE_HOPS: f"{ending.qmgr}, not followed any further",
     }
     reason = reason_text(ending.reason)
-    return told.get(ending.end, f"ends with {reason}")
+    return texts.get(ending.end, f"ends with {reason}")
 
 
 def _loops(trace: Trace) -> list[str]:

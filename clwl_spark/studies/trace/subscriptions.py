@@ -68,9 +68,9 @@ def subscriptions_at(
     session = topology.subscriptions.sparkSession
     arrived = frame_from_rows(session, map(astuple, arrivals), _ARRIVED)
     rows = handed_to(arrived, topology, keep).toPandas().to_dict("records")
-    found: dict[Arrival, list[Subscription]] = {}
+    by_arrival: dict[Arrival, list[Subscription]] = {}
     for row in sorted(rows, key=itemgetter(c.SUB_NAME, c.TOPICSTR)):
         at = Arrival(*(row[x] for x in (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL)))
-        told = (row[x] for x in (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR))
-        found.setdefault(at, []).append(Subscription(*told))
-    return found
+        fields = (row[x] for x in (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR))
+        by_arrival.setdefault(at, []).append(Subscription(*fields))
+    return by_arrival

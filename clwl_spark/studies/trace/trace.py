@@ -20,7 +20,7 @@ from clwl_spark.snapshots.defined import check_qmgr, names_defined
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.spark.materialize import Materialize, as_it_is
 from clwl_spark.studies.trace.chances import ROUNDED, Chances, chances
-from clwl_spark.studies.trace.places import MOST_HOPS, Ending, Hop, Network, Place, hops_at
+from clwl_spark.studies.trace.places import MOST_HOPS, Hop, Network, Place, WayEnd, hops_at
 from clwl_spark.studies.trace.subscriptions import Arrival, Subscription, subscriptions_at
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import XMITQ_LINKS, End
@@ -68,7 +68,7 @@ class Trace:
     hops: Sequence[Hop]
     levels: Sequence[int]
     chances: Chances
-    ends: Mapping[Ending, float]
+    ends: Mapping[WayEnd, float]
     subscriptions: Sequence[Subscription] = ()
 
     def to_json(self) -> Row:
@@ -95,7 +95,7 @@ class Trace:
             "subscriptions": [asdict(x) for x in self.subscriptions],
         }
 
-    def dead_ends(self) -> list[tuple[Ending, float]]:
+    def dead_ends(self) -> list[tuple[WayEnd, float]]:
         """Endings that are no queue, the most frequent first."""
         dead = [x for x in self.ends.items() if x[0].end not in (End.QUEUE, End.TOPIC)]
         return sorted(dead, key=lambda item: (-item[1], item[0].qmgr, item[0].object_name))
@@ -147,10 +147,10 @@ def followed(request: TraceRequest, network: Network) -> Trace:
     hops, levels = _walk(request, network)
     position = {hop.place: at for at, hop in enumerate(hops)}
     ways = [{position[to]: share for to, share in hop.onward if to in position} for hop in hops]
-    found = chances(ways)
-    ends = _ends(hops, position, found)
-    given = _given(request, network, hops, ends)
-    return Trace(request, network.snapshot_id, hops, levels, found, ends, given)
+    odds = chances(ways)
+    ends = _ends(hops, position, odds)
+    given = _receiving_subscriptions(request, network, hops, ends)
+    return Trace(request, network.snapshot_id, hops, levels, odds, ends, given)
 
 
 def network_of(
@@ -158,7 +158,7 @@ def network_of(
     snapshot_id: str,
     links: Mapping[tuple[str, str], str],
     keep: Materialize = as_it_is,
-    of: Topology | None = None,
+    tables: Topology | None = None,
 ) -> Network:
     """What following puts needs to know of a snapshot.
 
@@ -168,12 +168,12 @@ def network_of(
         links: (queue manager, transmission queue) -> queue manager at the other end, beside
             those of the table `xmitq_links`.
         keep: what to do with the tables, if they are read again and again.
-        of: its tables, where they are other than the lake's.
+        tables: its tables, where they are other than the lake's.
 
     Raises:
         UnknownQueueManagerError: a link names a queue manager that the snapshot does not have.
     """
-    topology = consistent_topology(lake, [snapshot_id], keep) if of is None else of
+    topology = consistent_topology(lake, [snapshot_id], keep) if tables is None else tables
     defined = names_defined(topology)
     known = {
         (row[c.QMGR], row[c.XMITQ]): row[c.REMOTE_QMGR]
@@ -192,10 +192,10 @@ def _walk(request: TraceRequest, network: Network) -> tuple[list[Hop], list[int]
     known = {request.place}
     level = [request.place]
     for number in range(1, request.most_hops + 1):
-        found = hops_at(level, network, request.ladder)
-        hops += found
-        levels += [number] * len(found)
-        onward = (to for hop in found for to, _ in hop.onward)
+        level_hops = hops_at(level, network, request.ladder)
+        hops += level_hops
+        levels += [number] * len(level_hops)
+        onward = (to for hop in level_hops for to, _ in hop.onward)
         level = [to for to in dict.fromkeys(onward) if to not in known]
         known.update(level)
         if not level:
@@ -203,16 +203,14 @@ def _walk(request: TraceRequest, network: Network) -> tuple[list[Hop], list[int]
     return hops, levels
 
 
-def _ends(
-    hops: Sequence[Hop], position: Mapping[Place, int], found: Chances
-) -> dict[Ending, float]:
+def _ends(hops: Sequence[Hop], position: Mapping[Place, int], odds: Chances) -> dict[WayEnd, float]:
     """The share of messages that each ending gets."""
-    ends: dict[Ending, float] = {}
-    for hop, visits in zip(hops, found.visits, strict=True):
+    ends: dict[WayEnd, float] = {}
+    for hop, visits in zip(hops, odds.visits, strict=True):
         if not isfinite(visits):
             continue
         cut_off = [
-            (Ending(End.MORE_HOPS, to.qmgr, to.object_name, to.object_qmgr), share)
+            (WayEnd(End.MORE_HOPS, to.qmgr, to.object_name, to.object_qmgr), share)
             for to, share in hop.onward
             if to not in position
         ]
@@ -221,8 +219,8 @@ def _ends(
     return {ending: round(share, ROUNDED) for ending, share in ends.items()}
 
 
-def _given(
-    request: TraceRequest, network: Network, hops: Sequence[Hop], ends: Iterable[Ending]
+def _receiving_subscriptions(
+    request: TraceRequest, network: Network, hops: Sequence[Hop], ends: Iterable[WayEnd]
 ) -> list[Subscription]:
     """The subscriptions that get a publication, in the order in which it comes to them."""
     place = request.place
@@ -234,8 +232,8 @@ def _given(
         Arrival(network.snapshot_id, qmgr, place.object_name, qmgr == place.qmgr)
         for qmgr in dict.fromkeys((*passed, *ended))
     ]
-    found = subscriptions_at(arrivals, network.topology, as_it_is)
-    return [x for at in arrivals for x in found.get(at, ())]
+    by_arrival = subscriptions_at(arrivals, network.topology, as_it_is)
+    return [x for at in arrivals for x in by_arrival.get(at, ())]
 
 
 def _put(place: Place) -> Row:
@@ -246,7 +244,7 @@ def _put(place: Place) -> Row:
     }
 
 
-def _dead_end(ending: Ending, share: float) -> Row:
+def _dead_end(ending: WayEnd, share: float) -> Row:
     return {
         "qmgr": ending.qmgr,
         "object_name": ending.object_name,

@@ -24,8 +24,8 @@ from clwl_spark.studies.what_if.lakes import ChangedLake
 from clwl_spark.studies.what_if.nulls import with_defaults_told
 from clwl_spark.studies.what_if.passed_on import passed_on
 from clwl_spark.studies.what_if.scripts import channel_states, is_of_cluster
-from clwl_spark.studies.what_if.texts import Known, NothingHitError, Texts, texts_of
-from clwl_spark.studies.what_if.words import Change, ChannelState, Definition, QmgrDown
+from clwl_spark.studies.what_if.texts import ChangeTexts, NothingHitError, SnapshotOutline, texts_of
+from clwl_spark.studies.what_if.words import Change, ChannelState, DefinitionChange, QmgrDown
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
 
@@ -67,28 +67,28 @@ def changed_by_words(
         IngestError: a script names no queue manager.
     """
     as_it_is = tables_of(lake, snapshot_id)
-    told = _Base(lake, snapshot_id, as_it_is).with_tables(with_defaults_told(as_it_is))
+    filled = _BaseTables(lake, snapshot_id, as_it_is).with_tables(with_defaults_told(as_it_is))
     # Words that say otherwise than a script come later; as one of its files they contradict it.
     sources = sources_of(scripts) if scripts else None
     operated = list(channel_states(sources)) if sources else []
-    base = told.after(sources) if sources else told
-    found = _found(base, [*operated, *changes])
-    texts = texts_of([*(x for x in operated if is_of_cluster(x, found)), *changes], found)
+    base = filled.after(sources) if sources else filled
+    facts = _known_for(base, [*operated, *changes])
+    texts = texts_of([*(x for x in operated if is_of_cluster(x, facts)), *changes], facts)
     if not texts.of_qmgr and not scripts:
         return _checked(Sides(as_it_is, as_it_is, texts.down))
     after = base.with_texts(texts)
-    return _checked(Sides(as_it_is, passed_on(told.tables, after), texts.down))
+    return _checked(Sides(as_it_is, passed_on(filled.tables, after), texts.down))
 
 
 @dataclass(frozen=True, slots=True)
-class _Base:
+class _BaseTables:
     """A snapshot's tables, as they are or after scripts."""
 
     lake: Lake
     snapshot_id: str
     tables: Tables
 
-    def after(self, files: Sources) -> "_Base":
+    def after(self, files: Sources) -> "_BaseTables":
         """The same when files are carried out.
 
         Raises:
@@ -97,21 +97,21 @@ class _Base:
         own = self.snapshot_id
         outcome = settle_files(self.lake, files, own, own, tell_nobody)
         if outcome.rejects:
-            told = "; ".join(
+            reasons = "; ".join(
                 f"{x.text.strip() or x.file}: {x.reason}" for x in outcome.rejects[:_SHOWN]
             )
-            raise InputError(f"a part of the change cannot be tried: {told}")
+            raise InputError(f"a part of the change cannot be tried: {reasons}")
         return self.with_tables({**self.tables, **outcome.frames})
 
-    def with_tables(self, tables: Tables) -> "_Base":
+    def with_tables(self, tables: Tables) -> "_BaseTables":
         """The same with other rows in some tables."""
         if not tables:
             return self
         place = (self.lake.spark, self.lake.root, self.lake.in_catalog, self.lake.checkpoints)
         lake = ChangedLake(*place, tables)
-        return _Base(lake, self.snapshot_id, {**self.tables, **tables})
+        return _BaseTables(lake, self.snapshot_id, {**self.tables, **tables})
 
-    def with_texts(self, texts: Texts) -> Tables:
+    def with_texts(self, texts: ChangeTexts) -> Tables:
         """The tables when texts are carried out.
 
         Raises:
@@ -127,16 +127,16 @@ class _Base:
             return self.after(sources_of(files)).tables
 
 
-def _found(base: _Base, changes: Sequence[Change]) -> Known:
+def _known_for(base: _BaseTables, changes: Sequence[Change]) -> SnapshotOutline:
     """What changes find: what the scripts leave, and channels that other changes define, too."""
-    found = known(base.tables, changes)
-    defining = [x for x in changes if isinstance(x, Definition)]
+    facts = known(base.tables, changes)
+    defining = [x for x in changes if isinstance(x, DefinitionChange)]
     if len(changes) == len(defining) or not any(_is_of_channel(x) for x in defining):
-        return found
-    return found.with_channels_of(known(base.with_texts(texts_of(defining, found)), changes))
+        return facts
+    return facts.with_channels_of(known(base.with_texts(texts_of(defining, facts)), changes))
 
 
-def _is_of_channel(change: Definition) -> bool:
+def _is_of_channel(change: DefinitionChange) -> bool:
     return change.command.kind in ("channel", "namelist")
 
 
@@ -158,7 +158,7 @@ def tables_of(lake: Lake, snapshot_id: str) -> Tables:
     return {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in STATE}
 
 
-def known(tables: Tables, changes: Sequence[Change]) -> Known:
+def known(tables: Tables, changes: Sequence[Change]) -> SnapshotOutline:
     """What changes need to know of a snapshot; definitions count, and what owners see.
 
     Args:
@@ -174,15 +174,19 @@ def known(tables: Tables, changes: Sequence[Change]) -> Known:
             clusters.setdefault(qmgr, set()).add(cluster)
     qmgrs = set(clusters)
     for table, (kind, name) in _KINDS.items():
-        for qmgr, found in tables[table].select(c.QMGR, name).distinct().collect():
-            owners.setdefault((kind, found), set()).add(qmgr)
+        for qmgr, entry in tables[table].select(c.QMGR, name).distinct().collect():
+            owners.setdefault((kind, entry), set()).add(qmgr)
             qmgrs.add(qmgr)
     qmgrs |= {x[0] for x in tables["queue_managers"].select(c.QMGR).distinct().collect()}
     about = {x.channel for x in changes if isinstance(x, ChannelState)}
     down = {x.qmgr for x in changes if isinstance(x, QmgrDown)}
-    about |= {name for (of, name), found in owners.items() if of == "channel" and found & down}
+    about |= {
+        name
+        for (owned_kind, name), entry in owners.items()
+        if owned_kind == "channel" and entry & down
+    }
     senders, receiving = _statuses(tables["channel_status"], about)
-    return Known(
+    return SnapshotOutline(
         frozenset(qmgrs),
         {key: frozenset(names) for key, names in owners.items()},
         {qmgr: frozenset(names) for qmgr, names in clusters.items()},
@@ -194,12 +198,12 @@ def known(tables: Tables, changes: Sequence[Change]) -> Known:
 def _statuses(
     rows: DataFrame, channels: set[str]
 ) -> tuple[dict[tuple[str, str, str], tuple[str, str]], dict[tuple[str, str], frozenset[str]]]:
-    """`Known.senders` and `Known.receiving` of some channels."""
+    """`SnapshotOutline.senders` and `SnapshotOutline.receiving` of some channels."""
     senders: dict[tuple[str, str, str], tuple[str, str]] = {}
     receiving: dict[tuple[str, str], set[str]] = {}
     columns = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.XMITQ, c.CHLTYPE)
-    found = rows.where(F.col(c.CHANNEL).isin(*channels)).select(*columns) if channels else None
-    for qmgr, channel, other, status, xmitq, chltype in found.collect() if found else ():
+    statuses = rows.where(F.col(c.CHANNEL).isin(*channels)).select(*columns) if channels else None
+    for qmgr, channel, other, status, xmitq, chltype in statuses.collect() if statuses else ():
         if chltype == ChannelType.CLUSSDR.value:
             senders[qmgr, channel, other] = (status or "", xmitq or "")
         else:

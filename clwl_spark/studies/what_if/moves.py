@@ -147,9 +147,9 @@ def _moved(rows: DataFrame) -> int:
 def _summed(rows: DataFrame, keys: Sequence[str]) -> list[Row]:
     """Counts by some columns, the greatest changes first."""
     sums = [F.sum(side).alias(side) for side in (BEFORE, AFTER)]
-    found = rows.groupBy(*keys).agg(*sums)
+    totals = rows.groupBy(*keys).agg(*sums)
     change = F.abs(F.col(AFTER) - F.col(BEFORE))
-    return [row.asDict() for row in found.orderBy(F.desc(change), *keys).collect()]
+    return [row.asDict() for row in totals.orderBy(F.desc(change), *keys).collect()]
 
 
 def _stranded(rows: DataFrame) -> list[Row]:
@@ -160,8 +160,8 @@ def _stranded(rows: DataFrame) -> list[Row]:
         for side in (BEFORE, AFTER)
     ]
     puts = [F.sum(side).alias(side) for side in (BEFORE, AFTER)]
-    found = rows.groupBy(*_REQUEST, c.VIA).agg(*got, *puts)
-    lost = found.where("away_before > 0 AND away_after = 0 AND after > 0")
+    totals = rows.groupBy(*_REQUEST, c.VIA).agg(*got, *puts)
+    lost = totals.where("away_before > 0 AND away_after = 0 AND after > 0")
     chosen = lost.drop("away_before", "away_after").orderBy(F.desc(AFTER), *_REQUEST, c.VIA)
     return [row.asDict() for row in chosen.collect()]
 

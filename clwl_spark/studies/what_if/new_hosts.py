@@ -37,16 +37,16 @@ def hosts_added(
     before, after = (_instances(x["queues"]) for x in (sides.before, sides.after))
     added = after.join(before, [c.QUEUE, c.QMGR], "left_anti")
     known = added.join(before.select(c.QUEUE).distinct(), c.QUEUE, "left_semi")
-    found = []
+    new_hosts = []
     put_to = {x[c.OBJECT_NAME] for x in by_object}
     hosts = sorted(x for x in known.collect() if x[c.QUEUE] in put_to)
     for queue, host in hosts[:MOST_HOSTS]:
         place = _busiest(by_object, queue)
         try:
-            found.append(new_host(lake, place, host, snapshot_id, ladder, tries=False))
+            new_hosts.append(new_host(lake, place, host, snapshot_id, ladder, tries=False))
         except (UsageError, UnknownQueueManagerError):
             continue  # its messages come to no queue as it is: the tables say so
-    return found
+    return new_hosts
 
 
 def _instances(queues: DataFrame) -> DataFrame:

@@ -32,7 +32,7 @@ def with_defaults_told(tables: Tables) -> Tables:
     Grain: one row per row of the table.
     """
     beside = {x: _beside_definitions(x, tables[x]) for x in TABLES_DISPLAYED}
-    found = [
+    probes = [
         rows.select(F.lit(x).alias(c.TABLE)).limit(1)
         for x in TABLES_DISPLAYED
         for rows in (
@@ -40,8 +40,8 @@ def with_defaults_told(tables: Tables) -> Tables:
             _seen_definitions(x, tables[x]),
         )
     ]
-    names = {row[c.TABLE] for row in reduce(DataFrame.unionAll, found).collect()}
-    return {x: checkpoint(_told(x, tables[x], beside[x])) for x in sorted(names)}
+    names = {row[c.TABLE] for row in reduce(DataFrame.unionAll, probes).collect()}
+    return {x: checkpoint(_with_defaults(x, tables[x], beside[x])) for x in sorted(names)}
 
 
 def _beside_definitions(table: str, rows: DataFrame) -> DataFrame:
@@ -66,7 +66,7 @@ def _seen_definitions(table: str, rows: DataFrame) -> DataFrame:
     return rows.where(_is_unread() & has_null).join(views, keys, "left_semi")
 
 
-def _told(table: str, rows: DataFrame, beside: DataFrame) -> DataFrame:
+def _with_defaults(table: str, rows: DataFrame, beside: DataFrame) -> DataFrame:
     """A table in which such a null is the default."""
     defaults = {x: F.lit(default) for x, default in DEFAULTS[table].items()}
     of_own = {x: F.when(_is_told(x), y).otherwise(F.col(x)) for x, y in defaults.items()}

@@ -58,9 +58,9 @@ def passed_on(before: Tables, after: Tables) -> Tables:
     if not names:
         return after
     # Each is read many times.
-    kept = {*names, _CHANNELS}
-    was, now = (_with_checkpoints(x, {name: x[name] for name in kept}) for x in (before, after))
-    return _with_checkpoints(now, {name: _told_of(name, was, now) for name in names})
+    reused = {*names, _CHANNELS}
+    was, now = (_with_checkpoints(x, {name: x[name] for name in reused}) for x in (before, after))
+    return _with_checkpoints(now, {name: _with_views_updated(name, was, now) for name in names})
 
 
 def _with_checkpoints(tables: Tables, frames: Tables) -> Tables:
@@ -72,7 +72,7 @@ def _with_checkpoints(tables: Tables, frames: Tables) -> Tables:
     }
 
 
-def _told_of(name: str, before: Tables, after: Tables) -> DataFrame:
+def _with_views_updated(name: str, before: Tables, after: Tables) -> DataFrame:
     """A table with what others are told."""
     followed = _followed(TABLES[name], before[name], after[name])
     if name not in _ASKED_FOR:
@@ -101,8 +101,8 @@ def _followed(table: Table, before: DataFrame, after: DataFrame) -> DataFrame:
     for x in attributes:
         new, known = F.col(f"_new_{x}"), F.col(x)
         # What definitions leave open is not known where they come of what others showed.
-        kept = known if x in _ATTRIBUTES_OF_OTHERS else F.coalesce(new, known)
-        values[x] = F.when(shown, F.when(differs[x], new).otherwise(kept)).otherwise(known)
+        unchanged = known if x in _ATTRIBUTES_OF_OTHERS else F.coalesce(new, known)
+        values[x] = F.when(shown, F.when(differs[x], new).otherwise(unchanged)).otherwise(known)
     return joined.select(*(values.get(x, F.col(x)).alias(x) for x in table.names))
 
 
@@ -118,7 +118,7 @@ def _new_to_views(table: Table, before: Tables, after: Tables) -> DataFrame:
     was, now = (_members(x[_CHANNELS]) for x in (before, after))
     joined = now.join(was, [c.OBSERVER, c.CLUSTER], "left_anti").select(c.OBSERVER, c.CLUSTER)
     seen = before[table.name].where(_is_of_others())
-    told = (
+    news = (
         new.drop(c.OBSERVER)
         .join(old.select(*keys, F.lit(True).alias(_WAS)), keys, "left")
         .join(_marked(joined, c.QMGR, _OWNER_JOINS), [c.QMGR, c.CLUSTER], "left")
@@ -129,11 +129,11 @@ def _new_to_views(table: Table, before: Tables, after: Tables) -> DataFrame:
         .where(F.col(c.OBSERVER) != F.col(c.QMGR))
     )
     if asked_for is not None:
-        asked = seen.select(c.OBSERVER, asked_for).distinct().withColumn(_ASKED, F.lit(True))
-        told = told.join(asked, [c.OBSERVER, asked_for], "left")
-        told = told.where(F.col(_FULL) | F.col(_ASKED))
-    there = after[table.name].select(c.OBSERVER, *keys)
-    return told.join(there, [c.OBSERVER, *keys], "left_anti").select(*table.names)
+        interest = seen.select(c.OBSERVER, asked_for).distinct().withColumn(_ASKED, F.lit(True))
+        news = news.join(interest, [c.OBSERVER, asked_for], "left")
+        news = news.where(F.col(_FULL) | F.col(_ASKED))
+    existing = after[table.name].select(c.OBSERVER, *keys)
+    return news.join(existing, [c.OBSERVER, *keys], "left_anti").select(*table.names)
 
 
 def _marked(members: DataFrame, column: str, mark: str) -> DataFrame:

@@ -64,10 +64,10 @@ class WhatIf:
 def what_if(
     lake: Lake,
     snapshot_id: str,
-    said: tuple[str, ...],
+    change_words: tuple[str, ...],
     sides: Sides,
     options: RouteOptions,
-    tell: OnProgress | None = None,
+    on_progress: OnProgress | None = None,
 ) -> WhatIf:
     """Route all messages of the lake on both sides, from an empty history, and compare.
 
@@ -78,10 +78,10 @@ def what_if(
     Args:
         lake: where the messages are.
         snapshot_id: the snapshot before, for the answer.
-        said: the change, for the answer.
+        change_words: the change, for the answer.
         sides: the topology before and after.
         options: how to route, by the lake's semantics (`routing.engines.batch.of_lake`).
-        tell: told (stage, done, total).
+        on_progress: told (stage, done, total).
 
     Raises:
         MissingLakeError: there are no messages.
@@ -92,7 +92,7 @@ def what_if(
     lake.expect(MESSAGES.name)
     if not copies_set_aside(lake).isEmpty():
         options = replace(options, duplicates=Duplicates.REJECT)
-    heard = tell or (lambda _stage, _done, _total: None)
+    heard = on_progress or (lambda _stage, _done, _total: None)
     place = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
     refuse_lasting(lake.spark, place)
     if lake.is_here and not is_uri(place):
@@ -110,13 +110,13 @@ def what_if(
             return own
 
         own = run_whole(lake.spark, routed, both)
-        found = moves(*own)
+        moved = moves(*own)
     finally:
         lake.remove_folder(place)
     ladder = Ladder(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
-    hosts = hosts_added(lake, snapshot_id, sides, found.by_object, ladder)
-    quoted = tuple(map(without_passwords, said))
-    return WhatIf(snapshot_id, quoted, found, hosts, round(time.monotonic() - started, 3))
+    hosts = hosts_added(lake, snapshot_id, sides, moved.by_object, ladder)
+    quoted = tuple(map(without_passwords, change_words))
+    return WhatIf(snapshot_id, quoted, moved, hosts, round(time.monotonic() - started, 3))
 
 
 def _make(place: str) -> None:

@@ -7,7 +7,7 @@ from clwl_spark.errors import IngestError
 from clwl_spark.logs import tell_nobody
 from clwl_spark.mq.read.needless import OPERATING
 from clwl_spark.snapshots.reading import Sources, read_here
-from clwl_spark.studies.what_if.texts import Known, NothingHitError, texts_of
+from clwl_spark.studies.what_if.texts import NothingHitError, SnapshotOutline, texts_of
 from clwl_spark.studies.what_if.words import ChannelState, understood
 
 
@@ -33,7 +33,7 @@ def channel_states(scripts: Sources) -> Iterator[ChannelState]:
                         yield replace(change, on=change.on or state.qmgr)
 
 
-def is_of_cluster(change: ChannelState, known: Known) -> bool:
+def is_of_cluster(change: ChannelState, known: SnapshotOutline) -> bool:
     """Whether the channel is a cluster's; scripts stop and start those of other types, too."""
     try:
         texts_of([change], known)

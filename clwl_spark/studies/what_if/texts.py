@@ -14,7 +14,7 @@ from clwl_spark.studies.what_if.words import (
     EVERYWHERE,
     Change,
     ChannelState,
-    Definition,
+    DefinitionChange,
     QmgrDown,
 )
 
@@ -28,7 +28,7 @@ class NothingHitError(InputError):
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class SnapshotOutline:
     """What a snapshot has, as far as changes need to know it.
 
     Attributes:
@@ -53,7 +53,7 @@ class Known:
         own = self.clusters.get(qmgr, frozenset())
         return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & own)
 
-    def with_channels_of(self, later: "Known") -> "Known":
+    def with_channels_of(self, later: "SnapshotOutline") -> "SnapshotOutline":
         """The same, and the channels and the members of clusters of a later state as well."""
         channels = {x: names for x, names in later.owners.items() if x[0] == "channel"}
         return replace(
@@ -72,7 +72,7 @@ def _joined(
 
 
 @dataclass(frozen=True, slots=True)
-class Texts:
+class ChangeTexts:
     """What changes come to.
 
     Attributes:
@@ -85,12 +85,12 @@ class Texts:
 
 
 @dataclass(frozen=True, slots=True)
-class _Written:
+class _ChangeDraft:
     """What the changes up to one come to; each adds to it.
 
     Attributes:
-        owners: as `Known.owners`; of queues, topics and new CLUSRCVRs after the changes.
-        senders: as `Known.senders`, after the changes.
+        owners: as `SnapshotOutline.owners`; of queues, topics and new CLUSRCVRs after the changes.
+        senders: as `SnapshotOutline.senders`, after the changes.
         lines: queue manager -> its commands.
         shown: queue manager -> (channel, type, other end) -> the last status: a text that has
             two of one channel contradicts itself.
@@ -107,20 +107,20 @@ class _Written:
     down: set[str] = field(default_factory=set)
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
-    def define(self, change: Definition, places: Sequence[str]) -> None:
+    def define(self, change: DefinitionChange, places: Sequence[str]) -> None:
         """A command on some queue managers; those after it find what it defines or deletes."""
         for qmgr in places:
             self.lines[qmgr].append(change.text)
         key = (_NAMED_KINDS.get(change.command.kind, ""), change.command.name)
-        # A CLUSRCVR is one by more than its name: `Known.with_channels_of`.
+        # A CLUSRCVR is one by more than its name: `SnapshotOutline.with_channels_of`.
         is_receiver = change.command.attributes.get("CHLTYPE", "").upper() == "CLUSRCVR"
-        there = self.owners.get(key, frozenset())
-        if not key[0] or (key[0] == "channel" and (there or not is_receiver)):
+        owners = self.owners.get(key, frozenset())
+        if not key[0] or (key[0] == "channel" and (owners or not is_receiver)):
             return
         if change.command.verb == "DEFINE":
-            self.owners[key] = there.union(places)
+            self.owners[key] = owners.union(places)
         elif change.command.verb == "DELETE":
-            self.owners[key] = there.difference(places)
+            self.owners[key] = owners.difference(places)
 
     def show(self, sender: str, channel: str, owner: str, status: str) -> None:
         """A CLUSSDR's status as DISPLAY CHSTATUS shows it; none runs to what is down or stopped."""
@@ -134,7 +134,7 @@ class _Written:
         self.shown[sender][channel, "CLUSSDR", owner] = _status(body)
 
 
-def texts_of(changes: Sequence[Change], known: Known) -> Texts:
+def texts_of(changes: Sequence[Change], known: SnapshotOutline) -> ChangeTexts:
     """The texts of changes, in their order.
 
     Args:
@@ -144,11 +144,11 @@ def texts_of(changes: Sequence[Change], known: Known) -> Texts:
     Raises:
         NothingHitError: the snapshot has no such queue manager, channel or object.
     """
-    written = _Written(dict(known.owners), dict(known.senders))
+    written = _ChangeDraft(dict(known.owners), dict(known.senders))
     # Each change finds what those before it left.
     now = replace(known, owners=written.owners, senders=written.senders)
     for change in changes:
-        if isinstance(change, Definition):
+        if isinstance(change, DefinitionChange):
             written.define(change, _places(change, now))
         elif isinstance(change, ChannelState):
             _set_channel(change, now, written)
@@ -160,10 +160,10 @@ def texts_of(changes: Sequence[Change], known: Known) -> Texts:
         qmgr: f"Starting MQSC for queue manager {qmgr}.\n" + "".join(f"{x}\n" for x in own)
         for qmgr, own in written.lines.items()
     }
-    return Texts(texts, frozenset(written.down))
+    return ChangeTexts(texts, frozenset(written.down))
 
 
-def _places(change: Definition, known: Known) -> list[str]:
+def _places(change: DefinitionChange, known: SnapshotOutline) -> list[str]:
     """The queue managers that a definition is for: those named, or the object's one owner."""
     command = change.command
     kind = _NAMED_KINDS.get(command.kind, "")
@@ -175,7 +175,9 @@ def _places(change: Definition, known: Known) -> list[str]:
     if not kind or command.verb == "DEFINE":
         raise NothingHitError(f"'{change.words}': say where, with ON and a queue manager's name")
     if not owners:
-        names = sorted(x for (of, x), there in known.owners.items() if of == kind and there)
+        names = sorted(
+            x for (its_kind, x), qmgrs in known.owners.items() if its_kind == kind and qmgrs
+        )
         raise NothingHitError(
             f"'{change.words}': no queue manager defines {what} (case counts, quote lower case): "
             f"there {_listed(names, command.name)}"
@@ -188,7 +190,7 @@ def _places(change: Definition, known: Known) -> list[str]:
     return sorted(owners)
 
 
-def _set_channel(change: ChannelState, known: Known, written: _Written) -> None:
+def _set_channel(change: ChannelState, known: SnapshotOutline, written: _ChangeDraft) -> None:
     """What an operator's STOP or START makes of channels, on one queue manager or on all."""
     if change.on:
         _check_qmgr(change.words, change.on, known)
@@ -211,20 +213,22 @@ def _set_channel(change: ChannelState, known: Known, written: _Written) -> None:
         )
 
 
-def _ends(change: ChannelState, known: Known) -> list[str]:
+def _ends(change: ChannelState, known: SnapshotOutline) -> list[str]:
     """The queue managers that have the CLUSRCVR; with TO that one alone."""
     owners = known.owners.get(("channel", change.channel), frozenset())
     ends = sorted(x for x in owners if change.to in ("", x))
     if ends:
         return ends
-    names = sorted(name for of, name in known.owners if of == "channel")
+    names = sorted(name for kind, name in known.owners if kind == "channel")
     raise NothingHitError(
         f"'{change.words}': no queue manager has the CLUSRCVR {change.channel}"
         f"{f' and is {change.to}' if change.to else ''}: there {_listed(names, change.channel)}"
     )
 
 
-def _set_receiver(change: ChannelState, owner: str, known: Known, written: _Written) -> None:
+def _set_receiver(
+    change: ChannelState, owner: str, known: SnapshotOutline, written: _ChangeDraft
+) -> None:
     """A CLUSRCVR stopped where it is defined: whoever sends over it has to try again.
 
     A CLUSSDR that is stopped, or the like, stays so, also when the CLUSRCVR is started.
@@ -241,13 +245,13 @@ def _set_receiver(change: ChannelState, owner: str, known: Known, written: _Writ
             written.show(sender, change.channel, owner, status)
 
 
-def _end(change: QmgrDown, known: Known, written: _Written) -> None:
+def _end(change: QmgrDown, known: SnapshotOutline, written: _ChangeDraft) -> None:
     """A queue manager that ends: nothing is put there, and channels to it are tried again."""
     _check_qmgr(change.words, change.qmgr, known)
     written.down.add(change.qmgr)
     channels = sorted(
-        name for (of, name), owners in known.owners.items()
-        if of == "channel" and change.qmgr in owners
+        name for (kind, name), owners in known.owners.items()
+        if kind == "channel" and change.qmgr in owners
     )  # fmt: skip
     for sender in known.see(change.qmgr):
         for channel in channels:
@@ -255,7 +259,7 @@ def _end(change: QmgrDown, known: Known, written: _Written) -> None:
                 written.show(sender, channel, change.qmgr, _RETRYING)
 
 
-def _tier(known: Known, sender: str, channel: str, owner: str) -> int:
+def _tier(known: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
     """The tier of a CLUSSDR's status; 0 = it has none."""
     status, _ = known.senders.get((sender, channel, owner), ("", ""))
     return STATUS_TIERS.get(status, 0)
@@ -266,7 +270,7 @@ def _status(body: str) -> str:
     return f"AMQ8417I: Display Channel Status details.\n{shown}"
 
 
-def _check_qmgr(words: str, qmgr: str, known: Known) -> None:
+def _check_qmgr(words: str, qmgr: str, known: SnapshotOutline) -> None:
     if qmgr not in known.qmgrs:
         raise NothingHitError(
             f"'{words}': there is no queue manager {qmgr} (case counts, quote lower case): "

@@ -15,7 +15,7 @@ from clwl_spark.planning.plans import Ladder
 from clwl_spark.spark.materialize import fitting
 from clwl_spark.studies.explain.planned import EXPECTED_SHARE
 from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.shares.traffic import Puts, traffic_from
+from clwl_spark.studies.shares.traffic import PutVolume, traffic_from
 from clwl_spark.studies.sweep.outages import Case, down_qmgrs
 from clwl_spark.studies.sweep.sweep import CASE, REQUEST_PLAN, WAITS, base_of, case_ends, with_waits
 from clwl_spark.studies.trace.chances import ROUNDED, Chances, chances
@@ -31,7 +31,7 @@ AS_IT_IS: Final = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class WayStep:
     """A put on the way, and what happens there.
 
     Attributes:
@@ -56,13 +56,13 @@ class CaseWay:
         chances: of `steps`, by position.
     """
 
-    steps: Sequence[Step]
+    steps: Sequence[WayStep]
     levels: Sequence[int]
     chances: Chances
 
     def ends(self) -> list[tuple[str, float, str]]:
         """(queue manager, share, what becomes of the messages; '' = they come to a queue)."""
-        found: dict[tuple[str, str], float] = defaultdict(float)
+        shares: dict[tuple[str, str], float] = defaultdict(float)
         for step, visits in zip(self.steps, self.chances.visits, strict=True):
             if not isfinite(visits):
                 continue
@@ -70,10 +70,10 @@ class CaseWay:
                 missed = ""
                 if ending.end not in (End.QUEUE, End.TOPIC):
                     missed = str(ending.reason or ending.end.value)
-                found[ending.qmgr, missed] += visits * share
+                shares[ending.qmgr, missed] += visits * share
             for channel, share in step.waiting.items():
-                found[step.hop.place.qmgr, f"waits for {channel}"] += visits * share
-        return [(qmgr, round(x, ROUNDED), missed) for (qmgr, missed), x in sorted(found.items())]
+                shares[step.hop.place.qmgr, f"waits for {channel}"] += visits * share
+        return [(qmgr, round(x, ROUNDED), missed) for (qmgr, missed), x in sorted(shares.items())]
 
 
 class Ways:
@@ -93,7 +93,7 @@ class Ways:
         if not new:
             return
         spark = self._network.topology.queues.sparkSession
-        puts = [Puts(x.qmgr, x.object_name, x.object_qmgr, x.object_type, x.via) for x in new]
+        puts = [PutVolume(x.qmgr, x.object_name, x.object_qmgr, x.object_type, x.via) for x in new]
         traffic = traffic_from(spark, self._network.snapshot_id, puts)
         base = base_of(traffic, self._network.topology, self._ladder, fitting(len(new)))
         place_of: dict[int, Place] = {}
@@ -111,7 +111,7 @@ class Ways:
                 key = (row[CASE], place_of[row[REQUEST_PLAN]])
                 self._routes.setdefault(key, []).append(row.asDict())
 
-    def step(self, at: At) -> Step:
+    def step(self, at: At) -> WayStep:
         """What happens at a put, which is planned."""
         case, place = at
         plan = self._plans[place]
@@ -131,11 +131,11 @@ class Ways:
             if to.qmgr in down:
                 waiting[plan[c.XMITQ]] += share
         onward = [x for x in hop.onward if x[0].qmgr not in down]
-        return Step(replace(hop, onward=onward), routes, dict(waiting))
+        return WayStep(replace(hop, onward=onward), routes, dict(waiting))
 
     def ways(self, puts: Sequence[At]) -> dict[At, CaseWay]:
         """Follow puts to their ends, all of them level by level."""
-        walks = {at: _Walk(at) for at in puts}
+        walks = {at: _WayWalk(at) for at in puts}
         for level in range(1, MOST_HOPS + 1):
             waiting = [walk for walk in walks.values() if walk.frontier]
             if not waiting:
@@ -146,22 +146,22 @@ class Ways:
         return {at: walk.way() for at, walk in walks.items()}
 
 
-class _Walk:
+class _WayWalk:
     """One put's way while it is followed."""
 
     def __init__(self, at: At) -> None:
         self._case, start = at
         self.frontier = [start]
         self._known = {start}
-        self._steps: list[Step] = []
+        self._steps: list[WayStep] = []
         self._levels: list[int] = []
 
     def go_on(self, level: int, ways: Ways) -> None:
         """Take the next step from every place of the frontier."""
-        found = [ways.step((self._case, place)) for place in self.frontier]
-        self._steps += found
-        self._levels += [level] * len(found)
-        onward = dict.fromkeys(to for step in found for to, _ in step.hop.onward)
+        steps = [ways.step((self._case, place)) for place in self.frontier]
+        self._steps += steps
+        self._levels += [level] * len(steps)
+        onward = dict.fromkeys(to for step in steps for to, _ in step.hop.onward)
         self.frontier = [to for to in onward if to not in self._known]
         self._known.update(self.frontier)
 

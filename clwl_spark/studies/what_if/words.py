@@ -58,7 +58,7 @@ class UnknownChangeError(InputError):
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class DefinitionChange:
     """A command that changes definitions; `on` is its queue manager, '' = its object's owner."""
 
     words: str
@@ -86,7 +86,7 @@ class QmgrDown:
     qmgr: str
 
 
-Change = Definition | ChannelState | QmgrDown
+Change = DefinitionChange | ChannelState | QmgrDown
 
 
 def understood(words: str) -> Change:
@@ -100,37 +100,37 @@ def understood(words: str) -> Change:
     """
     text, on = _without_place(" ".join(words.splitlines()).strip())
     words = without_passwords(words)  # from here on they are only quoted
-    if found := _DOWN.fullmatch(text):
-        qmgr = cook(found[1])
+    if match := _DOWN.fullmatch(text):
+        qmgr = cook(match[1])
         if on not in ("", qmgr):
             raise UnknownChangeError(f"'{words}': {qmgr} ends where it is, not on {on}")
         return QmgrDown(words, qmgr)
-    if found := _CHANNEL.fullmatch(text):
-        return _channel_state(words, found, on)
-    if found := _MEMBERSHIP.fullmatch(text):
-        qmgr = cook(found[2])
+    if match := _CHANNEL.fullmatch(text):
+        return _channel_state(words, match, on)
+    if match := _MEMBERSHIP.fullmatch(text):
+        qmgr = cook(match[2])
         if on not in ("", qmgr):
             raise UnknownChangeError(f"'{words}': is it {qmgr} or {on}? name one of them")
-        text, on = f"{found[1]} QMGR {found[3]}", qmgr
+        text, on = f"{match[1]} QMGR {match[3]}", qmgr
     try:
         if not changes_definitions(text):
             raise UnknownChangeError(f"'{words}' is not understood{_nearest(text)}: {_EXAMPLES}")
-        return Definition(words, text, parse(text), on)
+        return DefinitionChange(words, text, parse(text), on)
     except PieceRefusedError as error:
         raise UnknownChangeError(f"'{words}': {error}{_nearest_attribute(text)}") from error
 
 
 def _without_place(text: str) -> tuple[str, str]:
     """The command, and the queue manager that ON names."""
-    found = _ON.search(text)
-    if found is None:
+    match = _ON.search(text)
+    if match is None:
         return text, ""
-    place = found[1]
-    return text[: found.start()], place if place == EVERYWHERE else cook(place)
+    place = match[1]
+    return text[: match.start()], place if place == EVERYWHERE else cook(place)
 
 
-def _channel_state(words: str, found: re.Match[str], on: str) -> ChannelState:
-    verb, rest = found[1].upper(), found[3]
+def _channel_state(words: str, match: re.Match[str], on: str) -> ChannelState:
+    verb, rest = match[1].upper(), match[3]
     outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
     unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_WORDS
     if unknown:
@@ -138,13 +138,13 @@ def _channel_state(words: str, found: re.Match[str], on: str) -> ChannelState:
         raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no {min(unknown)}{near}")
     status = "RUNNING"
     if verb == "STOP":
-        said = _STOPPED_AS.search(rest)
-        status = said[1].upper() if said else "STOPPED"
+        status_match = _STOPPED_AS.search(rest)
+        status = status_match[1].upper() if status_match else "STOPPED"
         if status not in ("STOPPED", "INACTIVE"):
             raise UnknownChangeError(f"'{words}': STATUS({status}) is not STOPPED or INACTIVE")
     to = _TO.search(rest)
     place = "" if on == EVERYWHERE else on
-    return ChannelState(words, cook(found[2]), status, place, cook(to[1]) if to else "")
+    return ChannelState(words, cook(match[2]), status, place, cook(to[1]) if to else "")
 
 
 def _nearest(text: str) -> str:

@@ -39,8 +39,15 @@ from clwl_spark.studies.where.later import (
     rows_in_order,
     set_aside_after,
 )
-from clwl_spark.studies.where.wanted import Wanted
-from clwl_spark.studies.where.wording import Move, Place, State, summary, way, words
+from clwl_spark.studies.where.wanted import MessageQuery
+from clwl_spark.studies.where.wording import (
+    MessageMove,
+    MessagePlace,
+    MessageState,
+    summary,
+    way,
+    words,
+)
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
@@ -54,7 +61,7 @@ _CHOSE: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
 _PUT: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
-def where_is(lake: Lake, wanted: Wanted, edition: Edition) -> list[Document]:
+def where_is(lake: Lake, wanted: MessageQuery, edition: Edition) -> list[Document]:
     """Tell how far messages have come.
 
     Args:
@@ -83,19 +90,21 @@ def where_is(lake: Lake, wanted: Wanted, edition: Edition) -> list[Document]:
     return sorted(documents, key=lambda x: (x[c.QMGR] or "", x[c.PUT_SEQ] or 0))
 
 
-def _outcomes(lake: Lake, wanted: Wanted) -> list[_Row]:
-    found = lake.read_or_empty(OUTCOMES.name).where(wanted.condition)
-    return [] if found.isEmpty() else rows_in_order(outcomes_now(lake, found, wanted.at))
+def _outcomes(lake: Lake, wanted: MessageQuery) -> list[_Row]:
+    rows = lake.read_or_empty(OUTCOMES.name).where(wanted.condition)
+    return [] if rows.isEmpty() else rows_in_order(outcomes_now(lake, rows, wanted.at))
 
 
 def _by_message(rows: Iterable[_Row]) -> dict[_Key, list[_Row]]:
-    found: dict[_Key, list[_Row]] = {}
+    by_message: dict[_Key, list[_Row]] = {}
     for row in rows:
-        found.setdefault((row[c.QMGR], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
-    return found
+        by_message.setdefault((row[c.QMGR], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
+    return by_message
 
 
-def _document(lake: Lake, wanted: Wanted, edition: Edition, first: Sequence[_Row]) -> Document:
+def _document(
+    lake: Lake, wanted: MessageQuery, edition: Edition, first: Sequence[_Row]
+) -> Document:
     """All of a message's way."""
     fates = _Fates(lake, wanted, edition)
     hops = places = [fates.place(1, row) for row in first]
@@ -130,7 +139,7 @@ def _put(row: Mapping[str, Any]) -> Document:
     }
 
 
-def _hop(place: Place) -> Document:
+def _hop(place: MessagePlace) -> Document:
     """An element of `hops`."""
     names = (
         c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.REASON, c.DEST_QMGR,
@@ -151,25 +160,25 @@ def _hop(place: Place) -> Document:
     }
 
 
-def _move_of(row: Mapping[str, Any]) -> Move | None:
+def _move_of(row: Mapping[str, Any]) -> MessageMove | None:
     """What re-allocation did to it."""
-    return None if row[MOVED_AT] is None else Move(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
+    return None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
 _ORDER: Final = (
-    State.WAITS,
-    State.FAILED,
-    State.REJECTED,
-    State.ON_XMITQ,
-    State.ARRIVED,
-    State.SENT,
+    MessageState.WAITS,
+    MessageState.FAILED,
+    MessageState.REJECTED,
+    MessageState.ON_XMITQ,
+    MessageState.ARRIVED,
+    MessageState.SENT,
 )
 
 
-def _state(places: Sequence[Place]) -> State:
+def _state(places: Sequence[MessagePlace]) -> MessageState:
     """How far the message has come: what concerns a reader first where copies differ."""
     states = {x.state for x in places}
-    return next((state for state in _ORDER if state in states), State.NOT_PUT_YET)
+    return next((state for state in _ORDER if state in states), MessageState.NOT_PUT_YET)
 
 
 @dataclass(slots=True)
@@ -177,23 +186,23 @@ class _Fates:
     """Finds out how far a message has come on each queue manager."""
 
     lake: Lake
-    wanted: Wanted
+    wanted: MessageQuery
     edition: Edition
     waits: dict[tuple[str, str], WhoWaits] = field(default_factory=dict)
 
-    def place(self, hop: int, row: _Row, *, has_come: bool = True) -> Place:
+    def place(self, hop: int, row: _Row, *, has_come: bool = True) -> MessagePlace:
         """The message on one queue manager."""
         here = lake_at(self.lake, hop)
-        place = Place(hop, row, State.ARRIVED, self._routes(here, row), _move_of(row))
+        place = MessagePlace(hop, row, MessageState.ARRIVED, self._routes(here, row), _move_of(row))
         if not has_come:
-            return place.ending(State.NOT_YET)
+            return place.ending(MessageState.NOT_YET)
         if row[PUT_AT] is not None and row[PUT_AT] > self.wanted.at:
-            return place.ending(State.NOT_PUT_YET)
+            return place.ending(MessageState.NOT_PUT_YET)
         if row[c.REASON] != 0:
-            return place.ending(State.FAILED)
+            return place.ending(MessageState.FAILED)
         if row[c.IS_LOCAL]:
             return place
-        return self._by_channel(place) if row[c.CHANNEL] else place.ending(State.ON_XMITQ)
+        return self._by_channel(place) if row[c.CHANNEL] else place.ending(MessageState.ON_XMITQ)
 
     def _routes(self, here: Lake, row: _Row) -> list[_Row]:
         """What it was chosen from; each copy of a publication has a choice of its own."""
@@ -206,24 +215,26 @@ class _Fates:
         choice = next((x[c.CHOICE] for x in routes if x[c.DEST_QMGR] == row[c.DEST_QMGR]), 0)
         return [{name: x[name] for name in _CHOSE} for x in routes if x[c.CHOICE] == choice]
 
-    def _by_channel(self, place: Place) -> Place:
+    def _by_channel(self, place: MessagePlace) -> MessagePlace:
         """Whether it waits for its channel."""
         qmgr, channel = place.row[c.QMGR], place.row[c.CHANNEL]
         waits = self.waits.get((qmgr, channel))
         if waits is None:
-            told = (self.wanted.since, self.wanted.backlog)
-            event = ChannelEvent(qmgr, channel, "STOPPED", self.wanted.at, *told)
+            hints = (self.wanted.since, self.wanted.backlog)
+            event = ChannelEvent(qmgr, channel, "STOPPED", self.wanted.at, *hints)
             waits = self.waits[qmgr, channel] = who_waits_at(self.lake, [event], self.edition)[0]
         place = place.told_by(waits)
         if waits.last is not None:
             rank, known = self._from_the_end(place)
-            return place.ending(State.WAITS if rank <= waits.last else State.SENT, rank, known)
+            return place.ending(
+                MessageState.WAITS if rank <= waits.last else MessageState.SENT, rank, known
+            )
         if waits.put_from is not None:
             is_left = place.row[PUT_AT] >= waits.put_from
-            return place.ending(State.WAITS if is_left else State.SENT)
-        return place.ending(State.WAITS if waits.is_known else State.SENT)
+            return place.ending(MessageState.WAITS if is_left else MessageState.SENT)
+        return place.ending(MessageState.WAITS if waits.is_known else MessageState.SENT)
 
-    def _from_the_end(self, place: Place) -> tuple[int, int]:
+    def _from_the_end(self, place: MessagePlace) -> tuple[int, int]:
         """Its number from the end of what goes by its channel, and how many do.
 
         Applications' puts there are counted as a re-allocation counts them, by themselves. What
@@ -235,21 +246,21 @@ class _Fates:
         is_it = F.lit(True)
         for name in (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE):
             is_it = is_it & (F.col(name) == row[name])
-        found = ranked.agg(F.max(F.when(is_it, F.col(RANK))), F.count("*")).collect()[0]
-        rank, known = int(found[0]), int(found[1])
+        counts = ranked.agg(F.max(F.when(is_it, F.col(RANK))), F.count("*")).collect()[0]
+        rank, known = int(counts[0]), int(counts[1])
         for hop in _hops(self.lake) if place.hop > 1 else ():
             if hop != place.hop:
                 least = row[PUT_AT] + (hop < place.hop)
                 behind = F.count(F.when(F.col(PUT_AT) >= least, 1))
-                found = self._by_its_channel(hop, row).agg(behind, F.count("*")).collect()[0]
-                rank, known = rank + int(found[0]), known + int(found[1])
+                counts = self._by_its_channel(hop, row).agg(behind, F.count("*")).collect()[0]
+                rank, known = rank + int(counts[0]), known + int(counts[1])
         return rank, known
 
     def _by_its_channel(self, hop: int, row: Mapping[str, Any]) -> DataFrame:
         """What goes by a message's channel, of one number of hops, and was put by the moment."""
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
-        there = waiting_outcomes(lake_at(self.lake, hop), channel, self.wanted.at)
-        return there.where(F.col(PUT_AT) <= self.wanted.at)
+        outcomes = waiting_outcomes(lake_at(self.lake, hop), channel, self.wanted.at)
+        return outcomes.where(F.col(PUT_AT) <= self.wanted.at)
 
 
 def _hops(lake: Lake) -> Iterator[int]:
@@ -257,23 +268,23 @@ def _hops(lake: Lake) -> Iterator[int]:
     return takewhile(lambda hop: lake_at(lake, hop).exists(OUTCOMES.name), count(1))
 
 
-def _rejected(lake: Lake, wanted: Wanted) -> list[Document]:
+def _rejected(lake: Lake, wanted: MessageQuery) -> list[Document]:
     """Messages that were set aside, and why."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(wanted.condition)
     return [
-        _without_outcome(row.asDict(), State.REJECTED, f"It was set aside: {row[c.ERROR]}.")
+        _without_outcome(row.asDict(), MessageState.REJECTED, f"It was set aside: {row[c.ERROR]}.")
         for row in rejected.orderBy(*_PUT, c.ERROR).collect()
     ]
 
 
-def _not_routed_yet(lake: Lake, wanted: Wanted) -> list[Document]:
+def _not_routed_yet(lake: Lake, wanted: MessageQuery) -> list[Document]:
     """Messages of which a run knows nothing."""
-    there = lake.read_or_empty(MESSAGES.name).where(wanted.condition)
+    messages = lake.read_or_empty(MESSAGES.name).where(wanted.condition)
     route = shlex.join(["clwl", "route", lake.option, lake.root])
-    told = f"It is in table messages, and was not routed yet: run `{route}`."
-    rows = there.orderBy(*_PUT).collect()
-    return [_without_outcome(row.asDict(), State.NOT_ROUTED, told) for row in rows]
+    sentence = f"It is in table messages, and was not routed yet: run `{route}`."
+    rows = messages.orderBy(*_PUT).collect()
+    return [_without_outcome(row.asDict(), MessageState.NOT_ROUTED, sentence) for row in rows]
 
 
-def _without_outcome(row: _Row, state: State, told: str) -> Document:
-    return {**_put(row), "at": None, "state": state.value, "summary": told, "hops": []}
+def _without_outcome(row: _Row, state: MessageState, sentence: str) -> Document:
+    return {**_put(row), "at": None, "state": state.value, "summary": sentence, "hops": []}

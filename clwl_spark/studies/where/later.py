@@ -12,7 +12,7 @@ from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.hops.tickets import unpacked
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.reallocate.waiting import ORDER, outcomes_now
-from clwl_spark.studies.where.wording import Place, State
+from clwl_spark.studies.where.wording import MessagePlace, MessageState
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ, HOP
@@ -35,13 +35,13 @@ def later_outcomes(lake: Lake, put: _Row, at: int) -> dict[int, list[_Row]]:
     places: dict[int, set[tuple[str, int]]] = {}
     for hop, qmgr, number in on.collect():
         places.setdefault(hop, set()).add((qmgr, number))
-    found = {}
+    by_hop = {}
     for hop, of_hop in sorted(places.items()):
         here = lake_at(lake, hop)
-        of = frame_from_rows(lake.spark, sorted(of_hop), f"{c.QMGR} string, {c.PUT_SEQ} long")
-        rows = here.read(OUTCOMES.name).join(F.broadcast(of), [c.QMGR, c.PUT_SEQ], "left_semi")
-        found[hop] = rows_in_order(outcomes_now(here, rows, at))
-    return found
+        keys = frame_from_rows(lake.spark, sorted(of_hop), f"{c.QMGR} string, {c.PUT_SEQ} long")
+        rows = here.read(OUTCOMES.name).join(F.broadcast(keys), [c.QMGR, c.PUT_SEQ], "left_semi")
+        by_hop[hop] = rows_in_order(outcomes_now(here, rows, at))
+    return by_hop
 
 
 def _is_of(put: _Row, key: Mapping[str, Column]) -> Column:
@@ -49,7 +49,7 @@ def _is_of(put: _Row, key: Mapping[str, Column]) -> Column:
     return reduce(Column.__and__, (key[name].eqNullSafe(F.lit(put[name])) for name in _KEY))
 
 
-def set_aside_after(lake: Lake, put: _Row, last: Sequence[Place]) -> list[Place]:
+def set_aside_after(lake: Lake, put: _Row, last: Sequence[MessagePlace]) -> list[MessagePlace]:
     """Where the message came to from its last places, and was set aside."""
     if not any(x.state in GONE for x in last):
         return []
@@ -58,16 +58,16 @@ def set_aside_after(lake: Lake, put: _Row, last: Sequence[Place]) -> list[Place]
     if not here.exists(REJECTED_MESSAGES.name):
         return []
     own = here.read(REJECTED_MESSAGES.name).where(_is_of(put, unpacked(F.col(c.MESSAGE_ID))))
-    found = own.orderBy(c.QMGR, c.PUT_SEQ).collect()
-    rows = (dict.fromkeys(OUTCOMES.names) | row.asDict() for row in found)
-    return [Place(hop, row, State.REJECTED) for row in rows if is_at(row, last, GONE)]
+    rejects = own.orderBy(c.QMGR, c.PUT_SEQ).collect()
+    rows = (dict.fromkeys(OUTCOMES.names) | row.asDict() for row in rejects)
+    return [MessagePlace(hop, row, MessageState.REJECTED) for row in rows if is_at(row, last, GONE)]
 
 
-GONE: Final = frozenset({State.SENT, State.ON_XMITQ})
-ON_ITS_WAY: Final = GONE | {State.WAITS, State.NOT_YET}
+GONE: Final = frozenset({MessageState.SENT, MessageState.ON_XMITQ})
+ON_ITS_WAY: Final = GONE | {MessageState.WAITS, MessageState.NOT_YET}
 
 
-def is_at(row: _Row, before: Iterable[Place], states: Collection[State]) -> bool:
+def is_at(row: _Row, before: Iterable[MessagePlace], states: Collection[MessageState]) -> bool:
     """Whether a place before leads to this queue manager; a channel of no cluster may to any."""
     led = [x for x in before if x.state in states]
     return any(not x.row[c.CHANNEL] or x.row[c.DEST_QMGR] == row[c.QMGR] for x in led)

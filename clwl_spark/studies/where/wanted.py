@@ -18,7 +18,7 @@ _LAST_PUT_SEQ: Final = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class MessageQuery:
     """Which message, and when.
 
     Attributes:
@@ -41,11 +41,11 @@ class Wanted:
     def condition(self) -> Column:
         """What a table's row of the message fulfils."""
         tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
-        found = F.lit(True)
+        condition = F.lit(True)
         for name, value in tests.items():
             if value is not None:
-                found = found & (F.col(name) == F.lit(value))
-        return found
+                condition = condition & (F.col(name) == F.lit(value))
+        return condition
 
     def __str__(self) -> str:
         """As a reader names it."""
@@ -56,7 +56,7 @@ class Wanted:
 
 def wanted_of(
     message: str, qmgr: str | None, at: Moment | None, since: Moment | None, backlog: int | None
-) -> Wanted:
+) -> MessageQuery:
     """What is asked for.
 
     Raises:
@@ -65,13 +65,13 @@ def wanted_of(
     if since is not None and backlog is not None:
         raise UsageError("--since and --backlog exclude each other: give one of them")
     check_backlog(backlog)
-    asked = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
-    found = wanted_message(message, asked, qmgr)
+    moment = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
+    named = wanted_message(message, moment, qmgr)
     begin = micros_if("--since", since)
-    return Wanted(asked, found.message_id, found.qmgr, found.put_seq, begin, backlog)
+    return MessageQuery(moment, named.message_id, named.qmgr, named.put_seq, begin, backlog)
 
 
-def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
+def wanted_message(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
     """The message that a text names: `QM:PUT_SEQ`, or an identifier in hexadecimal.
 
     Raises:
@@ -81,7 +81,7 @@ def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
     if named and int(named[2]) <= _LAST_PUT_SEQ:
         if qmgr not in (None, named[1]):
             raise UsageError(f"{text} is put on {named[1]}, not on {qmgr}: leave --qmgr out")
-        return Wanted(at, qmgr=named[1], put_seq=int(named[2]))
+        return MessageQuery(at, qmgr=named[1], put_seq=int(named[2]))
     try:
         message_id = bytes.fromhex(text)
     except ValueError:
@@ -91,4 +91,4 @@ def wanted_message(text: str, at: int, qmgr: str | None = None) -> Wanted:
             f"'{text}' names no message: give QM:PUT_SEQ, or its identifier in hexadecimal, 48 "
             "digits as MQ shows it"
         )
-    return Wanted(at, message_id=message_id, qmgr=qmgr)
+    return MessageQuery(at, message_id=message_id, qmgr=qmgr)

@@ -12,7 +12,7 @@ from clwl_spark.tables.moments import moment_at, moment_text
 from clwl_spark.tables.waiting import WaitingBy
 
 
-class State(StrEnum):
+class MessageState(StrEnum):
     """How far a message has come on one queue manager, or one of its copies."""
 
     WAITS = "WAITS"
@@ -27,7 +27,7 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class MessageMove:
     """A re-allocation of a message.
 
     Attributes:
@@ -42,7 +42,7 @@ class Move:
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class MessagePlace:
     """A message on one queue manager.
 
     Attributes:
@@ -59,59 +59,61 @@ class Place:
 
     hop: int
     row: Mapping[str, Any]
-    state: State
+    state: MessageState
     routes: Sequence[Mapping[str, Any]] = ()
-    moved: Move | None = None
+    moved: MessageMove | None = None
     waits: WhoWaits = ALL_WAIT
     rank: int | None = None
     known: int = 0
 
-    def ending(self, state: State, rank: int | None = None, known: int = 0) -> "Place":
+    def ending(
+        self, state: MessageState, rank: int | None = None, known: int = 0
+    ) -> "MessagePlace":
         """The place with what has become of the message there."""
         return replace(self, state=state, rank=rank, known=known)
 
-    def told_by(self, waits: WhoWaits) -> "Place":
+    def told_by(self, waits: WhoWaits) -> "MessagePlace":
         """The place with who waits for its channel."""
         return replace(self, waits=waits)
 
 
-def summary(places: Sequence[Place]) -> str:
+def summary(places: Sequence[MessagePlace]) -> str:
     """One sentence of all copies and hops."""
-    here = [x for x in places if x.state != State.NOT_YET and not _has_left(x, places)]
-    told = list(dict.fromkeys(_is(x) for x in here))
-    goes_on = here[0].state == State.ON_XMITQ and here[0].hop < here[-1].hop
-    if goes_on or len(told) == 1:
-        one = "; if so, ".join(told)
+    here = [x for x in places if x.state != MessageState.NOT_YET and not _has_left(x, places)]
+    clauses = list(dict.fromkeys(_state_text(x) for x in here))
+    goes_on = here[0].state == MessageState.ON_XMITQ and here[0].hop < here[-1].hop
+    if goes_on or len(clauses) == 1:
+        one = "; if so, ".join(clauses)
         return f"{one[0].upper()}{one[1:]}."
-    return f"Its {len(here)} copies: {'; '.join(told)}."
+    return f"Its {len(here)} copies: {'; '.join(clauses)}."
 
 
-def _has_left(place: Place, places: Sequence[Place]) -> bool:
+def _has_left(place: MessagePlace, places: Sequence[MessagePlace]) -> bool:
     """Whether it was sent from there, and is told of where it came to."""
-    went = place.state == State.SENT
-    return went and any(
+    was_sent = place.state == MessageState.SENT
+    return was_sent and any(
         x.hop == place.hop + 1 and x.row[c.QMGR] == place.row[c.DEST_QMGR] for x in places
     )
 
 
-def _is(place: Place) -> str:
+def _state_text(place: MessagePlace) -> str:
     row = place.row
-    if place.state == State.WAITS:
+    if place.state == MessageState.WAITS:
         return f"it waits on {row[c.XMITQ]} of {row[c.QMGR]} for {row[c.CHANNEL]}"
-    if place.state == State.ARRIVED:
+    if place.state == MessageState.ARRIVED:
         return f"it is {_local(row)} of {row[c.QMGR]}, unless something has taken it"
-    if place.state == State.ON_XMITQ:
+    if place.state == MessageState.ON_XMITQ:
         return f"it is on {row[c.XMITQ]} of {row[c.QMGR]}, or was sent by that queue's channel"
-    if place.state in (State.FAILED, State.REJECTED):
+    if place.state in (MessageState.FAILED, MessageState.REJECTED):
         return _ended(place)
-    if place.state == State.NOT_PUT_YET:
+    if place.state == MessageState.NOT_PUT_YET:
         return "it was put later"
     return f"it was sent to {row[c.DEST_QMGR]}, {_at_the_end(row)}"
 
 
-def _ended(place: Place) -> str:
+def _ended(place: MessagePlace) -> str:
     row = place.row
-    if place.state == State.REJECTED:
+    if place.state == MessageState.REJECTED:
         return f"it was set aside on {row[c.QMGR]}: {row[c.ERROR]}"
     return f"its put on {row[c.QMGR]} ended with {reason_text(row[c.REASON])}"
 
@@ -128,10 +130,10 @@ def _local(row: Mapping[str, Any]) -> str:
     return f"on the queue {row[c.DEST_OBJECT]}"
 
 
-def way(place: Place) -> str:
+def way(place: MessagePlace) -> str:
     """Where it goes from there, and of how many routes that is one."""
     row = place.row
-    if place.state == State.REJECTED:
+    if place.state == MessageState.REJECTED:
         return f"set aside with {row[c.ERROR]}"
     if row[c.REASON] != 0:
         return f"ends with {reason_text(row[c.REASON])}"
@@ -142,7 +144,7 @@ def way(place: Place) -> str:
     return f"to {row[c.DEST_QMGR]} by {row[c.CHANNEL]} on {row[c.XMITQ]}{_of_routes(place)}"
 
 
-def _of_routes(place: Place) -> str:
+def _of_routes(place: MessagePlace) -> str:
     """Of how many routes it is one; copies of a publication are each of a choice of their own."""
     if place.row[c.BOUND]:
         return ", bound by an earlier message"
@@ -150,7 +152,7 @@ def _of_routes(place: Place) -> str:
     return {0: "", 1: ", the only route"}.get(count, f", one of {count} routes")
 
 
-def _moved(move: Move, row: Mapping[str, Any]) -> str:
+def _moved(move: MessageMove, row: Mapping[str, Any]) -> str:
     at = moment_text(moment_at(move.at))
     if (move.qmgr, move.channel) == (row[c.DEST_QMGR], row[c.CHANNEL]):
         return f"re-allocated at {at}, the same way again"
@@ -158,28 +160,28 @@ def _moved(move: Move, row: Mapping[str, Any]) -> str:
     return f"re-allocated at {at}, to {move.qmgr}{by} before"
 
 
-def words(place: Place) -> str:
+def words(place: MessagePlace) -> str:
     """Why it is thought to be there."""
-    told = _TOLD.get(place.state)
-    if told is not None:
-        moved = place.moved if place.state == State.ARRIVED else None
-        return told if moved is None else f"{_moved(moved, place.row)}; {told}"
-    if place.state == State.FAILED:
+    text = _TOLD.get(place.state)
+    if text is not None:
+        moved = place.moved if place.state == MessageState.ARRIVED else None
+        return text if moved is None else f"{_moved(moved, place.row)}; {text}"
+    if place.state == MessageState.FAILED:
         return f"the put ended with {reason_text(place.row[c.REASON])}"
     before = "" if place.moved is None else f"{_moved(place.moved, place.row)}; "
     return before + _by_channel(place)
 
 
 _TOLD = {
-    State.ARRIVED: "it has come to where it was to go",
-    State.ON_XMITQ: "whether that queue's channel has sent it is not known",
-    State.NOT_YET: "it has not come here yet; this is its way from here",
-    State.REJECTED: "it could not be routed here, so its way from here is not known",
-    State.NOT_PUT_YET: "it was put, or chose anew, after the moment that is asked about",
+    MessageState.ARRIVED: "it has come to where it was to go",
+    MessageState.ON_XMITQ: "whether that queue's channel has sent it is not known",
+    MessageState.NOT_YET: "it has not come here yet; this is its way from here",
+    MessageState.REJECTED: "it could not be routed here, so its way from here is not known",
+    MessageState.NOT_PUT_YET: "it was put, or chose anew, after the moment that is asked about",
 }
 
 
-def _by_channel(place: Place) -> str:
+def _by_channel(place: MessagePlace) -> str:
     waits, channel = place.waits, place.row[c.CHANNEL]
     if waits.last is not None:
         left = f"{channel} had {waits.last:,} messages left to send"
@@ -190,7 +192,7 @@ def _by_channel(place: Place) -> str:
         since = moment_text(moment_at(waits.put_from))
         is_told = waits.by == WaitingBy.SINCE
         by = f"those put from {since} on wait" if is_told else f"{channel} is down since {since}"
-        was_put = "then or later" if place.state == State.WAITS else "before"
+        was_put = "then or later" if place.state == MessageState.WAITS else "before"
         return f"{by}, and it was put {was_put}"
     if waits.is_known:
         return "in the first edition everything that goes by a channel waits"

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import atan2, degrees, sqrt
 from typing import Final
 
-from clwl_spark.present.report.data import ClusterMap, Edge, Node
+from clwl_spark.present.report.data import ClusterMap, Edge, MapNode
 from clwl_spark.present.report.drawing import CARD, INK, WIDTH, Spec, field, layer, literal, svg_of
 from clwl_spark.present.report.figure import Figure, headings
 from clwl_spark.present.report.figures.placing import ON_A_RING, Point, curve, places_of
@@ -44,7 +44,7 @@ _LEGEND: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Line:
+class _Curve:
     """An edge as a curve: its points from end to end, its width and look."""
 
     edge: Edge
@@ -58,14 +58,14 @@ class _Line:
         return 0.9 if self.edge.messages or self.look not in _FINE else 0.3
 
 
-def cluster_figure(found: ClusterMap) -> Figure:
+def cluster_figure(cluster: ClusterMap) -> Figure:
     """The map of the busiest queue managers."""
-    nodes = found.nodes
-    edges = [x for x in found.edges if x.qmgr != x.dest_qmgr]
+    nodes = cluster.nodes
+    edges = [x for x in cluster.edges if x.qmgr != x.dest_qmgr]
     return Figure(
         "map",
         "Queue managers, and the channels between them",
-        _label(found, edges),
+        _label(cluster, edges),
         _chart(nodes, edges) if nodes else "",
         headings("From", "To", "Channel", "Status", "Messages", numbers=1),
         tuple(
@@ -73,7 +73,7 @@ def cluster_figure(found: ClusterMap) -> Figure:
              _look(x), count(x.messages))
             for x in edges
         ),
-        _notes(found),
+        _notes(cluster),
     )  # fmt: skip
 
 
@@ -84,7 +84,7 @@ def _look(edge: Edge) -> str:
     return edge.status if edge.status in _LOOKS else NOT_SEEN
 
 
-def _chart(nodes: Sequence[Node], edges: Sequence[Edge]) -> str:
+def _chart(nodes: Sequence[MapNode], edges: Sequence[Edge]) -> str:
     """Curves, arrows, rings and names, one above the other, as SVG."""
     height = _HEIGHTS[len(nodes) > ON_A_RING]
     places = places_of(nodes, edges, height)
@@ -99,19 +99,19 @@ def _chart(nodes: Sequence[Node], edges: Sequence[Edge]) -> str:
     return svg_of(layers, WIDTH, height)
 
 
-def _lines(edges: Sequence[Edge], places: dict[str, Point]) -> list[_Line]:
+def _lines(edges: Sequence[Edge], places: dict[str, Point]) -> list[_Curve]:
     """Edges as curves: those between the same two bend more and more, there and back apart."""
     most = max((x.messages for x in edges), default=0)
-    met: Counter[tuple[str, str]] = Counter()
+    pair_counts: Counter[tuple[str, str]] = Counter()
     lines = []
     for edge in edges:
         pair = edge.qmgr, edge.dest_qmgr
-        met[pair] += 1
+        pair_counts[pair] += 1
         width = _THINNEST
         if edge.messages:
             width += (_THICKEST - _THINNEST) * sqrt(edge.messages / most)
-        points = curve(places[edge.qmgr], places[edge.dest_qmgr], _BEND * met[pair])
-        lines.append(_Line(edge, points, width, _look(edge)))
+        points = curve(places[edge.qmgr], places[edge.dest_qmgr], _BEND * pair_counts[pair])
+        lines.append(_Curve(edge, points, width, _look(edge)))
     return lines
 
 
@@ -124,7 +124,7 @@ def _spot(height: float) -> dict[str, Spec]:
     return {name: field(f"{name}:Q", scale=scale, axis=None) for name, scale in scales.items()}
 
 
-def _curves(lines: Sequence[_Line], shown: Sequence[str], height: float) -> Spec:
+def _curves(lines: Sequence[_Curve], shown: Sequence[str], height: float) -> Spec:
     rows = [
         {
             "x": x, "y": y, "step": step, "line": at, "width": line.width, "status": line.look,
@@ -149,7 +149,7 @@ def _curves(lines: Sequence[_Line], shown: Sequence[str], height: float) -> Spec
     )
 
 
-def _arrows(lines: Sequence[_Line], height: float) -> Spec:
+def _arrows(lines: Sequence[_Curve], height: float) -> Spec:
     """A triangle on each curve, past its middle, where neither names nor rings hide it."""
     rows = []
     for line in lines:
@@ -175,14 +175,14 @@ def _arrows(lines: Sequence[_Line], height: float) -> Spec:
     )
 
 
-def _sizes(nodes: Sequence[Node]) -> dict[str, float]:
+def _sizes(nodes: Sequence[MapNode]) -> dict[str, float]:
     """Areas of the rings: the busiest is nine times the least."""
     most = max((x.messages for x in nodes), default=0) or 1
     return {x.qmgr: 110 + 880 * x.messages / most for x in nodes}
 
 
 def _rings(
-    nodes: Sequence[Node], places: dict[str, Point], sizes: dict[str, float], height: float
+    nodes: Sequence[MapNode], places: dict[str, Point], sizes: dict[str, float], height: float
 ) -> Spec:
     rows = [{"x": places[x.qmgr][0], "y": places[x.qmgr][1], "size": sizes[x.qmgr]} for x in nodes]
     ring = {"type": "point", "shape": "circle", "filled": False, "fill": CARD, "opacity": 1}
@@ -191,7 +191,7 @@ def _rings(
 
 
 def _names(
-    nodes: Sequence[Node], places: dict[str, Point], sizes: dict[str, float], height: float
+    nodes: Sequence[MapNode], places: dict[str, Point], sizes: dict[str, float], height: float
 ) -> list[Spec]:
     """Names below the rings, on a background that keeps them readable over channels."""
     words = told_apart([x.qmgr for x in nodes], _NAME)
@@ -208,20 +208,20 @@ def _names(
     return [layer(rows, mark, **_spot(height), text=field("name:N")) for mark in (halo, name)]
 
 
-def _label(found: ClusterMap, edges: Sequence[Edge]) -> str:
+def _label(cluster: ClusterMap, edges: Sequence[Edge]) -> str:
     """What the map shows, with its busiest channel."""
-    nodes = counted(len(found.nodes), "queue manager")
+    nodes = counted(len(cluster.nodes), "queue manager")
     carrying = [x for x in edges if x.messages]
     if not carrying:
         return f"Map of {nodes}; no message left the one it was put on."
     first = carrying[0]
     statuses = Counter(_look(x) for x in edges)
     worse = [f"{n} {status}" for status, n in statuses.items() if status not in _FINE]
-    told = f"; {', '.join(worse)}" if worse else ""
+    troubles = f"; {', '.join(worse)}" if worse else ""
     over = named(first.channel) if first.channel else NO_CHANNEL
     part = percent(first.messages / sum(x.messages for x in carrying))
     return (
-        f"Map of {nodes} and {counted(len(edges), 'channel')}{told}. The busiest, {over} from "
+        f"Map of {nodes} and {counted(len(edges), 'channel')}{troubles}. The busiest, {over} from "
         f"{named(first.qmgr)} to {named(first.dest_qmgr)}, carried "
         f"{counted(first.messages, 'message')}, {part} of all shown."
     )
@@ -234,14 +234,14 @@ _READING: Final = (
 _FINE: Final = ("RUNNING", "INACTIVE", NO_CHANNEL, NOT_SEEN)
 
 
-def _notes(found: ClusterMap) -> tuple[str, ...]:
+def _notes(cluster: ClusterMap) -> tuple[str, ...]:
     """What is left out, and how to read the map."""
     notes = [_READING]
-    if (more := found.nodes_in_all - len(found.nodes)) > 0:
+    if (more := cluster.nodes_in_all - len(cluster.nodes)) > 0:
         notes.append(
-            f"The {len(found.nodes)} busiest queue managers of {count(found.nodes_in_all)} are "
+            f"The {len(cluster.nodes)} busiest queue managers of {count(cluster.nodes_in_all)} are "
             f"shown; {count(more)} are left out."
         )
-    if (more := found.edges_in_all - len(found.edges)) > 0:
+    if (more := cluster.edges_in_all - len(cluster.edges)) > 0:
         notes.append(f"{counted(more, 'more channel')} not shown.")
     return tuple(notes)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from clwl_spark.present.report.data import Head, SnapshotUse, Timeline
+from clwl_spark.present.report.data import FlowSeries, Head, SnapshotUse
 from clwl_spark.present.report.drawing import CARD, FAINT, INK, SERIES, Spec, field, layer, svg_of
 from clwl_spark.present.report.figure import Figure, headings
 from clwl_spark.present.report.words import (
@@ -26,7 +26,7 @@ _HEIGHT: Final = 240
 
 
 @dataclass(frozen=True, slots=True)
-class _Series:
+class _ChartSeries:
     """One destination: its name on the chart, its colour, messages per start of a bucket."""
 
     word: str
@@ -34,7 +34,7 @@ class _Series:
     counts: dict[int, int]
 
 
-def flows(head: Head, timeline: Timeline) -> Figure:
+def flows(head: Head, timeline: FlowSeries) -> Figure:
     """Stacked bars, one per bucket; the busiest destination lies at the bottom, others on top."""
     series = _series(timeline)
     starts = sorted({at for at, _ in timeline.counts})
@@ -54,7 +54,7 @@ def flows(head: Head, timeline: Timeline) -> Figure:
     )
 
 
-def _series(timeline: Timeline) -> list[_Series]:
+def _series(timeline: FlowSeries) -> list[_ChartSeries]:
     """The destinations in order, the others last if there are any."""
     words = told_apart(timeline.destinations, _NAME)
     keys: list[str | None] = [*timeline.destinations]
@@ -65,7 +65,7 @@ def _series(timeline: Timeline) -> list[_Series]:
     }
     colours = [FAINT if key is None else SERIES[at] for at, key in enumerate(keys)]
     return [
-        _Series(word, colour, of_key[key])
+        _ChartSeries(word, colour, of_key[key])
         for word, colour, key in zip(words, colours, keys, strict=True)
     ]
 
@@ -79,7 +79,7 @@ def _marks(used: Sequence[SnapshotUse], starts: Sequence[int], width: int) -> li
 
 
 def _chart(
-    series: Sequence[_Series], starts: Sequence[int], marks: Sequence[SnapshotUse], width: int
+    series: Sequence[_ChartSeries], starts: Sequence[int], marks: Sequence[SnapshotUse], width: int
 ) -> str:
     """The bars, and a labelled rule per snapshot, as SVG."""
     rows = []
@@ -121,7 +121,7 @@ def _rule(mark: SnapshotUse, at: int) -> Spec:
 
 
 def _label(
-    series: Sequence[_Series], starts: Sequence[int], marks: Sequence[SnapshotUse], width: int
+    series: Sequence[_ChartSeries], starts: Sequence[int], marks: Sequence[SnapshotUse], width: int
 ) -> str:
     """What the flows come to."""
     if not starts:
@@ -140,8 +140,8 @@ def _label(
 
 def _notes(marks: Sequence[SnapshotUse]) -> tuple[str, ...]:
     """The snapshots at the vertical lines, in words."""
-    told = [f"{named(x.snapshot_id)} at {moment(x.valid_from)}" for x in marks[:MOST_MARKS]]
-    notes = [f"In force from the vertical lines on: {joined(told)}."] if told else []
+    labels = [f"{named(x.snapshot_id)} at {moment(x.valid_from)}" for x in marks[:MOST_MARKS]]
+    notes = [f"In force from the vertical lines on: {joined(labels)}."] if labels else []
     if marks[MOST_MARKS:]:
         notes.append(f"{counted(len(marks) - MOST_MARKS, 'later snapshot')} not marked.")
     return tuple(notes)

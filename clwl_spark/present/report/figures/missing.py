@@ -6,7 +6,7 @@ from clwl_spark.present.report.data import Head
 from clwl_spark.present.report.drawing import BAD
 from clwl_spark.present.report.figure import Figure, headings
 from clwl_spark.present.report.figures.bars import Bar, bars
-from clwl_spark.present.report.findings import Failure, Failures
+from clwl_spark.present.report.findings import FailedPuts, Failures
 from clwl_spark.present.report.surprises import why_rejected
 from clwl_spark.present.report.words import (
     count,
@@ -24,12 +24,12 @@ _NAME: Final = 34
 
 def failure_figures(head: Head, failures: Failures) -> list[Figure]:
     """Those of the two that have anything to show."""
-    found = []
+    figures = []
     if failures.rows:
-        found.append(_reasons(head, failures))
+        figures.append(_reasons(head, failures))
     if failures.rejected:
-        found.append(_rejected(failures))
-    return found
+        figures.append(_rejected(failures))
+    return figures
 
 
 def _reasons(head: Head, failures: Failures) -> Figure:
@@ -65,9 +65,9 @@ def _reasons(head: Head, failures: Failures) -> Figure:
     )
 
 
-def _short(found: Failure) -> str:
+def _short(failure: FailedPuts) -> str:
     """An object and who put to it, for beside a bar."""
-    return f"{request(found.object_name, found.object_qmgr)} from {found.qmgr}"
+    return f"{request(failure.object_name, failure.object_qmgr)} from {failure.qmgr}"
 
 
 def _rejected(failures: Failures) -> Figure:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import networkx as nx  # type: ignore[import-untyped]
 
-from clwl_spark.present.report.data import Edge, Node
+from clwl_spark.present.report.data import Edge, MapNode
 from clwl_spark.present.report.drawing import WIDTH
 
 Point = tuple[float, float]
@@ -19,25 +19,25 @@ _SEED: Final = 7
 _MARGIN: Final = 0.1
 
 
-def places_of(nodes: Sequence[Node], edges: Sequence[Edge], height: float) -> dict[str, Point]:
+def places_of(nodes: Sequence[MapNode], edges: Sequence[Edge], height: float) -> dict[str, Point]:
     """Where each queue manager stands: the same for the same map."""
     graph = nx.Graph()
     graph.add_nodes_from(x.qmgr for x in nodes)
     for edge in edges:
         graph.add_edge(edge.qmgr, edge.dest_qmgr, weight=1 + sqrt(edge.messages))
     if len(nodes) <= ON_A_RING:
-        found = nx.circular_layout(sorted(graph.nodes))
+        layout = nx.circular_layout(sorted(graph.nodes))
     else:
         heaviest = max((x["weight"] for *_, x in graph.edges(data=True)), default=1.0)
         for *_, x in graph.edges(data=True):
             x["weight"] = 0.2 + x["weight"] / heaviest
-        found = nx.spring_layout(graph, seed=_SEED, k=2.4 / sqrt(len(nodes)), iterations=200)
-    return _stretched(found, height)
+        layout = nx.spring_layout(graph, seed=_SEED, k=2.4 / sqrt(len(nodes)), iterations=200)
+    return _stretched(layout, height)
 
 
-def _stretched(found: dict[str, Any], height: float) -> dict[str, Point]:
+def _stretched(layout: dict[str, Any], height: float) -> dict[str, Point]:
     """Positions spread over the whole picture, less a margin."""
-    spots = {name: (float(x), float(y)) for name, (x, y) in found.items()}
+    spots = {name: (float(x), float(y)) for name, (x, y) in layout.items()}
     lows = [min(spot[axis] for spot in spots.values()) for axis in (0, 1)]
     spans = [max(spot[axis] for spot in spots.values()) - lows[axis] for axis in (0, 1)]
     size = (WIDTH, height)

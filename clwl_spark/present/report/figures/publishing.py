@@ -16,9 +16,9 @@ _NAMED: Final = 3
 """Subscriptions that stand beside a bar; the table has all."""
 
 
-def publication_figures(found: Sequence[Publication]) -> list[Figure]:
+def publication_figures(publications: Sequence[Publication]) -> list[Figure]:
     """One figure for each publisher, topic string and snapshot."""
-    return [_figure(at, one) for at, one in enumerate(found, 1)]
+    return [_figure(at, one) for at, one in enumerate(publications, 1)]
 
 
 def _figure(at: int, one: Publication) -> Figure:
@@ -32,7 +32,7 @@ def _figure(at: int, one: Publication) -> Figure:
     return Figure(
         f"publication-{at}",
         f"{named(one.topic)} published on {named(one.qmgr)}, snapshot {named(one.snapshot_id)}",
-        _told(one),
+        _summary(one),
         bars(
             [
                 Bar(name, x.messages, _beside(x), FAINT if x.is_sent_on else ACCENT)
@@ -43,20 +43,25 @@ def _figure(at: int, one: Publication) -> Figure:
         headings("From", "To", "Over", "Subscriptions", "Copies", numbers=1),
         tuple(
             (named(x.at_qmgr), named(x.dest_qmgr), named(x.channel) if x.channel else "stays",
-             joined([_one(y) for y in x.subscriptions]) or _none(x), count(x.messages))
+             joined([_subscription_text(y) for y in x.subscriptions]) or _none(x),
+             count(x.messages))
             for x in one.copies
         ),
         tuple(notes),
     )  # fmt: skip
 
 
-def _told(one: Publication) -> str:
+def _summary(one: Publication) -> str:
     """How many copies come to how many subscriptions."""
     hosts = {x.dest_qmgr for x in one.copies if x.is_sent_on}
-    met = {(y.qmgr, y.sub_name) for x in one.copies for y in x.subscriptions}
-    met |= {(y.qmgr, y.sub_name) for y in one.own}
+    subscribers = {(y.qmgr, y.sub_name) for x in one.copies for y in x.subscriptions}
+    subscribers |= {(y.qmgr, y.sub_name) for y in one.own}
     by = f", by way of {counted(len(hosts), 'topic host')}" if hosts else ""
-    ends = counted(len(met), "subscription") if met else "no subscription that the snapshot has"
+    ends = (
+        counted(len(subscribers), "subscription")
+        if subscribers
+        else "no subscription that the snapshot has"
+    )
     return f"{counted(one.outcomes, 'outcome')}{by}, for {ends}."
 
 
@@ -77,11 +82,11 @@ def _none(copies: Copies) -> str:
 
 def _listed(subscriptions: Sequence[Subscription]) -> str:
     """Their names; of many the first ones."""
-    told = [named(x.sub_name, _NAME) for x in subscriptions[:_NAMED]]
-    more = len(subscriptions) - len(told)
-    return joined([*told, f"{more} more"] if more else told)
+    names = [named(x.sub_name, _NAME) for x in subscriptions[:_NAMED]]
+    more = len(subscriptions) - len(names)
+    return joined([*names, f"{more} more"] if more else names)
 
 
-def _one(subscription: Subscription) -> str:
+def _subscription_text(subscription: Subscription) -> str:
     into = f" into {named(subscription.dest)}" if subscription.dest else ""
     return f"{named(subscription.sub_name)}{into}"

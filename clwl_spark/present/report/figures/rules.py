@@ -19,7 +19,7 @@ _COUNTING: Final = (
 def funnel_figure(funnel: Funnel, algorithm: Algorithm) -> Figure:
     """Bars that grow shorter with each rule; rules that eliminated nothing are pale."""
     left = funnel.candidates
-    found = [Bar("all candidates", left, count(left))]
+    stages = [Bar("all candidates", left, count(left))]
     rows = [("all candidates", "", count(left))]
     strongest, most = "", 0
     for numbers in ORDER[algorithm]:
@@ -27,7 +27,7 @@ def funnel_figure(funnel: Funnel, algorithm: Algorithm) -> Figure:
         left -= gone
         name = _name(numbers)
         text = f"{count(left)}  −{count(gone)}" if gone else count(left)  # noqa: RUF001
-        found.append(Bar(name, left, text, ACCENT if gone else FAINT))
+        stages.append(Bar(name, left, text, ACCENT if gone else FAINT))
         rows.append((name, count(gone), count(left)))
         if gone > most:
             strongest, most = name, gone
@@ -35,7 +35,7 @@ def funnel_figure(funnel: Funnel, algorithm: Algorithm) -> Figure:
         "rules",
         f"Candidates that are left after each rule, in the order of {algorithm}",
         _label(funnel, left, strongest, most),
-        bars(found) if funnel.candidates else "",
+        bars(stages) if funnel.candidates else "",
         headings("Rule", "Eliminates", "Leaves", numbers=2),
         tuple(rows) if funnel.candidates else (),
         (_COUNTING,),

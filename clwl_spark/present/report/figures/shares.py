@@ -13,9 +13,9 @@ _NAME: Final = 17
 _STAYS: Final = "stays there"
 
 
-def share_figures(found: Sequence[ObjectShares]) -> list[Figure]:
+def share_figures(objects: Sequence[ObjectShares]) -> list[Figure]:
     """One figure per sender and object, in the order given."""
-    return [_figure(at, one) for at, one in enumerate(found, 1)]
+    return [_figure(at, one) for at, one in enumerate(objects, 1)]
 
 
 def _figure(at: int, one: ObjectShares) -> Figure:
@@ -44,14 +44,14 @@ def _figure(at: int, one: ObjectShares) -> Figure:
 
 def _bars(one: ObjectShares, words: Sequence[str]) -> list[Bar]:
     """A bar per way, and one for all others."""
-    found = [
+    way_bars = [
         Bar(word, x.messages / one.messages, _text(one, x), ACCENT, x.expected)
         for word, x in zip(words, one.shares, strict=True)
     ]
     if one.others:
         share = one.others / one.messages
-        found.append(Bar("other ways", share, percent(share), FAINT))
-    return found
+        way_bars.append(Bar("other ways", share, percent(share), FAINT))
+    return way_bars
 
 
 def _ways(one: ObjectShares) -> list[str]:
