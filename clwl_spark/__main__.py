@@ -1,6 +1,18 @@
-"""`python -m clwl_spark`: the program `clwl`."""
+"""The program `clwl`, also as `python -m clwl_spark`."""
 
-from clwl_spark.cli import program
+import os
+import signal
+
+
+def run() -> None:
+    """Run `clwl` as this process; while it still loads, a signal ends it without a stack."""
+    for number in (signal.SIGINT, signal.SIGTERM):
+        if signal.getsignal(number) is not signal.SIG_IGN:
+            signal.signal(number, lambda number, _: os._exit(128 + number))
+    from clwl_spark.cli import program  # noqa: PLC0415
+
+    program()
+
 
 if __name__ == "__main__":
-    program()
+    run()

@@ -12,8 +12,8 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from copy import copy
 from functools import cache
 from importlib import metadata
@@ -63,7 +63,7 @@ from clwl_spark.cli.exit_codes import INTERRUPTED, NOBODY_READS, TERMINATED, WRO
 from clwl_spark.cli.help_screen import HelpCommand, HelpGroup
 from clwl_spark.cli.options import with_options
 from clwl_spark.errors import TaskError
-from clwl_spark.spark.signals import on_stop
+from clwl_spark.spark.signals import StoppedError, ending_on_signals
 from clwl_spark.storage.secrets import without_secrets
 
 _OBJECTS_BETWEEN_COLLECTIONS: Final = 50_000
@@ -120,13 +120,6 @@ app = typer.Typer(
 )
 
 
-class _StoppedError(BaseException):
-    """A signal's number, raised in the main thread, so that Spark is shut down on the way out.
-
-    It is no KeyboardInterrupt, whose stack Py4J would print.
-    """
-
-
 def main(argv: Sequence[str] | None = None) -> int:
     """Run `clwl` with these words, by default the process's, and return the exit code."""
     words = list(sys.argv[1:] if argv is None else argv)
@@ -180,7 +173,7 @@ def program() -> NoReturn:
 def _guarded(words: Sequence[str]) -> int:
     """Run the words; whatever goes wrong becomes a sentence and an exit code."""
     try:
-        with _ending_on_signals():
+        with ending_on_signals():
             tree = _tree(_command_name(words[:1]).rstrip())
             return int(tree(words, prog_name="clwl", standalone_mode=False) or 0)
     except typer.TyperException as error:
@@ -188,7 +181,7 @@ def _guarded(words: Sequence[str]) -> int:
             f"{error.format_message().rstrip('. ')} (see `clwl {_command_name(words)}--help`)"
         )
         return WRONG_USAGE
-    except _StoppedError as stop:
+    except StoppedError as stop:
         return TERMINATED if signal.SIGTERM in stop.args else INTERRUPTED
     except (KeyboardInterrupt, typer.Abort):
         return INTERRUPTED
@@ -273,23 +266,3 @@ def _command_name(words: Sequence[str]) -> str:
     """The command among the words, for a hint; `''` if there is none."""
     names = {command.name for command in app.registered_commands}
     return next((f"{word} " for word in words if word in names), "")
-
-
-@contextmanager
-def _ending_on_signals() -> Iterator[None]:
-    """Ctrl-C and SIGTERM end the block by `_StoppedError`, whatever fails on the way out."""
-    is_in_background = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
-    come: list[int] = []
-
-    def end(number: int) -> None:
-        if number == signal.SIGTERM or not is_in_background:
-            come.append(number)
-            raise _StoppedError(number)
-
-    try:
-        with on_stop(end):
-            yield
-    except Exception as error:
-        if come:  # a scheduler ends Java too, which cannot be told to stop then
-            raise _StoppedError(come[0]) from error
-        raise

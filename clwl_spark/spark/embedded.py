@@ -90,8 +90,9 @@ def embedded_session(memory_mib: int = 0) -> Iterator[SparkSession]:
         with _variables({CONNECT_MODE: "1", **sail_variables()}):
             yield from _session(server.listening_address[1], scratch)
     finally:
-        server.stop()
-        folder.close()
+        with uninterrupted():
+            server.stop()
+            folder.close()
 
 
 def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
@@ -102,12 +103,12 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
         # Interrupted half-made, a client would look for its server for minutes when Python ends.
         with uninterrupted():
             session = client.SparkSession.builder.remote(f"sc://{_LOOPBACK}:{port}").create()
-        # What a lost connection would need takes longer than most queries of this process.
-        session.client.disable_reattachable_execute()
-        # PySpark waits ten minutes for a server that is gone; this one is of this process.
-        again: Any = retries.RetryPolicy(_AGAIN, initial_backoff=50, backoff_multiplier=4.0)
-        again.can_retry = _broke_off
-        session.client.set_retry_policies([again])
+            # What a lost connection would need takes longer than most queries of this process.
+            session.client.disable_reattachable_execute()
+            # PySpark waits ten minutes for a server that is gone; this one is of this process.
+            again: Any = retries.RetryPolicy(_AGAIN, initial_backoff=50, backoff_multiplier=4.0)
+            again.can_retry = _broke_off
+            session.client.set_retry_policies([again])
         session.conf.set("spark.sql.session.timeZone", "UTC")
         # Where a column was made is looked up in Python's stack, 3 % of an answer's time.
         session.conf.set("spark.python.sql.dataFrameDebugging.enabled", "false")
@@ -117,7 +118,8 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
             yield session
     finally:
         if session is not None:
-            session.stop()
+            with uninterrupted():  # a client that is left open calls its server when Python ends
+                session.stop()
 
 
 def _broke_off(error: BaseException) -> bool:

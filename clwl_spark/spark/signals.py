@@ -1,12 +1,24 @@
-"""Ctrl-C and SIGTERM: handled, or put off, for a block. Python gives them to the main thread."""
+"""Ctrl-C and SIGTERM: handled, put off, or the end of a block. The main thread gets them."""
 
 import signal
+import sys
 import threading
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from clwl_spark.spark.repeating import repeating
+
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
+_LOOK_SECONDS: Final = 0.1
+
+
+class StoppedError(BaseException):
+    """A signal's number, raised in the main thread, so that Spark is shut down on the way out.
+
+    It is no KeyboardInterrupt, whose stack Py4J would print.
+    """
 
 
 @contextmanager
@@ -46,3 +58,52 @@ def uninterrupted() -> Iterator[None]:
     finally:
         if caught:
             signal.raise_signal(caught[0])
+
+
+@contextmanager
+def ending_on_signals() -> Iterator[None]:
+    """Ctrl-C and SIGTERM end the block, whatever fails on the way out.
+
+    An exception that a handler raises can be lost: Python drops what is raised in a finalizer, and
+    a library may catch everything. A signal whose exception is gone is therefore sent again.
+
+    Raises:
+        StoppedError: a signal has come.
+    """
+    is_in_background = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
+    come: list[int] = []
+    lost: list[int] = []
+
+    def watched(stop: StoppedError, number: int) -> StoppedError:
+        weakref.finalize(stop, lost.append, number)
+        return stop
+
+    def end(number: int) -> None:
+        if number == signal.SIGTERM or not is_in_background:
+            come.append(number)
+            raise watched(StoppedError(number), number)
+
+    def send_again() -> None:
+        if lost:
+            signal.pthread_kill(threading.main_thread().ident or 0, lost.pop())
+
+    try:
+        with _dropped_quietly(), on_stop(end), repeating(send_again, _LOOK_SECONDS, ()):
+            yield
+    except Exception as error:
+        if come:  # a scheduler ends Java too, which cannot be told to stop then
+            raise StoppedError(come[0]) from error
+        raise
+    if come:
+        raise StoppedError(come[0])
+
+
+@contextmanager
+def _dropped_quietly() -> Iterator[None]:
+    """For the block, Python prints no stack of a `StoppedError` that it drops."""
+    before = sys.unraisablehook
+    sys.unraisablehook = lambda x: None if x.exc_type is StoppedError else before(x)
+    try:
+        yield
+    finally:
+        sys.unraisablehook = before

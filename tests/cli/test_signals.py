@@ -20,7 +20,7 @@ from worlds import put_rows
 pytestmark = pytest.mark.fault(26)
 
 # Whoever runs the tests in the background has Ctrl-C ignored; and few messages start no workers.
-# The parent waits while they load: a signal within its own imports may still print a stack.
+# The parent waits, so that the signal comes while they load.
 PROGRAM = """
 import signal, time
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -72,6 +72,46 @@ def has_child(word: str) -> Callable[[int], bool]:
         return False
 
     return has
+
+
+LOSING = """
+import signal, sys, time
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
+def caught():
+    try:
+        signal.raise_signal({number})
+    except BaseException:
+        pass
+
+class in_a_finalizer:
+    def __del__(self):
+        signal.raise_signal({number})
+
+def bare():
+    signal.raise_signal({number})
+
+class Finder:
+    def find_spec(self, name, *_):
+        if name == "{module}":
+            {how}()
+            time.sleep(60)
+
+sys.meta_path.insert(0, Finder())
+from clwl_spark.__main__ import run
+run()
+"""
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT.value, signal.SIGTERM.value])
+@pytest.mark.parametrize(
+    ("module", "how"), [("typer", "bare"), ("pyspark", "caught"), ("pyspark", "in_a_finalizer")]
+)
+def test_a_signal_within_an_import_ends_the_command_without_a_word(tmp_path, module, how, number):
+    program = LOSING.format(module=module, how=how, number=number)
+    words = [sys.executable, "-c", program, "snapshots", "--lake", tmp_path]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=30, check=False)
+    assert (done.returncode, done.stderr) == (128 + number, "")
 
 
 def test_ctrl_c_while_workers_load_prints_no_stack(lake):
