@@ -22,7 +22,7 @@ OnProgress = Callable[[str, int, int], None]
 """Is told (stage, done, of) as work goes on."""
 
 
-def tell_nobody(_stage: str, _done: int, _of: int) -> None:
+def ignore_progress(_stage: str, _done: int, _of: int) -> None:
     """An `OnProgress` for work that nobody waits for."""
 
 

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import pandas as pd
 
-from clwl_spark.api.shown import HtmlTable, fragment, frame_of, text_of
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE
+from clwl_spark.api.display import HtmlTable, fragment, frame_of, text_of
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE
 from clwl_spark.studies.explain.rendering import headline, render
 from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.studies.explain.wording import verdict_text

@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clwl_spark.api.answers import Moved
-from clwl_spark.api.asked import check_texts
+from clwl_spark.api.put_options import check_texts
 from clwl_spark.api.rules import Rules
 from clwl_spark.errors import UsageError
 from clwl_spark.routing.engines.batch import of_lake
 from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.studies.what_if.changed import changed_by_words, changed_to
 from clwl_spark.studies.what_if.run import what_if
+from clwl_spark.studies.what_if.sides import changed_by_words, changed_to
 from clwl_spark.studies.what_if.words import Change, understood
 
 

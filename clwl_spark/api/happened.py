@@ -7,12 +7,12 @@ from typing import Final
 
 import pandas as pd
 
-from clwl_spark.api.asked import ConformOptions, LoadOptions, WhereOptions, check_names
+from clwl_spark.api.display import frame_of
+from clwl_spark.api.put_options import ConformOptions, LoadOptions, WhereOptions, check_names
 from clwl_spark.api.rules import Rules
-from clwl_spark.api.shown import frame_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
-from clwl_spark.logs import tell_nobody
+from clwl_spark.logs import ignore_progress
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.storage.places import path_of
 from clwl_spark.studies.conform import match
@@ -20,8 +20,8 @@ from clwl_spark.studies.conform.find import LOOKED_INTO, conform
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.studies.explain.request import check_words
 from clwl_spark.studies.incident.find import incident, question_of
+from clwl_spark.studies.incident.message_counts import WhichPuts
 from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
-from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.studies.load import load_file
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.options import bounds_of, timeline_of, zone_named
@@ -31,7 +31,7 @@ from clwl_spark.studies.load.timeline import begin_timeline
 from clwl_spark.studies.moments import Moment, micros_if
 from clwl_spark.studies.separation.separation import SeparationQuestion, separation_of
 from clwl_spark.studies.where.find import where_is
-from clwl_spark.studies.where.wanted import wanted_of
+from clwl_spark.studies.where.message_query import wanted_of
 from clwl_spark.tables import columns as c
 
 _HOP: Final = (
@@ -157,7 +157,7 @@ def loaded(lake: Lake, paths: Sequence[str | Path], options: LoadOptions) -> Loa
     )
     wanted = timeline_of(options.get("timeline"), options.get("step", "1m"))
     line = None if wanted is None else begin_timeline(lake, wanted)
-    return load(lake, [path_of(x) for x in paths], how, tell_nobody, line)
+    return load(lake, [path_of(x) for x in paths], how, ignore_progress, line)
 
 
 def conformed(rules: Rules, options: ConformOptions) -> Conformity:

@@ -9,15 +9,15 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.api.answers import ROUTE
-from clwl_spark.api.asked import check_texts
-from clwl_spark.api.shown import frame_of
+from clwl_spark.api.display import frame_of
+from clwl_spark.api.put_options import check_texts
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import balance
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_from, traffic_of_lake

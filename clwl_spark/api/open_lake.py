@@ -8,15 +8,15 @@ from typing import Unpack
 import pandas as pd
 
 from clwl_spark.api.answers import Explained, Moved, Traced
-from clwl_spark.api.asked import (
+from clwl_spark.api.assertions import Paths, judged
+from clwl_spark.api.changes import change_of, moved_by
+from clwl_spark.api.load import TrafficShares, shares_of, sweep_of, traffic_shares_of
+from clwl_spark.api.put_options import (
     ExplainOptions,
     TraceOptions,
     check_names,
     check_texts,
 )
-from clwl_spark.api.changes import change_of, moved_by
-from clwl_spark.api.judged import Paths, judged
-from clwl_spark.api.load import TrafficShares, shares_of, sweep_of, traffic_shares_of
 from clwl_spark.api.routed_lake import RoutedLake
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.spark.materialize import releasing

@@ -11,12 +11,6 @@ from typing import Self, Unpack
 import pandas as pd
 from pyspark.sql import DataFrame
 
-from clwl_spark.api.asked import (
-    ConformOptions,
-    LoadOptions,
-    WhereOptions,
-    check_texts,
-)
 from clwl_spark.api.happened import (
     Happened,
     conformed,
@@ -25,7 +19,13 @@ from clwl_spark.api.happened import (
     separated,
     whereabouts,
 )
-from clwl_spark.api.routed import answer_of, report_of, routed, snapshots_of, table_of
+from clwl_spark.api.lake_contents import answer_of, report_of, routed, snapshots_of, table_of
+from clwl_spark.api.put_options import (
+    ConformOptions,
+    LoadOptions,
+    WhereOptions,
+    check_texts,
+)
 from clwl_spark.api.rules import Rules
 from clwl_spark.api.sessions import ended
 from clwl_spark.delta.lake import Lake
@@ -36,7 +36,7 @@ from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.studies.conform.model import Conformity
-from clwl_spark.studies.incident.seen import WhichPuts
+from clwl_spark.studies.incident.message_counts import WhichPuts
 from clwl_spark.studies.load.summary import LoadSummary
 from clwl_spark.studies.moments import Moment, span_of
 

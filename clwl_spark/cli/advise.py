@@ -12,7 +12,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.new_host.needs import DESIGN_TEXTS
 from clwl_spark.studies.new_host.run import NewHost, new_host

@@ -15,6 +15,7 @@ from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work, screen_of, settings_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.questions.page import page
 from clwl_spark.present.questions.parameters import with_parameters
 from clwl_spark.present.questions.rendering import (
@@ -39,8 +40,7 @@ from clwl_spark.present.questions.texts import (
     question_named,
     tables_of,
 )
-from clwl_spark.present.written import write_whole
-from clwl_spark.spark.named import NamedFrames
+from clwl_spark.spark.temp_views import NamedFrames
 from clwl_spark.studies.moments import span_of
 from clwl_spark.tables import OUTCOMES
 

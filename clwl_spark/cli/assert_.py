@@ -10,7 +10,7 @@ from clwl_spark.cli.commands.assert_ import AssertWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import asked_snapshot, at_work
-from clwl_spark.present.written import write_whole
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.trace.trace import network_of
 from clwl_spark.tables import SNAPSHOTS

@@ -12,8 +12,8 @@ from clwl_spark.cli.screen import note
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.present.conformity import page
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.report.words import percent
-from clwl_spark.present.written import write_whole
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import RecordFilter
 from clwl_spark.studies.conform.model import Conformity, Disagreement

@@ -126,7 +126,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     # Libraries leave hundreds of thousands of objects, which are there to stay.
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     if "PYSPARK_GATEWAY_PORT" in os.environ:
-        from clwl_spark.spark.launched import apart_from_output
+        from clwl_spark.spark.spark_submit import apart_from_output
 
         with apart_from_output():
             return _guarded(words)

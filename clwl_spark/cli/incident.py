@@ -12,8 +12,8 @@ from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.studies.incident.find import incident, question_of
+from clwl_spark.studies.incident.message_counts import WhichPuts
 from clwl_spark.studies.incident.model import Incident, IncidentPut, IncidentWay
-from clwl_spark.studies.incident.seen import WhichPuts
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS, TOPOLOGY_TABLES
 
 

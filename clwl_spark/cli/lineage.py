@@ -15,7 +15,7 @@ import structlog
 
 from clwl_spark.delta.files import newest_version
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.used import TableAccess, noted
+from clwl_spark.delta.table_usage import TableAccess, noted
 from clwl_spark.storage.places import is_uri
 from clwl_spark.tables import TABLES
 

@@ -21,7 +21,7 @@ from clwl_spark.cli.commands.lint import LintWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Footprint, at_work, screen_of, settings_of
 from clwl_spark.delta.lake import Lake
-from clwl_spark.present.written import write_whole
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import SNAPSHOTS
 

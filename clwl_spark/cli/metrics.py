@@ -15,7 +15,7 @@ from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.present.metrics.exposing import otlp, prometheus_text, registry_of
 from clwl_spark.present.metrics.reading import Figures, read_figures
-from clwl_spark.present.written import write_whole
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.storage.secrets import without_secrets
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 

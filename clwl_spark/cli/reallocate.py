@@ -9,7 +9,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
+from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_notes
 from clwl_spark.studies.moments import micros_if, micros_of
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_who_waits, read_events
 from clwl_spark.studies.reallocate.run import WRITTEN, ReallocationSummary, reallocate
@@ -29,7 +29,7 @@ def run(common: Common, options: ReallocateWords) -> int:
         summary = reallocate(work.lake, events, work.routed_by())
         structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
         work.screen.document(summary.to_json())
-        open_notes = own_opens_told(own_opens(work.lake))
+        open_notes = own_opens_notes(own_opens(work.lake))
         work.screen.show(events_table(summary), *notes(summary), *open_notes)
     return 0
 

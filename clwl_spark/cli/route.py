@@ -18,7 +18,7 @@ from clwl_spark.mq import vocabulary as v
 from clwl_spark.routing.engines.fitness import count_waiting, unfit_here
 from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.hops.journeys import check_hops, follow_messages, hop_figures
-from clwl_spark.routing.ledger.own_opens import own_opens_told
+from clwl_spark.routing.ledger.own_opens import own_opens_notes
 from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import BESIDE_OUTCOMES, follow, route
@@ -108,7 +108,7 @@ def _route_once(work: Work, hops: int) -> int:
     work.screen.show(
         summary_table(summary),
         *([hops_table(figures)] if hops else []),
-        *own_opens_told(summary.own_opens),
+        *own_opens_notes(summary.own_opens),
     )
     return 0
 

@@ -14,9 +14,9 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE
 from clwl_spark.studies.shares.balance import Balance, alike, balance
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_of_lake

@@ -17,7 +17,7 @@ from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.routing.state.memory_file import MemoryTransfer, export_memory, import_memory
-from clwl_spark.routing.state.remembered import QmgrMemory, list_memories
+from clwl_spark.routing.state.memory_listing import QmgrMemory, list_memories
 from clwl_spark.tables import MESSAGES
 
 _NUMBERS: Final = (

@@ -13,7 +13,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.written import write_whole
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,

@@ -13,11 +13,11 @@ from clwl_spark.cli.work import Footprint, Work, asked_snapshot, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.engines.batch import of_lake
-from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
+from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_notes
 from clwl_spark.routing.options import route_options
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_from, traffic_of_lake
 from clwl_spark.studies.sweep.outages import SWEPT_KINDS, Outage
 from clwl_spark.studies.sweep.survival import (
@@ -28,10 +28,10 @@ from clwl_spark.studies.sweep.survival import (
     waiting_already,
 )
 from clwl_spark.studies.sweep.sweep import base_of
-from clwl_spark.studies.what_if.changed import Sides, changed_by_words, changed_to
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE
 from clwl_spark.studies.what_if.new_hosts import MOST_HOSTS
 from clwl_spark.studies.what_if.run import WhatIf, what_if
+from clwl_spark.studies.what_if.sides import Sides, changed_by_words, changed_to
 from clwl_spark.studies.what_if.words import understood
 from clwl_spark.tables import ROUTED, SNAPSHOTS, TOPOLOGY_TABLES, WITH_MESSAGES
 from clwl_spark.tables import columns as c
@@ -63,7 +63,7 @@ def run(common: Common, options: WhatIfWords) -> int:
                 on_progress,
             )
         work.screen.document(answer.to_json())
-        open_notes = own_opens_told(own_opens(work.lake))
+        open_notes = own_opens_notes(own_opens(work.lake))
         work.screen.show(*_answer(answer, sides, options.limit), *open_notes)
         for x in answer.new_hosts:
             work.screen.show(

@@ -13,7 +13,7 @@ from clwl_spark.cli.work import Footprint, at_work
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.studies.where.find import where_is
-from clwl_spark.studies.where.wanted import wanted_of
+from clwl_spark.studies.where.message_query import wanted_of
 from clwl_spark.tables import ROUTED
 
 

@@ -39,7 +39,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.semantics import semantics_in, semantics_of
-from clwl_spark.spark.commanded import commanded
+from clwl_spark.spark.command_session import commanded
 from clwl_spark.spark.embedded import without_panic_texts
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
 from clwl_spark.spark.materialize import releasing

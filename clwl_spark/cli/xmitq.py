@@ -12,7 +12,7 @@ from clwl_spark.cli.tables import listing
 from clwl_spark.cli.work import Footprint, Work, at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.snapshots.defined import UnknownQueueManagerError
+from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError
 from clwl_spark.studies.moments import moment_of
 from clwl_spark.studies.reallocate.events import check_who_waits
 from clwl_spark.studies.switch.associations import Association, associations
@@ -20,7 +20,7 @@ from clwl_spark.studies.switch.beside import beside_sentences
 from clwl_spark.studies.switch.playing import SwitchRequest
 from clwl_spark.studies.switch.simulate import WRITTEN, SwitchSummary, simulate
 from clwl_spark.studies.switch.steps import Pace
-from clwl_spark.studies.switch.telling import step_sentences
+from clwl_spark.studies.switch.timeline_text import step_sentences
 from clwl_spark.tables import ROUTED
 from clwl_spark.tables.moments import micros
 

@@ -22,7 +22,7 @@ from deltalake.exceptions import CommitFailedError, DeltaError
 
 from clwl_spark.delta.creation import LOG, LOG_RETENTION
 from clwl_spark.delta.protocol import has_transaction, keep_opened
-from clwl_spark.delta.used import note_written
+from clwl_spark.delta.table_usage import note_written
 from clwl_spark.errors import OtherWriterError
 from clwl_spark.storage import access
 from clwl_spark.storage.files import is_file, is_late, read_text, refusal, store_error

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.delta.used import note_written
+from clwl_spark.delta.table_usage import note_written
 from clwl_spark.errors import CannotWriteError, is_full_disk
 from clwl_spark.storage.files import is_file, write_new
 from clwl_spark.storage.places import is_store, joined

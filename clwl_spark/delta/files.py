@@ -25,7 +25,7 @@ from clwl_spark.delta.protocol import (
     rows_of,
     unread_features,
 )
-from clwl_spark.delta.used import note_read
+from clwl_spark.delta.table_usage import note_read
 from clwl_spark.storage.files import files_in, first_missing, parquet_file, read_text
 from clwl_spark.storage.places import is_store, is_uri, joined
 

@@ -29,7 +29,7 @@ from clwl_spark.delta.protocol import (
     partitions_among,
     rows_of,
 )
-from clwl_spark.delta.used import note_read
+from clwl_spark.delta.table_usage import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand

@@ -15,7 +15,7 @@ from clwl_spark.delta.place import LakePlace
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.spark.conf import MOMENTS_AS_NUMBERS, with_settings
 from clwl_spark.spark.limits import setting
-from clwl_spark.spark.named import named_frame
+from clwl_spark.spark.temp_views import named_frame
 from clwl_spark.tables import Table
 
 _UNKNOWN: Final = "the table does not have this transaction: row "

@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Edition, Reach, SubType
-from clwl_spark.planning.scopes import REACH, STRING, is_said_nowhere, scopes_above
+from clwl_spark.planning.scopes import REACH, STRING, has_no_scope, scopes_above
 from clwl_spark.planning.topic_strings import PATTERN, matching
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
 from clwl_spark.spark.frames import rows_at_hand
@@ -109,7 +109,7 @@ def with_scopes(subs: DataFrame, topology: Topology, keep: Materialize) -> DataF
     """
     own = F.when(F.col(c.SUB_SCOPE).isin(*(x.value for x in Reach)), F.col(c.SUB_SCOPE))
     columns = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: own}
-    if is_said_nowhere(topology, c.SUB_SCOPE):
+    if has_no_scope(topology, c.SUB_SCOPE):
         alone = F.coalesce(c.SUB_SCOPE, F.lit(Reach.ALL.value))
         return subs.withColumns(columns).withColumn(REACH, alone)
     rows = keep(subs.withColumns(columns))

@@ -42,10 +42,12 @@ def scopes_above(strings: DataFrame, known: DataFrame, topology: Topology, scope
 
     Grain: one row per row of `strings` that has one: its columns and `reach`.
     """
-    return scopes_said(strings, known, topology, scope).select(*VIEW_KEY, STRING, REACH)
+    return scopes_with_origin(strings, known, topology, scope).select(*VIEW_KEY, STRING, REACH)
 
 
-def scopes_said(wanted: DataFrame, known: DataFrame, topology: Topology, scope: str) -> DataFrame:
+def scopes_with_origin(
+    wanted: DataFrame, known: DataFrame, topology: Topology, scope: str
+) -> DataFrame:
     """As `scopes_above`, and which topic object says so.
 
     Grain: one row per row of `scopes_above`: its columns, and `topic`, `cluster` and `qmgr` of the
@@ -68,7 +70,7 @@ def scopes_said(wanted: DataFrame, known: DataFrame, topology: Topology, scope: 
     return by_string.select(*VIEW_KEY, STRING, *fields)
 
 
-def is_said_nowhere(topology: Topology, scope: str) -> bool:
+def has_no_scope(topology: Topology, scope: str) -> bool:
     """Whether no topic object is seen to say how far publications or subscriptions go.
 
     Args:
@@ -88,7 +90,7 @@ def kept_local(requests: DataFrame, known: DataFrame, topology: Topology) -> Dat
         topology: the tables.
     """
     own = requests.where(F.col(c.SCOPE) == Reach.QMGR.value).select(c.PLAN_ID)
-    if is_said_nowhere(topology, c.PUB_SCOPE):
+    if has_no_scope(topology, c.PUB_SCOPE):
         return own
     named = requests.withColumnRenamed(c.OBJECT_NAME, STRING)
     strings = named.select(*VIEW_KEY, STRING).distinct()

@@ -92,7 +92,7 @@ class _Call:
     lake: Lake
     options: RouteOptions
     exit_function: Rule | None
-    tell: OnProgress
+    on_progress: OnProgress
     facts_cache: FactsCache
     workers: Workers
 
@@ -168,7 +168,7 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         run = replace(run, pins=apart(run.pins))
     if routes_here(call.lake, run, call.options.engine):
         engine = EmbeddedEngine(call.workers, call.facts_cache)
-        return engine.route(call.lake, run, call.options, ladder, call.tell)
+        return engine.route(call.lake, run, call.options, ladder, call.on_progress)
     return _route_stream(call, run, ladder)
 
 
@@ -256,10 +256,10 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
 def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     """Route the run's micro-batch; before it, again, one that the checkpoint does not know."""
     lake, options = call.lake, call.options
-    call.tell("planning", 0, 1)
+    call.on_progress("planning", 0, 1)
     provider = PlanProvider(lake, run, ladder, _engine_of(call, run), call.facts_cache)
     provider.plan_new_messages()
-    call.tell("routing", 0, 1)
+    call.on_progress("routing", 0, 1)
     try:
         return route_batch(lake, run, options, provider)
     except EarlierBatchError:

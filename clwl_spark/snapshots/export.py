@@ -23,7 +23,7 @@ from clwl_spark.snapshots.own_display import (
     key_of,
     own_key,
 )
-from clwl_spark.snapshots.owned import OF, ROW, TEXT_OF, by_table, owned_rows
+from clwl_spark.snapshots.row_owners import OF, ROW, TEXT_OF, by_table, owned_rows
 from clwl_spark.snapshots.spelling import Omission
 from clwl_spark.snapshots.texts import texts_of
 from clwl_spark.snapshots.views import DEFAULTS

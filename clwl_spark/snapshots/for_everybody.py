@@ -16,7 +16,7 @@ from pyspark.sql import Column, DataFrame, Row, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import QmType
-from clwl_spark.snapshots.owned import EVERYBODY
+from clwl_spark.snapshots.row_owners import EVERYBODY
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TABLES, TOPICS
 from clwl_spark.tables import columns as c

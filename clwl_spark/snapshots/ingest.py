@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, LakeStateError
-from clwl_spark.logs import OnProgress, tell_nobody
+from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read import PassedOver, Reject
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
@@ -141,17 +141,19 @@ def ingest(
         lake.create([SNAPSHOTS])
     old = _known(lake, snapshot_id)
     base = None if options.base is None else _base(lake, options.base, old)
-    work = _IngestContext(lake, sources, snapshot_id, options.strict, on_progress or tell_nobody)
+    work = _IngestContext(
+        lake, sources, snapshot_id, options.strict, on_progress or ignore_progress
+    )
     earlier = options.base or (snapshot_id if old else None)
     outcome, inspection, rebuilt = _inspected(work, earlier, old, base)
     written = earlier is not None or _gives_state(outcome)
     if written:
         changed = bool(inspection.changed_content)
         head = _head((old, base), work, options, changed=changed, rebuilt=rebuilt)
-        work.tell("writing", 0, 1)
+        work.on_progress("writing", 0, 1)
         commit(lake, inspection, snapshot_row(lake, head))
         renew_base(lake, head)
-        work.tell("writing", 1, 1)
+        work.on_progress("writing", 1, 1)
     return IngestSummary(
         snapshot_id=snapshot_id,
         files=sources.count,
@@ -213,13 +215,13 @@ class _IngestContext:
     sources: Sources
     snapshot_id: str
     strict: bool
-    tell: OnProgress
+    on_progress: OnProgress
 
     def inspected(self, earlier_id: str | None) -> tuple[Outcome, Inspection]:
         """What the files make of a snapshot's rows, checked and compared with the lake's."""
         merging = earlier_id == self.snapshot_id
         outcome = settle_files(
-            self.lake, self.sources, self.snapshot_id, earlier_id, self.tell, merging=merging
+            self.lake, self.sources, self.snapshot_id, earlier_id, self.on_progress, merging=merging
         )
         _refuse_unusable(outcome, self.sources, earlier_id, strict=self.strict)
         rejects = outcome.rejects

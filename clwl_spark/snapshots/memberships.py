@@ -10,7 +10,7 @@ from clwl_spark.mq.read.records import TextState
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.snapshots.for_everybody import TABLES_SHOWN
 from clwl_spark.snapshots.own_display import Key, Tables, Values, is_displayed, is_own
-from clwl_spark.snapshots.owned import EVERYBODY
+from clwl_spark.snapshots.row_owners import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
 

@@ -7,7 +7,7 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.assemble import together
 from clwl_spark.mq.read.records import Definition, Row, TextState
 from clwl_spark.snapshots.own_display import Key, Values, key_of, own_key
-from clwl_spark.snapshots.owned import EVERYBODY
+from clwl_spark.snapshots.row_owners import EVERYBODY
 from clwl_spark.tables import columns as c
 
 _CHANNELS: Final = {

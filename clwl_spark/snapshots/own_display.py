@@ -16,7 +16,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.vocabulary import QueueType
-from clwl_spark.snapshots.owned import EVERYBODY
+from clwl_spark.snapshots.row_owners import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, TABLES, TOPICS
 from clwl_spark.tables import columns as c
 

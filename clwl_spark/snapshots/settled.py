@@ -30,7 +30,7 @@ from clwl_spark.snapshots.for_everybody import (
 )
 from clwl_spark.snapshots.inspection import CONTENT
 from clwl_spark.snapshots.own_display import TABLES_DISPLAYED, filled
-from clwl_spark.snapshots.owned import (
+from clwl_spark.snapshots.row_owners import (
     EVERYBODY,
     OF,
     ROW,

@@ -1,7 +1,7 @@
 """What settling gives, queue manager by queue manager: rows of tables, and what there is to tell.
 
-What workers give travels as JSON (`snapshots.owned`); what is in this process becomes frames as it
-is.
+What workers give travels as JSON (`snapshots.row_owners`); what is in this process becomes frames
+as it is.
 """
 
 import json
@@ -36,12 +36,12 @@ def packed(settled: SettledRows) -> list[tuple[str, str]]:
 def _marked(settled: SettledRows, key: Key) -> dict[str, Any]:
     """A row, and whether these texts tell it."""
     row = settled.rows[key]
-    return {**row, TOLD: True} if key in settled.told else dict(row)
+    return {**row, TOLD: True} if key in settled.stated_keys else dict(row)
 
 
 def reports_of(settled: SettledRows) -> list[Piece]:
     """(reject, ...) of every reject, (passed, ...) likewise, and what the texts gave."""
-    shows = any(key[0] in TABLES_SHOWN for key in settled.told)
+    shows = any(key[0] in TABLES_SHOWN for key in settled.stated_keys)
     displays = any(is_own(row) for row in settled.rows.values())
     given = {"rows": settled.given, "used": settled.used, "changes": settled.changes}
     return [
@@ -58,7 +58,7 @@ def rows_here(
     snapshot_id: str,
     also: Sequence[StructField] = (),
 ) -> DataFrame:
-    """As `owned.rows_of_table`, of rows in this process.
+    """As `row_owners.rows_of_table`, of rows in this process.
 
     Args:
         spark: the session.

@@ -81,7 +81,7 @@ class SettledRows:
         passed: the files that give no row.
         changes: rows that were there before the texts and that are now, by table: added, removed,
             changed.
-        told: keys of the rows that the texts tell, as a whole or in part.
+        stated_keys: keys of the rows that the texts tell, as a whole or in part.
     """
 
     rows: dict[Key, Values]
@@ -90,7 +90,7 @@ class SettledRows:
     used: bool = False
     passed: list[PassedOver] = field(default_factory=list)
     changes: dict[str, dict[str, int]] = field(default_factory=dict)
-    told: set[Key] = field(default_factory=set)
+    stated_keys: set[Key] = field(default_factory=set)
 
     def count(self, table: str) -> None:
         """Note a row that the texts gave."""
@@ -111,7 +111,7 @@ def settle(
     Args:
         qmgr: the queue manager.
         states: what each text says of it, in order.
-        earlier: rows of the snapshot that its texts can be about (`owned.owner`), by table.
+        earlier: rows of the snapshot that its texts can be about (`row_owners.owner`), by table.
         owners: channel -> queue managers that have a CLUSRCVR of this name, in the whole cluster;
             they name the other end of a CLUSSDR whose status leaves it blank.
         merging: the texts are added to what the rows were made of; else they are later.
@@ -140,7 +140,7 @@ def settle(
                 supersede(settled.rows, key, stated, own)
     say_memberships(settled.rows, states)
     if merging:
-        settled.told |= seen_of_new_repository(settled.rows, earlier, qmgr)
+        settled.stated_keys |= seen_of_new_repository(settled.rows, earlier, qmgr)
     refused = {(x.file, x.line) for x in rejects}
     settled.used = settled.used or any(
         state.suspensions or any((state.source, x.line) not in refused for x in state.open)
@@ -219,7 +219,7 @@ def _change(
         known = settled.rows.get(key, {})
         source = _place(row, key, places) or known.get(c.SOURCE)
         settled.rows[key] = {**known, **new, c.SOURCE: source, c.ALTERED: None}
-        settled.told.add(key)
+        settled.stated_keys.add(key)
         settled.count(row.table)
 
 
@@ -311,7 +311,7 @@ def _take(settled: SettledRows, row: Row, key: Key, values: Values) -> Values:
     old = settled.rows.get(key)
     if old is not None and is_newer(old, row.stamp):
         return {}
-    settled.told.add(key)
+    settled.stated_keys.add(key)
     known = _stated_columns(row, values)
     stated = values if known is None else {x: values[x] for x in values if x in known}
     place = _read_from(row, values)

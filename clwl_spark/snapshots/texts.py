@@ -16,7 +16,7 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.records import BESIDE
 from clwl_spark.snapshots.diff import default_of
-from clwl_spark.snapshots.displayed import displayed
+from clwl_spark.snapshots.display_rows import displayed
 from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of, spelled, stamp_pairs
 from clwl_spark.tables import columns as c
 
@@ -78,7 +78,7 @@ def texts_of(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[list[str], l
 
     Args:
         qmgr: the queue manager.
-        rows: by table name, those that it is the `owned.owner` of; null attributes may be absent.
+        rows: by table name, those that it is the `row_owners.owner` of; nulls may be absent.
 
     Returns:
         The texts, and each row or attribute that is not in them.

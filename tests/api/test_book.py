@@ -19,7 +19,7 @@ from clwl_spark.snapshots.views import read_topology
 from clwl_spark.studies.explain import plan_cache as book_module
 from clwl_spark.studies.explain.ends import Request
 from clwl_spark.studies.explain.plan_cache import PlanCache, answer_on, explain_by, opened
-from clwl_spark.studies.explain.planned import planned
+from clwl_spark.studies.explain.put_plans import planned
 from clwl_spark.studies.explain.request import ExplainRequest, explain
 from clwl_spark.tables import ROUTE_CANDIDATES
 

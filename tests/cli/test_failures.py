@@ -18,7 +18,7 @@ from clwl_spark.errors import (
     SetupError,
     UsageError,
 )
-from clwl_spark.present.written import write_whole
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.snapshots.semantics import semantics_in
 from clwl_spark.tables import SNAPSHOTS, TABLES
 

@@ -8,7 +8,7 @@ from clwl_spark.cli.commands.share_queue import ShareQueueWords
 from clwl_spark.cli.share_queue import entries_of
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.studies.load.options import bounds_of, timeline_of, zone_named
-from clwl_spark.studies.where.wanted import wanted_of
+from clwl_spark.studies.where.message_query import wanted_of
 
 NOON = "2026-09-14T12:00:00Z"
 GROUP = """

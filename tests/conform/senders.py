@@ -10,7 +10,7 @@ import pyarrow as pa
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.planning.facts import PLAN_COLUMNS
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
-from clwl_spark.studies.conform.held import ObservedSender
+from clwl_spark.studies.conform.observed_sender import ObservedSender
 from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 

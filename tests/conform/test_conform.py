@@ -484,8 +484,8 @@ def test_nearly_all_is_not_all(lake_of):
 
 def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of, monkeypatch):
     """What comes before goes into the history, and nothing is held against it."""
-    monkeypatch.setattr("clwl_spark.studies.conform.held.LOOKED_AT", 200)
-    monkeypatch.setattr("clwl_spark.studies.conform.held.BEFORE", 20)
+    monkeypatch.setattr("clwl_spark.studies.conform.observed_sender.LOOKED_AT", 200)
+    monkeypatch.setattr("clwl_spark.studies.conform.observed_sender.BEFORE", 20)
     puts = messages(500, "APP1", "ORDERS")
     weight = {"SRV1": 30}
     truth = world(weight=weight)

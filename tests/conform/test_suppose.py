@@ -49,11 +49,11 @@ def left(one):
 
 def leaves(each):
     """The channels that are left, by what is supposed; also where another stands for it."""
-    return {told: left(x) for x in each for told in (x.told, *x.also)}
+    return {told: left(x) for x in each for told in (x.claim, *x.also)}
 
 
 def test_the_first_is_what_the_plans_are_and_names_no_cause(found):
-    assert {(x[0].cause, x[0].told, *x[0].also) for x in found.values()} == {
+    assert {(x[0].cause, x[0].claim, *x[0].also) for x in found.values()} == {
         (MismatchCause.UNKNOWN, "")
     }
     assert [left(found[x][0]) for x in ("even", "lost", "local")] == ["A B C", "A", "APP1"]
@@ -62,7 +62,7 @@ def test_the_first_is_what_the_plans_are_and_names_no_cause(found):
 def test_of_those_that_leave_the_same_routes_a_status_stands_for_all(found):
     (one,) = (x for x in found["even"] if left(x) == "A C")
     assert (one.cause, one.of) == (MismatchCause.STATUS_KNOWN_LATE, ("B", "TO.B"))
-    assert [one.told, *one.also] == [
+    assert [one.claim, *one.also] == [
         "TO.B to B was not up",
         "B was suspended",
         "PUT is disabled on B",
@@ -80,7 +80,7 @@ def test_one_change_among_equals_takes_one_away_or_leaves_one(found):
 
 def test_the_other_version_is_told_apart_by_its_balancing_where_it_leaves_the_same(found):
     (one,) = (x for x in found["even"] if x.cause == MismatchCause.VERSION)
-    assert (one.told[-2:], left(one), one.by_factor) == ("v7", "A B C", True)
+    assert (one.claim[-2:], left(one), one.by_factor) == ("v7", "A B C", True)
 
 
 def test_the_older_version_looks_at_no_channels_priority_for_a_queue(found):
@@ -135,12 +135,12 @@ def test_a_local_instance_may_have_to_share_with_remote_ones(found):
 
 def test_ways_that_were_seen_and_are_no_candidates_are_one_partial_view(found):
     (one,) = (x for x in found["strangers"] if x.cause == MismatchCause.PARTIAL_VIEW)
-    assert one.told == "B by NEW, Y by (to Y) can be chosen, which the lake does not know"
+    assert one.claim == "B by NEW, Y by (to Y) can be chosen, which the lake does not know"
     assert (left(one), one.changes) == ("(to Y) A B NEW", 2)
 
 
 def test_a_change_is_of_every_plan_that_has_the_channel_and_plans_count_from_0(found):
-    (one,) = (x for x in found["two plans"] if x.told == "TO.B to B was not up")
+    (one,) = (x for x in found["two plans"] if x.claim == "TO.B to B was not up")
     assert [(x["plan_id"], x["dest_qmgr"]) for x in one.routes.to_pylist()] == [(0, "A"), (1, "C")]
 
 
@@ -155,11 +155,11 @@ def test_of_plans_that_differ_in_their_names_alone_one_is_judged(spark, monkeypa
         judged.append(frame.count())
         return eliminate(frame, algorithm)
 
-    monkeypatch.setattr("clwl_spark.studies.conform.left.eliminate", counting)
+    monkeypatch.setattr("clwl_spark.studies.conform.survivors.eliminate", counting)
     ends = [(at, host) for at in range(30) for host in ("ABC", "BCD")[at % 2]]
     rows = [candidate(host, plan_id=at, dest_object=f"Q{at}") for at, host in ends]
     (each,) = supposed(spark, [evidence(rows, "A", plans=[plan(at) for at in range(30)])])
-    (one,) = (x for x in each if x.told == "TO.D to D was not up")
+    (one,) = (x for x in each if x.claim == "TO.D to D was not up")
     assert [(x["plan_id"], x["dest_object"], x["dest_qmgr"]) for x in one.routes.to_pylist()] == [
         (at, f"Q{at}", host) for at, host in ends if host != "D"
     ]

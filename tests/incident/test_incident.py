@@ -29,8 +29,8 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.studies.incident.find import IncidentQuestion, incident
+from clwl_spark.studies.incident.message_counts import WhichPuts, down_channels
 from clwl_spark.studies.incident.model import IncidentPut, IncidentWay
-from clwl_spark.studies.incident.seen import WhichPuts, down_channels
 from clwl_spark.studies.incident.wording import advice
 from clwl_spark.studies.reallocate.events import ChannelEvent
 from clwl_spark.studies.reallocate.run import reallocate

@@ -37,8 +37,8 @@ from clwl_spark.mq.read import decode
 from clwl_spark.mq.traffic import is_recorded, records_of
 from clwl_spark.studies.load import cells, delta_tables, files, series, span_tables
 from clwl_spark.studies.load.cells import Reading
-from clwl_spark.studies.load.known import LoadedContents
-from clwl_spark.studies.load.recorded import recorded
+from clwl_spark.studies.load.loaded_files import LoadedContents
+from clwl_spark.studies.load.record_rows import recorded
 
 PARTLY = {"activity trace, amqsact"}
 """Its line for an MQPUT1 names no object."""

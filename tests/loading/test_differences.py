@@ -7,7 +7,7 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.studies.load.counting import added_up, counted, settled
-from clwl_spark.studies.load.derived import last_of_keys, with_counts
+from clwl_spark.studies.load.derivation import last_of_keys, with_counts
 from clwl_spark.tables import TABLES
 
 GREATEST = 2**63 - 1

@@ -13,10 +13,10 @@ import pytest
 from loading.loading_laws import read
 
 from clwl_spark.cli.samples import sample_messages, samples_folder
-from clwl_spark.logs import tell_nobody
+from clwl_spark.logs import ignore_progress
 from clwl_spark.studies.load.cells import Reading, messages_of
-from clwl_spark.studies.load.known import LoadedContents
 from clwl_spark.studies.load.load_file import FileOptions
+from clwl_spark.studies.load.loaded_files import LoadedContents
 from clwl_spark.studies.load.run import load as load_files
 from clwl_spark.tables import LOADS, MESSAGES
 
@@ -364,10 +364,12 @@ def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
         asked.append(table.name)
         return lake.has_transaction(table.name, transaction)
 
-    monkeypatch.setattr("clwl_spark.studies.load.known.is_appended", is_appended, raising=False)
+    monkeypatch.setattr(
+        "clwl_spark.studies.load.loaded_files.is_appended", is_appended, raising=False
+    )
     file = tmp_path / "puts.csv"
     file.write_text(PUTS)
-    given = ([file], FileOptions(), tell_nobody)
+    given = ([file], FileOptions(), ignore_progress)
     with pytest.raises(SystemExit):
         load_files(_Far(lake, appends), *given)
     assert [load_files(_Far(lake), *given).known for _ in range(2)] == [appends, 1]

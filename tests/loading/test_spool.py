@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from clwl_spark.studies.load import spool
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.numbering import numbered
-from clwl_spark.studies.load.recorded import recorded
+from clwl_spark.studies.load.record_rows import recorded
 from clwl_spark.studies.load.traces import FILE, traced
 from clwl_spark.tables import MESSAGES
 

@@ -10,7 +10,7 @@ from loading.reader_samples import TEXTS
 
 from clwl_spark.studies.load.cells import Reading, messages_of
 from clwl_spark.studies.load.header import header_of
-from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.loaded_files import LoadedContents
 
 NAMES = "qmgr;put_time;object_name;put_seq\n"
 ABOVE = ["\n", "sep=;\n", ";;;\r\n", "Puts, of Monday;;;\n;;;\n", "Made by;ops\nOn;Monday\n\n"]

@@ -8,9 +8,9 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.studies.load.bounds import TimeBounds
-from clwl_spark.studies.load.derived import made_of_counts
-from clwl_spark.studies.load.known import LoadedContents
+from clwl_spark.studies.load.derivation import made_of_counts
 from clwl_spark.studies.load.load_file import FileOptions
+from clwl_spark.studies.load.loaded_files import LoadedContents
 from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
 

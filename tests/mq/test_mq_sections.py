@@ -7,7 +7,7 @@ from clwl_spark.mq.read.needless import action_of, needless
 from clwl_spark.mq.read.records import DisplayObject, Script
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.sections import read_sections
-from clwl_spark.mq.read.unknown import unknown_lines
+from clwl_spark.mq.read.stray_lines import unknown_lines
 
 QUEUE = "AMQ8409I: Display Queue details.\n   QUEUE({}) TYPE(QLOCAL)"
 QMGR = "AMQ8408I: Display Queue Manager details.\n   QMNAME({})"

@@ -23,7 +23,7 @@ from clwl_spark.snapshots.first_opens import (
 from clwl_spark.snapshots.views import VIEWER, read_topology, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import inline
-from clwl_spark.studies.explain.planned import planned
+from clwl_spark.studies.explain.put_plans import planned
 
 
 @pytest.mark.parametrize("edition", [1, 2])

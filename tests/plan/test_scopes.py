@@ -6,7 +6,7 @@ import pytest
 from small_worlds import at, rcvr, seen_by, topic
 
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.planning.scopes import is_said_nowhere, kept_local, scopes_above, scopes_said
+from clwl_spark.planning.scopes import has_no_scope, kept_local, scopes_above, scopes_with_origin
 
 DEFINITIONS = (
     rcvr("L"),
@@ -69,7 +69,9 @@ def known(world):
 @pytest.fixture(scope="module")
 def said(world, known):
     strings = [("S1", name, x) for name in "LP" for x in (*NEAREST, *AT_ONE_STRING, *UNSAID)]
-    rows = scopes_said(world.frame(strings, STRINGS), known, world.topology, "pub_scope").collect()
+    rows = scopes_with_origin(
+        world.frame(strings, STRINGS), known, world.topology, "pub_scope"
+    ).collect()
     found = {(x.viewer, x.string): (x.reach, x.topic, x.cluster, x.qmgr) for x in rows}
     assert len(found) == len(rows)
     return found
@@ -123,6 +125,6 @@ def test_a_publication_s_own_scope_counts_where_no_topic_has_one(planning, known
 
 def test_that_no_topic_has_a_scope_is_only_said_of_rows_at_hand(planning):
     topology = planning(topic("A", "SPORT", "sport", sub_scope="ALL")).topology
-    assert is_said_nowhere(topology, "pub_scope")
-    assert not is_said_nowhere(topology, "sub_scope")
-    assert not is_said_nowhere(replace(topology, topics=topology.topics.select("*")), "pub_scope")
+    assert has_no_scope(topology, "pub_scope")
+    assert not has_no_scope(topology, "sub_scope")
+    assert not has_no_scope(replace(topology, topics=topology.topics.select("*")), "pub_scope")

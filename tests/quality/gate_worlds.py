@@ -22,7 +22,7 @@ from small_worlds import (
     topic,
 )
 
-from clwl_spark.checks.quality import ordered
+from clwl_spark.checks.quality import logical_order
 from clwl_spark.checks.quality.results import GateResult, Verdict
 from clwl_spark.checks.quality.suites import Gates
 from clwl_spark.checks.quality.validate import judge_rows
@@ -47,7 +47,7 @@ def in_order(
 ) -> tuple[str, dict[str, Any]]:
     """Messages that were put in logical order, without groups."""
     row = {"qmgr": name, "object_name": object_name, "object_qmgr": object_qmgr, "bind": bind}
-    return ordered.TABLE, {**row, "in_group": False, "messages": 7}
+    return logical_order.TABLE, {**row, "in_group": False, "messages": 7}
 
 
 def good_world() -> World:
@@ -113,7 +113,7 @@ def good_world() -> World:
     ]
     world: World = {table.name: [] for table in SNAPSHOT_TABLES}
     world[BEFORE] = []
-    world[ordered.TABLE] = []
+    world[logical_order.TABLE] = []
     for table, row in definitions:
         world[table].append({"snapshot_id": "S1", "observer": "*", **row})
     return world
@@ -128,9 +128,9 @@ def rows_of(world: World) -> SnapshotRows:
     """The world in memory."""
     arrow = {}
     for name, rows in world.items():
-        if name == ordered.TABLE:
-            cells = [{column: row[column] for column in ordered.SCHEMA.names} for row in rows]
-            arrow[name] = pa.Table.from_pylist(cells, ordered.SCHEMA)
+        if name == logical_order.TABLE:
+            cells = [{column: row[column] for column in logical_order.SCHEMA.names} for row in rows]
+            arrow[name] = pa.Table.from_pylist(cells, logical_order.SCHEMA)
             continue
         table = declared(name)
         cells = [{column: row.get(column) for column in table.names} for row in rows]
@@ -141,7 +141,7 @@ def rows_of(world: World) -> SnapshotRows:
     return SnapshotRows(arrow, {})
 
 
-DDLS = {put_authority.TABLE: put_authority.DDL, ordered.TABLE: ordered.DDL}
+DDLS = {put_authority.TABLE: put_authority.DDL, logical_order.TABLE: logical_order.DDL}
 
 
 def frames_of(spark: SparkSession, rows: SnapshotRows) -> dict[str, DataFrame]:

@@ -9,7 +9,7 @@ import duckdb
 from clwl_spark.present.questions.running import ask
 from clwl_spark.present.questions.script import empty_table
 from clwl_spark.present.questions.texts import Question, all_views
-from clwl_spark.spark.named import NamedFrames
+from clwl_spark.spark.temp_views import NamedFrames
 from clwl_spark.tables import MESSAGES, TABLES
 
 LATE = 5

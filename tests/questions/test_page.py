@@ -7,7 +7,7 @@ import pytest
 from rich.console import Console
 from rich.text import Text
 
-from clwl_spark.api.shown import text_of
+from clwl_spark.api.display import text_of
 from clwl_spark.cli.ask import answer_table
 from clwl_spark.cli.entry import main
 from clwl_spark.cli.exit_codes import WRONG_USAGE

@@ -91,7 +91,7 @@ def test_only_those_that_chose_are_put_again_and_only_the_moved_have_another_way
     assert ends.moved.tolist() == [False, True, False, False]
     assert ends.channel.tolist() == [NOWHERE, 1, NOWHERE, NOWHERE]
     assert ends.xmitq.tolist() == [NOWHERE, 0, NOWHERE, NOWHERE]
-    assert [[x for x in row.items() if x[1] is not None] for row in ends.said.to_pylist()] == [
+    assert [[x for x in row.items() if x[1] is not None] for row in ends.answers.to_pylist()] == [
         [("outcome", "NOT_ELIGIBLE"), ("ineligible_reason", "BIND_ON_OPEN")],
         [("outcome", "MOVED"), ("to_qmgr", "QM2"), ("to_object", "ORDERS"), ("to_cluster", "K")],
         [("outcome", "STILL_FAVOURED"), ("deciding_rule", 3)],
@@ -112,7 +112,7 @@ def test_messages_are_counted_and_not_their_answers():
 
 def test_an_event_that_nothing_waits_for_has_all_columns_and_counts_nothing():
     ends = ends_of([], [])
-    assert ends.said == SAID.empty_table()
+    assert ends.answers == SAID.empty_table()
     assert not any(counts_of(ends).values())
 
 

@@ -24,7 +24,7 @@ from clwl_spark.routing.hops.journeys import follow_messages
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.studies.reallocate.explain import explain_message
 from clwl_spark.studies.where.find import UnknownMessageError, where_is
-from clwl_spark.studies.where.wanted import MessageQuery, wanted_message
+from clwl_spark.studies.where.message_query import MessageQuery, wanted_message
 from clwl_spark.studies.where.wording import MessagePlace, MessageState, summary
 from clwl_spark.tables import REALLOCATIONS, TABLES
 from clwl_spark.tables.moments import micros

@@ -9,7 +9,7 @@ import pytest
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
 from clwl_spark.routing.intake.blocks import from_ipc
-from clwl_spark.routing.ledger.replayed import (
+from clwl_spark.routing.ledger.replay import (
     ANSWER,
     NOT_KNOWN,
     ORDER,
@@ -189,7 +189,7 @@ def test_a_put_seq_that_is_not_above_the_highest_is_late_in_whichever_window():
 def said(answers: Answers, *outcomes: tuple[int, int, int, bool]) -> list[tuple]:
     """Of (place of the plan, copy, route, bound) each: qmgr, reason, and where the message goes."""
     plans, copy, chosen, bound = map(np.array, zip(*outcomes, strict=True))
-    coded = answers.said(answers.codes(plans.astype(np.int32), copy, chosen, bound))
+    coded = answers.of_codes(answers.codes(plans.astype(np.int32), copy, chosen, bound))
     rows = [tuple(x.values()) for x in from_ipc(coded.answers).take(coded.row).to_pylist()]
     assert coded.reason[coded.row].tolist() == [x[6] for x in rows]
     return [(x[0], *x[6:]) for x in rows]

@@ -19,7 +19,7 @@ from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.duplicates import ASKED, KEY, DuplicateFilter, by_qmgr, set_aside_of
 from clwl_spark.routing.intake.routed_before import routed_before
 from clwl_spark.routing.ledger.run_record import Run
-from clwl_spark.routing.output.routed import KIND_ASKED
+from clwl_spark.routing.output.block_results import KIND_ASKED
 from clwl_spark.routing.state.spool import Spool
 from clwl_spark.routing.state.window import Payloads, Window
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
@@ -57,7 +57,7 @@ def left_by(duplicates: DuplicateFilter, keys: list[Key], *, documents: bool = T
 
 
 def questions(duplicates: DuplicateFilter) -> pa.Table:
-    said = duplicates.said()
+    said = duplicates.drain()
     assert {x.kind for x in said} == {KIND_ASKED}
     return pa.concat_tables(from_ipc(x.data) for x in said)
 
@@ -78,11 +78,11 @@ def test_after_one_question_the_first_of_each_new_key_stays_and_the_others_are_t
     again = [at for at, x in enumerate(batch) if plain(x) in known[at]]
     assert not duplicates.is_asking
     assert left == [x for x in range(len(batch)) if x not in again]
-    said = duplicates.said()
+    said = duplicates.drain()
     assert {x.kind for x in said} <= {KIND_REJECTS}
     assert sorted(int(y) for x in said for y in from_ipc(x.payload)["reject"].to_pylist()) == again
     assert [duplicates.rows[x] for x in (0, 1)] == [sum(y % 2 == x for y in again) for x in (0, 1)]
-    assert duplicates.said() == []
+    assert duplicates.drain() == []
 
 
 def test_only_what_is_not_above_its_own_queue_managers_highest_is_asked_for():

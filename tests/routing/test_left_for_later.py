@@ -12,8 +12,12 @@ from pyspark.sql import DataFrame
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
-from clwl_spark.routing.ledger.imported import imported_before, imported_semantics, mark_imported
-from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_told
+from clwl_spark.routing.ledger.memory_imports import (
+    imported_before,
+    imported_semantics,
+    mark_imported,
+)
+from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_notes
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.plans.facts_cache import FactsCache
@@ -117,9 +121,9 @@ def test_facts_that_cannot_be_kept_take_the_older_ones_away(lake, kept):
 
 
 def test_own_opens_are_summed_over_the_runs_that_counted_them(spark, tmp_path):
-    assert own_opens_told(own_opens(Lake(spark, str(tmp_path)))) == []
+    assert own_opens_notes(own_opens(Lake(spark, str(tmp_path)))) == []
     lake = lake_with(spark, tmp_path, ["runs"])
     runs = [{"run_id": str(x), "own_opens": x} for x in (None, 1_000, 234)]
     lake.append("runs", pa.Table.from_pylist(runs, lake.arrow_schema("runs")))
-    (told,) = own_opens_told(own_opens(lake))
+    (told,) = own_opens_notes(own_opens(lake))
     assert "without an open_id: 1,234," in told

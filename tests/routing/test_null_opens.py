@@ -16,7 +16,7 @@ from small_worlds import tables as tables_of
 from worlds import Row, World, put_rows, random_cases
 
 from clwl_spark.checks.quality.accounts import account
-from clwl_spark.checks.quality.routed import routed_between
+from clwl_spark.checks.quality.route_counts import routed_between
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError

@@ -8,7 +8,7 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from clwl_spark.routing.engines.gathered import distinct_requests, rejected_of
+from clwl_spark.routing.engines.batch_results import distinct_requests, rejected_of
 from clwl_spark.routing.engines.tasks import PackTask, pack
 from clwl_spark.routing.intake.splits import Split, spark_hash
 from clwl_spark.snapshots.catalog import Pin

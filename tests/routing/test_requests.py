@@ -48,7 +48,7 @@ KEPT = ("QM1", "TOPIC", "a/b", "", "LOCAL", "QMGR")
 
 def met(requests: Requests, rows: list[tuple[Any, ...]]) -> list[int]:
     """The number of each row's request."""
-    numbers, of_row = requests.met(batch_of(rows))
+    numbers, of_row = requests.numbers_of(batch_of(rows))
     return numbers[of_row].tolist()
 
 

@@ -18,7 +18,7 @@ from clwl_spark.planning.facts import facts, senders
 from clwl_spark.planning.plans import Ladder, make_plans
 from clwl_spark.routing.intake.blocks import KIND_FACTS, KIND_MESSAGES, pack
 from clwl_spark.routing.intake.by_spark import distinct_requests, for_blocks
-from clwl_spark.routing.output.routed import KIND_OUTCOMES, RoutedBlock
+from clwl_spark.routing.output.block_results import KIND_OUTCOMES, RoutedBlock
 from clwl_spark.routing.output.unpack import ANSWERS, DATA, unpack_outcomes
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket

@@ -21,7 +21,7 @@ from clwl_spark.routing.ledger.runs import begin, claim
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.routing.state.history import Memory, to_bytes
 from clwl_spark.routing.state.memory_file import export_memory, import_memory
-from clwl_spark.routing.state.remembered import list_memories
+from clwl_spark.routing.state.memory_listing import list_memories
 
 
 class Moving:

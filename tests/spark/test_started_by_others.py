@@ -19,7 +19,7 @@ from clwl_spark.spark.remote import refuse_silent_server
 
 JOB = """
 import sys
-from clwl_spark.spark.launched import apart_from_output
+from clwl_spark.spark.spark_submit import apart_from_output
 
 sys.stderr.write("before ")
 with apart_from_output():

@@ -17,7 +17,7 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 from clwl_spark.snapshots.catalog import MissingSnapshotError, chosen_snapshot
-from clwl_spark.snapshots.defined import UnknownQueueManagerError
+from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError
 from clwl_spark.studies.switch.associations import (
     Association,
     associations,

@@ -17,7 +17,7 @@ from clwl_spark.studies.switch.associations import associations
 from clwl_spark.studies.switch.playing import SwitchRequest
 from clwl_spark.studies.switch.simulate import simulate
 from clwl_spark.studies.switch.steps import Pace
-from clwl_spark.studies.switch.telling import step_sentences
+from clwl_spark.studies.switch.timeline_text import step_sentences
 from clwl_spark.tables.moments import micros
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"

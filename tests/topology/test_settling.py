@@ -3,7 +3,7 @@
 import pytest
 
 from clwl_spark.mq.read import read_states
-from clwl_spark.snapshots.owned import by_table
+from clwl_spark.snapshots.row_owners import by_table
 from clwl_spark.snapshots.settling import settle
 from clwl_spark.tables import TABLES
 

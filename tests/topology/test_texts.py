@@ -10,7 +10,7 @@ from readings import read_texts
 
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.snapshots.diff import default_of
-from clwl_spark.snapshots.owned import owner
+from clwl_spark.snapshots.row_owners import owner
 from clwl_spark.snapshots.spelling import key_of
 from clwl_spark.snapshots.texts import texts_of
 

@@ -31,7 +31,7 @@ from clwl_spark.routing.ledger.verify import verify
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.studies.where.find import where_is
-from clwl_spark.studies.where.wanted import wanted_message
+from clwl_spark.studies.where.message_query import wanted_message
 from clwl_spark.tables import HOPS, TABLES
 from clwl_spark.tables.moments import micros
 

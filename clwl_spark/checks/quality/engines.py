@@ -16,7 +16,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.checks.quality.results import KEPT_ROWS, GateFinding, Row
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.spark.named import NamedFrames
+from clwl_spark.spark.temp_views import NamedFrames
 
 _PREPARED: Final = (
     "PRAGMA case_sensitive_like = ON",

@@ -1,6 +1,6 @@
 """Seen against expected: counts and single messages that MQ recorded, compared with outcomes.
 
-The counts have to fit into the driver's memory, and so has what `routed` makes of the outcomes.
+The counts have to fit into the driver's memory, and so has what `route_counts` makes of outcomes.
 """
 
 import time
@@ -15,7 +15,7 @@ from clwl_spark.checks.quality.deviations import EDGE_MICROS, compare
 from clwl_spark.checks.quality.expectations import TableRows, check_words
 from clwl_spark.checks.quality.judge import GateInput
 from clwl_spark.checks.quality.results import Scope, ValidationReport
-from clwl_spark.checks.quality.routed import routed_between
+from clwl_spark.checks.quality.route_counts import routed_between
 from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.checks.quality.validate import ValidateOptions, recorded, report_of, results_of
 from clwl_spark.checks.quality.views import TABLE_KEYS, pandas_of

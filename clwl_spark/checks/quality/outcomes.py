@@ -16,8 +16,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.quality.accounts import Accounts
 from clwl_spark.checks.quality.engines import SqlView
-from clwl_spark.checks.quality.ordered import TABLE as ORDERED_WORDS
-from clwl_spark.checks.quality.ordered import ordered_words
+from clwl_spark.checks.quality.logical_order import TABLE as ORDERED_WORDS
+from clwl_spark.checks.quality.logical_order import ordered_words
 from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots.views import with_limit
 from clwl_spark.spark.frames import frame_from_rows

@@ -16,7 +16,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.quality import ordered
+from clwl_spark.checks.quality import logical_order
 from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.delta.lake import Lake
 from clwl_spark.planning import put_authority
@@ -52,13 +52,13 @@ class Frames(Mapping[str, DataFrame]):
     def __init__(self, makers: Mapping[str, Callable[[], DataFrame]]) -> None:
         """Take what makes each frame."""
         self.makers = makers
-        self._made: dict[str, DataFrame] = {}
+        self._frames: dict[str, DataFrame] = {}
 
     def __getitem__(self, name: str) -> DataFrame:
         """The frame of that name."""
-        if name not in self._made:
-            self._made[name] = self.makers[name]()
-        return self._made[name]
+        if name not in self._frames:
+            self._frames[name] = self.makers[name]()
+        return self._frames[name]
 
     def __iter__(self) -> Iterator[str]:
         """The names."""
@@ -102,20 +102,20 @@ def read_rows(lake: Lake, snapshot_id: str, most_in_memory: int) -> SnapshotRows
         known = arrow[QUEUE_STATUS.name]
         arrow[BEFORE] = to_arrow(before()) if known.num_rows else known
         arrow[put_authority.TABLE] = _put_authority(arrow[AUTHORITIES.name])
-        arrow[ordered.TABLE] = _ordered(lake)
+        arrow[logical_order.TABLE] = _ordered(lake)
     puts = partial(_put_authority_frame, lake, frames)
-    in_order = partial(ordered.ordered_words, lake)
-    more = {BEFORE: before, put_authority.TABLE: puts, ordered.TABLE: in_order}
+    in_order = partial(logical_order.ordered_words, lake)
+    more = {BEFORE: before, put_authority.TABLE: puts, logical_order.TABLE: in_order}
     return SnapshotRows(arrow, Frames({**frames.makers, **more}))
 
 
 def _ordered(lake: Lake) -> pa.Table:
-    """Messages put in logical order; grain as `ordered.ordered_words`."""
-    if ordered.has_none(lake):
-        return ordered.SCHEMA.empty_table()
-    table = to_arrow(ordered.ordered_words(lake))
+    """Messages put in logical order; grain as `logical_order.ordered_words`."""
+    if logical_order.has_none(lake):
+        return logical_order.SCHEMA.empty_table()
+    table = to_arrow(logical_order.ordered_words(lake))
     keys = [(x, "ascending") for x in table.column_names]
-    return table.cast(ordered.SCHEMA).sort_by(keys)
+    return table.cast(logical_order.SCHEMA).sort_by(keys)
 
 
 def _put_authority(authorities: pa.Table) -> pa.Table:
@@ -194,7 +194,7 @@ def snapshot_views() -> list[SqlView]:
             views.append(SqlView(table.name, _filled(table)))
     views += [
         SqlView(x, f"SELECT * FROM {RAW.format(x)}")  # noqa: S608  (our names)
-        for x in (BEFORE, put_authority.TABLE, ordered.TABLE)
+        for x in (BEFORE, put_authority.TABLE, logical_order.TABLE)
     ]
     return [*views, *_DERIVED]
 
@@ -302,7 +302,7 @@ INDEXES: Final = {
     "message_channels": ("qmgr, xmitq",),
     "actions": ("action",),
     put_authority.TABLE: ("qmgr, entity",),
-    ordered.TABLE: ("object_name",),
+    logical_order.TABLE: ("object_name",),
     "members": ("cluster, qmgr", "qmgr, cluster"),
     "instances": ("queue, cluster",),
     "addresses": ("conname, address",),

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from clwl_spark.mq.read.asking import TABLES_OF_VIEWS
 from clwl_spark.mq.read.authorities import authority_rows
 from clwl_spark.mq.read.changes import settle
+from clwl_spark.mq.read.display_commands import TABLES_OF_VIEWS
 from clwl_spark.mq.read.mqsc import cook_list
 from clwl_spark.mq.read.needless import action_of
 from clwl_spark.mq.read.records import (
@@ -21,7 +21,7 @@ from clwl_spark.mq.read.records import (
     Script,
     TextState,
 )
-from clwl_spark.mq.read.repeated import agree, change_earlier, change_repositories
+from clwl_spark.mq.read.repetitions import agree, change_earlier, change_repositories
 from clwl_spark.mq.read.rows import EVERYONE, Surroundings, definition_rows, resolve
 from clwl_spark.mq.read.state import refuse
 from clwl_spark.mq.read.views import view_rows

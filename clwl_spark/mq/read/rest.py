@@ -4,8 +4,8 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from clwl_spark.mq.read.asking import request_of, requested_kind
 from clwl_spark.mq.read.display import FIRST_KEYS
+from clwl_spark.mq.read.display_commands import request_of, requested_kind
 from clwl_spark.mq.read.documents import DECODER, LineNumbers, Piece, document_items, pieces_of
 from clwl_spark.mq.read.records import (
     Attributes,

@@ -18,7 +18,7 @@ from clwl_spark.mq.read.records import (
     SessionEnd,
     SessionStart,
 )
-from clwl_spark.mq.read.unknown import unknown_lines, unknown_types
+from clwl_spark.mq.read.stray_lines import unknown_lines, unknown_types
 from clwl_spark.mq.read.words import ENDS
 
 RUNS: Final = frozenset({"session", "here"})

@@ -10,7 +10,7 @@ from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.asking import with_questions
+from clwl_spark.mq.read.display_commands import with_questions
 from clwl_spark.mq.read.needless import actions, needless
 from clwl_spark.mq.read.records import Reject, TextState
 from clwl_spark.mq.read.scan import scan

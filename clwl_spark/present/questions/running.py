@@ -13,8 +13,8 @@ from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.texts import Question, View, all_views, tables_of, views_of
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MOST_ROWS, to_arrow
-from clwl_spark.spark.named import NamedFrames, in_schema, named_frames
 from clwl_spark.spark.parallel import run_parallel
+from clwl_spark.spark.temp_views import NamedFrames, in_schema, named_frames
 from clwl_spark.tables import TABLES
 
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}

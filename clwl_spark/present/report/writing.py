@@ -4,11 +4,11 @@ from pathlib import Path
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.page import page
 from clwl_spark.present.report.reading import read_report
 from clwl_spark.present.report.surprises import Surprise, surprises
-from clwl_spark.present.written import write_whole
 from clwl_spark.routing.engines.batch import RouteOptions
 
 
@@ -19,7 +19,7 @@ def write_report(
 
     Raises:
         MissingLakeError, NothingRoutedError: as `present.report.reading.read_report`.
-        CannotWriteError, UsageError: as `present.written.write_whole`.
+        CannotWriteError, UsageError: as `present.output_files.write_whole`.
     """
     refuse_file(out)
     data = read_report(lake, how)

@@ -51,8 +51,8 @@ from clwl_spark.routing.intake.splits import (
     split_rows,
 )
 from clwl_spark.routing.ledger.run_record import Run
+from clwl_spark.routing.output.block_results import ANSWER, ROW
 from clwl_spark.routing.output.outcome_files import FILE_SCHEMA, NAME, SIZE, STATISTICS, write_files
-from clwl_spark.routing.output.routed import ANSWER, ROW
 from clwl_spark.routing.output.unpack import ANSWERS, DATA
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.spark.frames import frame_from_rows

@@ -29,7 +29,7 @@ from clwl_spark.routing.ledger.run_record import APPLY, Run, RunSummary
 from clwl_spark.routing.ledger.runs import finish, summary_of, write_end, write_stream
 from clwl_spark.routing.ledger.source_offsets import taken_by_batch
 from clwl_spark.routing.notes import Note
-from clwl_spark.routing.output.routed import (
+from clwl_spark.routing.output.block_results import (
     CHANNELS,
     KIND_ASKED,
     KIND_HISTORY,
@@ -245,7 +245,7 @@ class _MicroBatch:
         run: whose it is.
         engine: how blocks become outcomes.
         missing: says which plans are not there.
-        asked: says what has to be known of duplicates.
+        suspects: says what has to be known of duplicates.
         started: when it began, in seconds since 1970.
     """
 
@@ -253,7 +253,7 @@ class _MicroBatch:
     run: Run
     engine: Engine
     missing: Note
-    asked: Note
+    suspects: Note
     started: float
 
     def write(self, blocks: DataFrame, batch_id: int) -> None:
@@ -330,7 +330,7 @@ class _MicroBatch:
     def _refuse_unknown(self, suspects: Sequence[bytes]) -> None:
         if suspects:
             keys = pa.concat_tables([from_ipc(x) for x in suspects])
-            self.asked.write(frame_from_arrow(self.lake.spark, keys))
+            self.suspects.write(frame_from_arrow(self.lake.spark, keys))
             raise DuplicatesAskedError(f"{keys.num_rows} messages may be duplicates")
 
     def _write_tables(

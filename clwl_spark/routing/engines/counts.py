@@ -8,7 +8,7 @@ from clwl_spark.routing.output.unpack import figures
 
 
 def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
-    """Outcomes of a run by what its routed blocks say of themselves (`routed.RoutedBlock`)."""
+    """Outcomes of a run by what its blocks say of themselves (`block_results.RoutedBlock`)."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0

@@ -24,9 +24,9 @@ from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.engines.batch import RouteOptions, binding_rules
+from clwl_spark.routing.engines.batch_results import distinct_requests, memories_of, rejected_of
 from clwl_spark.routing.engines.counts import counted
 from clwl_spark.routing.engines.fitness import HERE_ROWS
-from clwl_spark.routing.engines.gathered import distinct_requests, memories_of, rejected_of
 from clwl_spark.routing.engines.portions import bucket_tasks, grouped, spread
 from clwl_spark.routing.engines.small_files import put_together
 from clwl_spark.routing.engines.tasks import (
@@ -270,13 +270,15 @@ class _EmbeddedBatch:
         """Route buckets; those that ask for duplicates once more, when it is known of them."""
         buckets = bucket_tasks(self.run, self._buckets(rows), packed, facts, memories)
         routed = self._route_buckets(buckets, rows, "route")
-        asking = {bucket for one in routed for bucket in one.asked}
+        asking = {bucket for one in routed for bucket in one.suspects}
         if not asking:
             return routed
-        keys = pa.concat_tables(x for one in routed for parts in one.asked.values() for x in parts)
+        keys = pa.concat_tables(
+            x for one in routed for parts in one.suspects.values() for x in parts
+        )
         earlier = by_qmgr(keys, routed_before(self.lake, self.run, keys))
         again = [
-            replace(x, told={y: earlier[y] for y in x.facts if y in earlier})
+            replace(x, earlier_keys={y: earlier[y] for y in x.facts if y in earlier})
             for x in buckets
             if x.bucket in asking
         ]

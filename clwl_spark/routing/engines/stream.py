@@ -38,7 +38,7 @@ from clwl_spark.routing.intake.blocks import (
 )
 from clwl_spark.routing.intake.duplicate_notes import TOLD
 from clwl_spark.routing.ledger.run_record import TRANSFORM, Run
-from clwl_spark.routing.output.routed import KIND_MEMORY, RoutedBlock
+from clwl_spark.routing.output.block_results import KIND_MEMORY, RoutedBlock
 from clwl_spark.routing.output.unpack import ANSWERS, DATA
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket
@@ -206,7 +206,7 @@ def route_bucket(
             memories, pins, bounds.binding, bounds.memory_mib, form, bounds.message_exit
         )
         outbox = _OutputBuffer(rows_per_byte)
-        known = _BucketInput(memories, told={} if bounds.rejects_duplicates else None)
+        known = _BucketInput(memories, earlier_keys={} if bounds.rejects_duplicates else None)
         for row in _rows_of(frames):
             if row.kind == KIND_REJECTS:
                 rejected = RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
@@ -215,7 +215,7 @@ def route_bucket(
                 bucket.add(row.keys, row.payload, row.split)
             elif row.kind == KIND_FACTS and row.facts:
                 known.take(row)
-        for block in bucket.route(known.facts, known.told):
+        for block in bucket.route(known.facts, known.earlier_keys):
             yield from outbox.add(block)
         if bucket.routed:
             state.update(to_state(memories))
@@ -238,12 +238,12 @@ class _BucketInput:
 
     Attributes:
         memories: by queue manager; those that the state lacks are added.
-        told: by queue manager (`duplicates.DuplicateFilter`); None = duplicates are kept.
+        earlier_keys: by queue manager (`duplicates.DuplicateFilter`); None = duplicates are kept.
         facts: documents by queue manager.
     """
 
     memories: dict[str, bytes]
-    told: dict[str, bytes] | None
+    earlier_keys: dict[str, bytes] | None
     facts: dict[str, str] = field(default_factory=dict)
 
     def take(self, row: Any) -> None:  # noqa: ANN401  (a named tuple)
@@ -251,8 +251,8 @@ class _BucketInput:
         self.facts[row.qmgr] = row.facts
         if isinstance(row.memory, bytes | bytearray):  # an empty one is damaged
             self.memories.setdefault(row.qmgr, bytes(row.memory))
-        if self.told is not None and row.told is not None:
-            self.told[row.qmgr] = row.told
+        if self.earlier_keys is not None and row.told is not None:
+            self.earlier_keys[row.qmgr] = row.told
 
 
 class _OutputBuffer:

@@ -39,14 +39,14 @@ from clwl_spark.routing.intake.blocks import (
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, keys_of, rejected_rows
 from clwl_spark.routing.intake.requests import NO_ERROR, Requests
 from clwl_spark.routing.intake.splits import Split
-from clwl_spark.routing.output.outcome_files import answered, write_file
-from clwl_spark.routing.output.routed import (
+from clwl_spark.routing.output.block_results import (
     KIND_ASKED,
     KIND_HISTORY,
     KIND_MISSING,
     KIND_OUTCOMES,
     RoutedBlock,
 )
+from clwl_spark.routing.output.outcome_files import answered, write_file
 from clwl_spark.routing.output.unpack import ANSWERS, DATA, missing_plan_ids
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket
@@ -209,14 +209,14 @@ class BucketTask:
         blocks: of its messages.
         facts: documents of `planning.facts`, by queue manager with messages.
         memories: of its queue managers before the batch (`history.to_bytes`).
-        told: what `duplicates.DuplicateFilter` is told; None = duplicates are kept.
+        earlier_keys: what `duplicates.DuplicateFilter` is told; None = duplicates are kept.
     """
 
     bucket: str
     blocks: tuple[WaitingBlock, ...]
     facts: dict[str, str]
     memories: dict[str, bytes]
-    told: dict[str, bytes] | None
+    earlier_keys: dict[str, bytes] | None
 
     @property
     def messages(self) -> int:
@@ -255,7 +255,7 @@ class RouteResult:
         history: of the buckets (`history.history_table`).
         memories: after the batch, by queue manager that had messages.
         duplicates: by split, rows of it (`split_row`) that are set aside.
-        asked: keys (`duplicates.ASKED`) by bucket that cannot be routed without knowing of them;
+        suspects: keys (`duplicates.ASKED`) by bucket that cannot be routed without knowing of them;
             nothing else is said of it.
         peak_mib: of the process.
     """
@@ -265,7 +265,7 @@ class RouteResult:
     history: list[pa.Table] = field(default_factory=list)
     memories: dict[str, bytes] = field(default_factory=dict)
     duplicates: dict[str, list[pa.Table]] = field(default_factory=dict)
-    asked: dict[str, list[pa.Table]] = field(default_factory=dict)
+    suspects: dict[str, list[pa.Table]] = field(default_factory=dict)
     peak_mib: float = 0.0
 
     def add(self, other: "RouteResult") -> None:
@@ -303,7 +303,7 @@ def _route_bucket(
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
     of_bucket = RouteResult()
     suspects: list[pa.Table] = []
-    for block in bucket.route(one.facts, one.told):
+    for block in bucket.route(one.facts, one.earlier_keys):
         if block.kind == KIND_MISSING:
             ids = missing_plan_ids(block.data)
             raise LakeStateError(f"{len(ids)} plans are missing, of them {ids[:3]}: report it")
@@ -312,7 +312,7 @@ def _route_bucket(
         else:
             _take(block, of_bucket, file, task.file)
     if suspects:
-        routed.asked[one.bucket] = suspects
+        routed.suspects[one.bucket] = suspects
         return
     of_bucket.memories = {x: memories[x] for x in bucket.routed}
     routed.add(of_bucket)

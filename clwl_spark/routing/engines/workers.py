@@ -28,7 +28,7 @@ from clwl_spark.storage.access import Storage
 
 Task = TypeVar("Task")
 Done = TypeVar("Done")
-_PRELOADED: Final = ("clwl_spark.routing.engines.preloaded",)
+_PRELOADED: Final = ("clwl_spark.routing.engines.preload",)
 _MAIN: Final = "__main__"
 
 

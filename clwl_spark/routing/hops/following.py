@@ -44,7 +44,7 @@ from clwl_spark.routing.hops.hop_batches import (
 )
 from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.ledger.one_runner import one_runner
-from clwl_spark.snapshots.defined import defined_qmgrs
+from clwl_spark.snapshots.queue_managers import defined_qmgrs
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.materialize import broadcast_if_small, checkpoint, releasing
 from clwl_spark.spark.streams import run_batches

@@ -109,13 +109,13 @@ class BlockForm:
     """What the blocks of an engine carry beside their keys.
 
     Attributes:
-        told: the columns that it wants to hear of each outcome; none = all.
+        wanted_columns: the columns that it wants to hear of each outcome; none = all.
         passed: finds columns of messages by their split and their rows of payloads.
         set_aside: what says of rows of a block that they are set aside, by its payload; None =
             what is needed for it was not sent along.
     """
 
-    told: tuple[str, ...] = ()
+    wanted_columns: tuple[str, ...] = ()
     passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = passed_in_payload
     set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = documents_in_payload
 

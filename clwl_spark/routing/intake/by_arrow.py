@@ -103,7 +103,7 @@ def _judged(
     batch: pa.RecordBatch, unread: Judged, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
     """The batch's distinct requests, (rows,) which of them each row makes, (rows,) its error."""
-    distinct, of_row = requests.met(batch)
+    distinct, of_row = requests.numbers_of(batch)
     errors = requests.errors[distinct][of_row]
     for rule in _ROW_RULES:
         for where in _rows_breaking(rule, batch, unread):

@@ -39,7 +39,7 @@ class DuplicateNotes:
         self.set_aside: DataFrame | None = None
         self._lake = lake
         self._run = run
-        self._told: DataFrame | None = None
+        self._earlier_keys: DataFrame | None = None
 
     def look_up(self) -> None:
         """Find out what the batch has asked for."""
@@ -48,7 +48,7 @@ class DuplicateNotes:
         earlier = by_qmgr(suspects, routed)
         spark = self._lake.spark
         table = pa.table([[*earlier], [*earlier.values()]], schema=_TOLD)
-        self._told = frame_from_arrow(spark, table)
+        self._earlier_keys = frame_from_arrow(spark, table)
         self.set_aside = frame_from_arrow(spark, set_aside_of(suspects, routed))
 
     def with_told(self, facts: DataFrame) -> DataFrame:
@@ -56,6 +56,6 @@ class DuplicateNotes:
 
         Grain: one row per queue manager, before and after.
         """
-        if self._told is None:
+        if self._earlier_keys is None:
             return facts.withColumn(TOLD, F.lit(None).cast("binary"))
-        return facts.join(self._told, c.QMGR, "left")
+        return facts.join(self._earlier_keys, c.QMGR, "left")

@@ -22,7 +22,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, from_ipc, to_ipc
-from clwl_spark.routing.output.routed import KIND_ASKED, RoutedBlock
+from clwl_spark.routing.output.block_results import KIND_ASKED, RoutedBlock
 from clwl_spark.routing.state.window import Payloads, Window, beside_equal
 from clwl_spark.tables import columns as c
 
@@ -97,7 +97,7 @@ class DuplicateFilter:
         self._is_told = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
         known = [_keys(at, from_ipc(earlier[x])) for at, x in enumerate(qmgrs) if x in earlier]
         self._routed = pa.concat_tables([_ROUTED.empty_table(), *known])
-        self._said: list[RoutedBlock] = []
+        self._pending: list[RoutedBlock] = []
 
     def without(self, window: Window, payloads: Payloads) -> Window:
         """The window's messages that are none; of the others is `said` what becomes of them."""
@@ -120,9 +120,9 @@ class DuplicateFilter:
         is_left[at[is_duplicate]] = False
         return window.taken(is_left)
 
-    def said(self) -> list[RoutedBlock]:
+    def drain(self) -> list[RoutedBlock]:
         """What is said of duplicates since it was asked for: questions alone, if there are some."""
-        blocks, self._said = self._said, []
+        blocks, self._pending = self._pending, []
         return [x for x in blocks if x.kind == KIND_ASKED or not self.is_asking]
 
     def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
@@ -149,7 +149,7 @@ class DuplicateFilter:
                 continue
             self.rows[block] += len(rows)
             split = payloads.spool.blocks[block].split
-            self._said.append(
+            self._pending.append(
                 RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(rejects), split=split)
             )
 
@@ -163,7 +163,7 @@ class DuplicateFilter:
             pa.repeat(pa.scalar(is_twice), count),
         ]
         suspects = pa.Table.from_arrays(cells, schema=ASKED)
-        self._said.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
+        self._pending.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
 
 
 def _keys(sender: int, keys: pa.Table) -> pa.Table:

@@ -72,7 +72,7 @@ class Requests:
         requests = (self._requests[x] for x in numbers.tolist())
         return [*zip(self.plan_ids[numbers].tolist(), requests, strict=True)]
 
-    def met(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
+    def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
         """The distinct requests of a batch of messages.
 
         Returns:

@@ -17,7 +17,7 @@ from pyarrow.dataset import FileSystemDataset
 from clwl_spark.delta.files import read_among, transactions_of_files
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError
-from clwl_spark.routing.ledger.replayed import ANSWER, NOT_KNOWN, ORDER, Outcomes, outcomes_of
+from clwl_spark.routing.ledger.replay import ANSWER, NOT_KNOWN, ORDER, Outcomes, outcomes_of
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 

@@ -12,7 +12,7 @@ def own_opens(lake: Lake) -> int:
     return count or 0
 
 
-def own_opens_told(count: int) -> list[str]:
+def own_opens_notes(count: int) -> list[str]:
     """What they come to, and what to do where applications keep handles; [] = there are none."""
     if not count:
         return []

@@ -23,7 +23,6 @@ from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.engines.workers import workers
 from clwl_spark.routing.hops.hop_batches import forget_versions
 from clwl_spark.routing.hops.lakes import later_hops
-from clwl_spark.routing.ledger.imported import imported_before
 from clwl_spark.routing.ledger.losses import (
     BATCH,
     NO_BATCH,
@@ -32,6 +31,7 @@ from clwl_spark.routing.ledger.losses import (
     losses,
     remembered_batch,
 )
+from clwl_spark.routing.ledger.memory_imports import imported_before
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.ledger.runs import (

@@ -22,7 +22,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.routing.intake.blocks import BUCKETS
-from clwl_spark.routing.ledger.imported import imported_semantics
+from clwl_spark.routing.ledger.memory_imports import imported_semantics
 from clwl_spark.routing.ledger.run_record import (
     UNKNOWN,
     IntakeMark,

@@ -9,13 +9,13 @@ from deltalake.exceptions import DeltaError
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
-from clwl_spark.logs import OnProgress, tell_nobody
+from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.routing.hops.lakes import hop_of, later_hops
-from clwl_spark.routing.ledger.imported import imported_before, imported_semantics
 from clwl_spark.routing.ledger.losses import BATCH, losses
+from clwl_spark.routing.ledger.memory_imports import imported_before, imported_semantics
 from clwl_spark.routing.ledger.outcome_parts import OutcomeParts
-from clwl_spark.routing.ledger.replayed import (
+from clwl_spark.routing.ledger.replay import (
     AnswerChoices,
     Outcomes,
     ReplayResult,
@@ -83,7 +83,7 @@ class Verification:
 
 
 def verify(
-    lake: Lake, on_progress: OnProgress = tell_nobody, at_once: int = _AT_ONCE
+    lake: Lake, on_progress: OnProgress = ignore_progress, at_once: int = _AT_ONCE
 ) -> Verification:
     """Replay the outcomes, and compare what they lead to with the memory.
 
@@ -133,7 +133,7 @@ def _verify_hop(lake: Lake, command: str, on_progress: OnProgress, at_once: int)
         parts.senders(at_once), f"queue managers of hop {hop_of(lake)}", on_progress
     ):
         replay.add(qmgrs, parts.of(qmgrs), verdict)
-    rebuilt = replay.found
+    rebuilt = replay.result
     if any(x["memory_version"] is None for x in runs):
         rebuilt.untold |= dict.fromkeys(rebuilt.memories.keys() - known.keys(), _FAR)
     _compare(verdict, known, rebuilt, before)
@@ -163,15 +163,15 @@ class _Replay:
     before: Mapping[str, Memory]
     batches: Mapping[int, Resets]
     used: set[str]
-    found: ReplayResult = field(default_factory=ReplayResult)
+    result: ReplayResult = field(default_factory=ReplayResult)
     astray: list[MemoryMismatch] = field(default_factory=list)
 
     def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verification) -> None:
         """Replay all outcomes of some queue managers, and count them in the verdict."""
         choices = _choices_made(self.lake, outcomes, self.used)
         rebuilt = replayed(outcomes, choices, self.before, self.batches)
-        self.found.memories |= rebuilt.memories
-        self.found.untold |= rebuilt.untold
+        self.result.memories |= rebuilt.memories
+        self.result.untold |= rebuilt.untold
         memories = {x: self.known[x] for x in qmgrs if x in self.known and x not in rebuilt.untold}
         bindings, astray = bindings_astray(self.lake, memories, outcomes, choices)
         self.astray += [MemoryMismatch(*x) for x in astray]

@@ -21,7 +21,7 @@ from clwl_spark.delta.commits import DataFile
 from clwl_spark.routing.intake.blocks import PAYLOAD, SPLIT, from_ipc
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW
 from clwl_spark.routing.intake.splits import Split, read_split
-from clwl_spark.routing.output.routed import ANSWER, ROW
+from clwl_spark.routing.output.block_results import ANSWER, ROW
 from clwl_spark.routing.output.unpack import ANSWERS, DATA
 from clwl_spark.routing.state.answers import ANSWER_SCHEMA, with_words
 from clwl_spark.storage.files import parquet_sink, size_of

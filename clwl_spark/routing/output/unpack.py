@@ -7,7 +7,7 @@ from typing import Any, Final
 import pyarrow as pa
 
 from clwl_spark.routing.intake.blocks import PAYLOAD, REJECT, from_ipc
-from clwl_spark.routing.output.routed import ANSWER, ROW
+from clwl_spark.routing.output.block_results import ANSWER, ROW
 from clwl_spark.routing.state.answers import with_words
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES
 from clwl_spark.tables import columns as c

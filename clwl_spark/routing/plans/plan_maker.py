@@ -12,10 +12,10 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
-from clwl_spark.planning.carried import COPIED_FROM, carried_over
+from clwl_spark.planning.carry_over import COPIED_FROM, carried_over
 from clwl_spark.planning.plans import Ladder, Plans, judged_by, make_plans, unjudged
 from clwl_spark.routing.plans.lines import Lines, PlanLine, ends_of
-from clwl_spark.routing.plans.unchanged import Written, as_written, refuse_changed
+from clwl_spark.routing.plans.snapshot_guard import Written, as_written, refuse_changed
 from clwl_spark.routing.plans.variants import varied
 from clwl_spark.routing.state.resets import judged_pairs, resets_among
 from clwl_spark.snapshots.catalog import Pin
@@ -55,7 +55,7 @@ class PlanMaker:
         self._read_snapshots: Written = {}
         self._read: Topology | None = None
         self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
-        self._made: set[int] = set()
+        self._planned: set[int] = set()
         self.lines = Lines(lake, pins)
 
     def make(self, requests: Mapping[int, Request]) -> None:
@@ -72,10 +72,10 @@ class PlanMaker:
 
     def make_in_parts(self, requests: Mapping[int, Request]) -> None:
         """As `make`, within bounded memory; those of an earlier call are not looked up again."""
-        new = [x for x in requests if x not in self._made]
+        new = [x for x in requests if x not in self._planned]
         for at in range(0, len(new), _PLANNED_AT_ONCE):
             self.make({x: requests[x] for x in new[at : at + _PLANNED_AT_ONCE]})
-        self._made.update(new)
+        self._planned.update(new)
 
     def _unplanned(self, requests: Mapping[int, Request]) -> dict[int, Request]:
         """Those that have no plan yet.

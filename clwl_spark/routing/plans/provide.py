@@ -62,7 +62,7 @@ class PlanProvider:
         self._lake = lake
         self._run = run
         self._maker = PlanMaker(lake, run.pins, ladder)
-        self._asked = Note(lake, run, "asked", REQUESTS)
+        self._requests = Note(lake, run, "asked", REQUESTS)
         self.missing = Note(lake, run, "missing", f"{c.PLAN_ID} bigint")
         self._used: frozenset[int] = frozenset()
         self._is_quick = False
@@ -103,10 +103,10 @@ class PlanProvider:
         """
         run = self._run
         messages = self.engine.asking(new_messages(self._lake, run), run.pins)
-        write = partial(_write_requests, self.engine, run, self._asked)
+        write = partial(_write_requests, self.engine, run, self._requests)
         checkpoint_of = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
         run_batches(messages, write, checkpoint_of)
-        return _requests_in(self._asked.read())
+        return _requests_in(self._requests.read())
 
     def plan_missing(self) -> None:
         """Plan requests of which only the plan's id is known; reads all messages to find them.

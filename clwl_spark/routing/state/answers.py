@@ -226,7 +226,7 @@ class Answers:
         self._known = ANSWER_SCHEMA.empty_table()
         self._all: CodedAnswers | None = None
 
-    def said(self, codes: NDArray[np.int64]) -> CodedAnswers:
+    def of_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
         """The answers of distinct codes: all that are known, where these are most of them."""
         rows = self.learn(codes)
         if self._known.num_rows <= _MOST * len(codes):

@@ -62,7 +62,7 @@ class Bindings:
         of_plans = zip(self.plans.sender.tolist(), *names, strict=True)
         codes = [requests.setdefault(request, len(requests)) for request in of_plans]
         self._request_of_plan = np.array(codes, dtype=np.int64)
-        self._asked = list(requests)
+        self._requests = list(requests)
         routes = np.diff(self.plans.first_route[self.plans.first_choice])
         self._has_several = routes > 1
 
@@ -112,12 +112,12 @@ class Bindings:
         null = len(ids.dictionary)
         local = ids.indices.fill_null(null).to_numpy()[bound].astype(np.int64)
         requests = self._request_of_plan[plan[bound]]
-        codes, unique = pd.factorize(local * len(self._asked) + requests)
+        codes, unique = pd.factorize(local * len(self._requests) + requests)
         values = [*ids.dictionary.to_pylist(), None]
         indexes = np.empty(len(unique), dtype=np.int64)
         for at, combined in enumerate(unique.tolist()):
-            id_code, request = divmod(combined, len(self._asked))
-            sender, name, qmgr = self._asked[request]
+            id_code, request = divmod(combined, len(self._requests))
+            sender, name, qmgr = self._requests[request]
             key = (sender, by == BY_GROUP, values[id_code], name, qmgr)
             indexes[at] = self.keys.setdefault(key, len(self.keys))
         self._grow(len(self.keys))

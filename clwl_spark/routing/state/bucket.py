@@ -20,7 +20,7 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
 from clwl_spark.planning.facts import PLANS, read_document
 from clwl_spark.routing.intake.blocks import WITH_IDS, BlockForm, to_ipc
 from clwl_spark.routing.intake.duplicates import DuplicateFilter
-from clwl_spark.routing.output.routed import (
+from clwl_spark.routing.output.block_results import (
     CHANNELS,
     KIND_HISTORY,
     KIND_MISSING,
@@ -169,7 +169,7 @@ class _BucketBatch:
         """Route window after window; a block is handed out when its last message is routed."""
         for slices in spool.windows():
             self._route_window(slices, Payloads(spool, self._form))
-            yield from self._duplicates.said()
+            yield from self._duplicates.drain()
             if not self._duplicates.is_asking:
                 for at in [x.block for x in slices]:
                     yield from self._finished(at, spool)

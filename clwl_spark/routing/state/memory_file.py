@@ -11,8 +11,8 @@ import pyarrow.parquet as pq
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
 from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
-from clwl_spark.routing.ledger.imported import imported_semantics, mark_imported
 from clwl_spark.routing.ledger.losses import NO_BATCH, refuse_losses, remembered_batch
+from clwl_spark.routing.ledger.memory_imports import imported_semantics, mark_imported
 from clwl_spark.routing.ledger.one_runner import one_runner
 from clwl_spark.routing.ledger.runs import RUNNING, after, newest_run, without_checkpoint
 from clwl_spark.routing.run import WRITTEN

@@ -18,11 +18,11 @@ from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.routing.intake.blocks import BIND_CODES, TOLD_TO_EXIT
-from clwl_spark.routing.state.asking import ChoiceRows
 from clwl_spark.routing.state.bucket_plans import BucketPlans
+from clwl_spark.routing.state.choosers import ChoiceRows
 from clwl_spark.routing.state.spool import Slice
 from clwl_spark.routing.state.window import Payloads, Window
-from clwl_spark.rules.named import FAULTS, named_function
+from clwl_spark.rules.function_references import FAULTS, named_function
 from clwl_spark.tables import columns as c
 
 CHOICE: Final = "choice"
@@ -156,7 +156,7 @@ class MessageExit:
 
 
 class _ExitChooser:
-    """Asks an exit about the messages of one queue manager (`asking.Chooser`)."""
+    """Asks an exit about the messages of one queue manager (`choosers.Chooser`)."""
 
     def __init__(
         self, exit_: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table

@@ -10,8 +10,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import History, Puts, route_in_turn
-from clwl_spark.routing.state.asking import Balancing, Chooser, choose_asking
 from clwl_spark.routing.state.bucket_plans import BucketPlans
+from clwl_spark.routing.state.choosers import Balancing, Chooser, choose_asking
 from clwl_spark.routing.state.history import Memory, balance_array
 
 _BEFORE_ALL: Final = -(2**63)

@@ -17,12 +17,12 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT
-from clwl_spark.studies.conform.altered import OtherWeight, alterations
 from clwl_spark.studies.conform.evidence import SEEN
-from clwl_spark.studies.conform.held import ObservedSender
+from clwl_spark.studies.conform.observed_sender import ObservedSender
 from clwl_spark.studies.conform.start import least_start
 from clwl_spark.studies.conform.suppose import MismatchCause, Supposition
 from clwl_spark.studies.conform.trial import Trial, TrialResult
+from clwl_spark.studies.conform.weight_changes import OtherWeight, alterations
 from clwl_spark.tables import columns as c
 
 _SIFTED: Final = 2_000
@@ -55,7 +55,7 @@ class Hypothesis:
 
     Attributes:
         cause: what it would be.
-        told: in words; '' = none.
+        claim: in words; '' = none.
         of: (dest_qmgr, channel) that it is about; None = no single one.
         fits: messages that went where it says.
         seen: messages that were compared.
@@ -67,7 +67,7 @@ class Hypothesis:
     """
 
     cause: MismatchCause
-    told: str
+    claim: str
     of: tuple[str, str] | None
     fits: int
     seen: int
@@ -96,7 +96,7 @@ class Trials:
         """All, the best first; that nothing is known comes before those that explain no more."""
         nothing = Supposition(MismatchCause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
         hypotheses = [
-            self._made(nothing, Trial(), self._asis, 0.0),
+            self._hypothesis(nothing, Trial(), self._asis, 0.0),
             *self._of_plans(),
             *self._of_start(),
             *self._of_strays(),
@@ -121,14 +121,16 @@ class Trials:
             own = log2(self._channels) + 1
             cost = own * one.changes if one.of or one.changes > 1 else 1.0
             whole = self._sender.held(Trial(at))
-            yield self._made(one, Trial(at), whole, cost)
+            yield self._hypothesis(one, Trial(at), whole, cost)
             if one.cause != MismatchCause.STATUS_KNOWN_LATE or not whole.wrong:
                 continue
             for span in _spans(self._asis.verdict, whole.verdict):
                 ends = (span[0] > 0) + (span[1] < len(whole.verdict))
                 trial = Trial(at, span)
                 verdicts = self._sender.held(trial)
-                yield self._made(one, trial, verdicts, cost + ends * log2(len(whole.verdict) + 1))
+                yield self._hypothesis(
+                    one, trial, verdicts, cost + ends * log2(len(whole.verdict) + 1)
+                )
 
     def _of_start(self) -> Iterator[Hypothesis]:
         """That the history before the first message was not the one that is known."""
@@ -149,7 +151,7 @@ class Trials:
             start.counters,
         )
         trial = Trial(start=start)
-        yield self._made(one, trial, self._sender.held(trial), cost)
+        yield self._hypothesis(one, trial, self._sender.held(trial), cost)
 
     def _of_strays(self) -> Iterator[Hypothesis]:
         """That records of no known message are choices of the same history."""
@@ -170,7 +172,7 @@ class Trials:
                 f"{len(rows):,} recorded puts {whose}, which messages lack, were chosen for, too"
             )
             one = Supposition(cause, claim, None, self._sender.variants[0].routes)
-            yield self._made(one, trial, self._sender.held(trial), 0.0)
+            yield self._hypothesis(one, trial, self._sender.held(trial), 0.0)
 
     def _of_others(self) -> Iterator[Hypothesis]:
         """That others put messages in between."""
@@ -182,7 +184,7 @@ class Trials:
             one = Supposition(
                 MismatchCause.OTHER_PUTTERS, claim, None, self._sender.variants[0].routes, extra
             )
-            yield self._made(one, trial, verdicts, _bits_of_extra(verdicts))
+            yield self._hypothesis(one, trial, verdicts, _bits_of_extra(verdicts))
 
     def _of_weights(self) -> Iterator[Hypothesis]:
         """That a channel has another CLWLWGHT: all of the time, from a message on, or up to one."""
@@ -205,7 +207,7 @@ class Trials:
                 f"CLWLWGHT of {name} to {to} was altered: it is {other.weight}, not {other.known},"
             )
         one = Supposition(MismatchCause.WEIGHT, claim, (to, name), self._sender.variants[0].routes)
-        return self._made(one, trial, self._sender.held(trial), cost)
+        return self._hypothesis(one, trial, self._sender.held(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
         """Every other weight of every suspect channel that is chosen among several."""
@@ -225,7 +227,7 @@ class Trials:
                     others.append(OtherWeight(channel, weight, known, verdicts.verdict))
         return others
 
-    def _made(
+    def _hypothesis(
         self, one: Supposition, trial: Trial, verdicts: TrialResult, cost: float
     ) -> Hypothesis:
         size = verdicts.compared
@@ -237,7 +239,7 @@ class Trials:
             span = (int(seq[first + trial.span[0]]), int(seq[first + trial.span[1] - 1]))
         return Hypothesis(
             cause=one.cause,
-            told=one.told,
+            claim=one.claim,
             of=one.of,
             fits=size - verdicts.wrong,
             seen=size,

@@ -30,7 +30,7 @@ from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.studies.conform.match import TOLD, WHY_NOT, matched, within
-from clwl_spark.studies.explain.planned import CANDIDATE_ORDER
+from clwl_spark.studies.explain.put_plans import CANDIDATE_ORDER
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 

@@ -10,9 +10,8 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.studies.conform.bearing import explained, with_events
 from clwl_spark.studies.conform.causes import Trials
-from clwl_spark.studies.conform.counted import counted
+from clwl_spark.studies.conform.channel_counts import counted
 from clwl_spark.studies.conform.evidence import TTL, gathered
-from clwl_spark.studies.conform.held import ObservedSender
 from clwl_spark.studies.conform.match import (
     AGREES,
     ALL,
@@ -29,6 +28,7 @@ from clwl_spark.studies.conform.match import (
     tallied,
 )
 from clwl_spark.studies.conform.model import Conformity, Disagreement, Document
+from clwl_spark.studies.conform.observed_sender import ObservedSender
 from clwl_spark.studies.conform.suppose import supposed
 from clwl_spark.studies.conform.suspects import in_parts, with_suspects
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES

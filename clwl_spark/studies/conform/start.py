@@ -22,7 +22,7 @@ import numpy as np
 
 from clwl_spark.mq.algorithm.choose import Ints
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
-from clwl_spark.studies.conform.held import Longs, ObservedSender
+from clwl_spark.studies.conform.observed_sender import Longs, ObservedSender
 from clwl_spark.studies.conform.trial import Start
 
 _LOOKED_AT: Final = 5_000
@@ -111,20 +111,20 @@ class _Counters:
 
     Attributes:
         least: (channels,) the least of which all that is said holds.
-        said: by channel, (channels,) by how much each other one's is greater at the least.
+        gaps: by channel, (channels,) by how much each other one's is greater at the least.
     """
 
     least: Longs
-    said: Mapping[int, Longs]
+    gaps: Mapping[int, Longs]
 
     def with_behind(self, one: int, others: Ints, by: Longs) -> "_Counters | None":
         """These, where others are greater than one by so much at the least; None = never."""
-        before = self.said.get(one)
+        before = self.gaps.get(one)
         if before is not None and (before[others] >= by).all():
             return self
         row = np.full(len(self.least), _FREE) if before is None else before.copy()
         np.maximum.at(row, others, by)
-        gaps, least, grown = {**self.said, one: row}, self.least, [one]
+        gaps, least, grown = {**self.gaps, one: row}, self.least, [one]
         while grown:
             required = np.max([least, *(least[x] + gaps[x] for x in grown)], axis=0)
             if required[one] > least[one]:  # it would have to be greater than itself

@@ -20,7 +20,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm, PlanKind
 from clwl_spark.studies.conform.evidence import SEEN, Evidence
-from clwl_spark.studies.conform.left import survive
+from clwl_spark.studies.conform.survivors import survive
 from clwl_spark.tables import columns as c
 
 
@@ -61,7 +61,7 @@ class Supposition:
 
     Attributes:
         cause: what it would be.
-        told: in words: "TO.QM2 to QM2 was not RUNNING".
+        claim: in words: "TO.QM2 to QM2 was not RUNNING".
         of: the channel that it is about; None = no single one.
         routes: rows of `route_candidates` that are left.
         changes: how many things are otherwise.
@@ -70,7 +70,7 @@ class Supposition:
     """
 
     cause: MismatchCause
-    told: str
+    claim: str
     of: Key | None
     routes: pa.Table
     changes: int = 1
@@ -83,7 +83,7 @@ class _CellChange:
     """A change of candidates: sets cells of the attributes' arrays where rows are its."""
 
     cause: MismatchCause
-    told: str
+    claim: str
     of: Key
     make: Callable[[dict[str, NDArray[Any]]], None]
 
@@ -120,7 +120,7 @@ def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposition]
             MismatchCause.PARTIAL_VIEW, _partial_text(new), None, routes[-2], len(new)
         )
         rest = [
-            Supposition(y.cause, y.told, y.of, z) for y, z in zip(own, routes[:-2], strict=True)
+            Supposition(y.cause, y.claim, y.of, z) for y, z in zip(own, routes[:-2], strict=True)
         ]
         rest += [partial] if new else []
         rest.append(
@@ -153,7 +153,7 @@ def _distinct(x: Evidence, each: Sequence[Supposition]) -> list[Supposition]:
     for one in each:
         key = _signature(one.routes), own if one.by_factor is None else one.by_factor
         if by_signature.setdefault(key, one) not in (asis, one):
-            by_signature[key].also.append(one.told)
+            by_signature[key].also.append(one.claim)
     return list(by_signature.values())
 
 

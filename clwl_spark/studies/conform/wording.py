@@ -14,7 +14,7 @@ _NOTHING: Final = "no hypothesis that was tried explains more than the plans as 
 
 def words(x: Hypothesis) -> str:
     """A hypothesis and how far it goes, in one sentence."""
-    claim = x.told or _NOTHING
+    claim = x.claim or _NOTHING
     if x.span is not None:
         claim = f"{claim} from put_seq {x.span[0]} to {x.span[1]}"
     return f"{claim}: {x.fits:,} of {x.seen:,} messages went where that leads"
@@ -23,7 +23,7 @@ def words(x: Hypothesis) -> str:
 def settles(x: Hypothesis, qmgr: str) -> str:
     """What would settle whether it is so."""
     host, channel = x.of or ("*", "the channel")
-    if x.told.endswith(" suspended"):
+    if x.claim.endswith(" suspended"):
         return (
             f"on {qmgr}: DISPLAY CLUSQMGR({host}) SUSPEND of that time, and ingest a snapshot that "
             "is in force then"

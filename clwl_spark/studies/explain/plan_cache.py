@@ -34,7 +34,7 @@ from clwl_spark.studies.explain.ends import (
     puts_of,
     without_choice,
 )
-from clwl_spark.studies.explain.planned import PutPlan, planned
+from clwl_spark.studies.explain.put_plans import PutPlan, planned
 from clwl_spark.studies.explain.request import (
     ExplainRequest,
     Explanation,

@@ -24,12 +24,12 @@ from clwl_spark.rules.recently_used import keep_most_recently_used
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.changes import neighbours
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import is_defined
 from clwl_spark.snapshots.first_opens import clusters_held, partly_shown, repositories_asked
+from clwl_spark.snapshots.queue_managers import is_defined
 from clwl_spark.snapshots.views import Topology, observers_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.authority import authority_note
-from clwl_spark.studies.explain.planned import PutPlan, candidate_order, planned
+from clwl_spark.studies.explain.put_plans import PutPlan, candidate_order, planned
 from clwl_spark.studies.explain.stays import stays_note
 from clwl_spark.studies.explain.wording import reasons_why
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS

@@ -11,11 +11,11 @@ from pyspark.sql.types import LongType, StringType, StructField, StructType
 
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Reach, Via
-from clwl_spark.planning.scopes import REACH, STRING, scopes_said
+from clwl_spark.planning.scopes import REACH, STRING, scopes_with_origin
 from clwl_spark.planning.topics import matching_topics, published
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.explain.planned import PutPlan
+from clwl_spark.studies.explain.put_plans import PutPlan
 from clwl_spark.tables import columns as c
 
 _ASKED: Final = StructType(
@@ -52,7 +52,7 @@ def stays_note(put: Request, answer: PutPlan, topology: Topology, edition: Editi
 def _scope(put: Request, publication: DataFrame, known: DataFrame, topology: Topology) -> str:
     """Which topic object keeps it; '' = none does."""
     strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
-    rows = scopes_said(strings, known, topology, c.PUB_SCOPE).collect()
+    rows = scopes_with_origin(strings, known, topology, c.PUB_SCOPE).collect()
     if not rows or rows[0][REACH] != Reach.QMGR:
         return ""
     return f"PUBSCOPE(QMGR) of topic {_named(rows[0])}: it goes to subscribers of {put.qmgr} alone"

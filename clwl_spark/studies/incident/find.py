@@ -22,12 +22,9 @@ from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, 
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.snapshots.views import Topology
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE, PutPlan, planned
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.studies.explain.wording import reasons_why, verdict_text
-from clwl_spark.studies.incident.disabled import disabled_types, in_mqsc
-from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentPut, IncidentWay
-from clwl_spark.studies.incident.on_the_way import on_the_way
-from clwl_spark.studies.incident.seen import (
+from clwl_spark.studies.incident.message_counts import (
     Asked,
     Span,
     WayCount,
@@ -37,6 +34,9 @@ from clwl_spark.studies.incident.seen import (
     last_put,
     waiting,
 )
+from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentPut, IncidentWay
+from clwl_spark.studies.incident.on_the_way import on_the_way
+from clwl_spark.studies.incident.put_disabled import disabled_types, in_mqsc
 from clwl_spark.studies.incident.wording import advice, not_a_candidate, remedy
 from clwl_spark.studies.moments import Moment, micros_before, micros_if
 from clwl_spark.tables import columns as c

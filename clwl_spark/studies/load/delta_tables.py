@@ -18,8 +18,8 @@ from pyarrow.dataset import Fragment
 from clwl_spark.delta.files import actions_of
 from clwl_spark.delta.protocol import rows_of
 from clwl_spark.studies.load.files import FileTable, UnreadableFileError
-from clwl_spark.studies.load.known import LoadedContents, NewPart
 from clwl_spark.studies.load.load_file import FileOptions, LoadFile, LoadReject
+from clwl_spark.studies.load.loaded_files import LoadedContents, NewPart
 from clwl_spark.studies.load.one_file import take_table
 from clwl_spark.studies.load.spool import spooled
 

@@ -16,7 +16,7 @@ from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.studies.load.bounds import TimeBounds
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.files import RefusedPiece, writable
-from clwl_spark.studies.load.known import NewPart
+from clwl_spark.studies.load.loaded_files import NewPart
 from clwl_spark.studies.load.mapping import Mapped
 from clwl_spark.studies.load.parts import FilePart
 from clwl_spark.studies.load.spool import slices, spooled

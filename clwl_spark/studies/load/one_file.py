@@ -28,8 +28,8 @@ from clwl_spark.studies.load.files import (
     read_table,
     whole_lines,
 )
-from clwl_spark.studies.load.known import LoadedContents, NewPart
 from clwl_spark.studies.load.load_file import FileOptions, LoadFile, LoadReject
+from clwl_spark.studies.load.loaded_files import LoadedContents, NewPart
 from clwl_spark.studies.load.mapping import NEEDED, Mapped, mapped
 from clwl_spark.studies.load.parts import (
     HEAD_BYTES,
@@ -39,7 +39,7 @@ from clwl_spark.studies.load.parts import (
     lines_of,
     parts_of,
 )
-from clwl_spark.studies.load.recorded import recorded
+from clwl_spark.studies.load.record_rows import recorded
 from clwl_spark.studies.load.series import FIELDS, Series
 from clwl_spark.studies.load.span_tables import is_of_spans, text_of_spans
 from clwl_spark.studies.load.spool import TableSpool, ranges

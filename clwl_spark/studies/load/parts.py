@@ -19,7 +19,7 @@ from clwl_spark.mq.traffic.cuts import Bytes
 from clwl_spark.routing.engines.workers import workers
 from clwl_spark.studies.load.cells import Reading
 from clwl_spark.studies.load.files import is_text, plain_text
-from clwl_spark.studies.load.recorded import RecordedRows, recorded
+from clwl_spark.studies.load.record_rows import RecordedRows, recorded
 
 HEAD_BYTES: Final = 64 << 10
 """Of a file, what tells what it holds, and in which characters."""

@@ -18,9 +18,9 @@ from clwl_spark.mq.read import PassedOver
 from clwl_spark.snapshots.reading import Sources, sources_of
 from clwl_spark.studies.load.counting import ReadingCounts, added_up, settled
 from clwl_spark.studies.load.delta_tables import apart, table_of
-from clwl_spark.studies.load.derived import DerivedPuts, made_of_counts, with_counts
-from clwl_spark.studies.load.known import LoadedContents, known_contents
+from clwl_spark.studies.load.derivation import DerivedPuts, made_of_counts, with_counts
 from clwl_spark.studies.load.load_file import FileOptions, LoadFile, LoadReject
+from clwl_spark.studies.load.loaded_files import LoadedContents, known_contents
 from clwl_spark.studies.load.numbering import NumberedPuts, last_of_lake, numbered
 from clwl_spark.studies.load.one_file import WHEN_WHOLE, file_of
 from clwl_spark.studies.load.puts_again import leave_spans_again
@@ -102,7 +102,7 @@ def load(
         guessed=new.messages.guessed,
         late=new.messages.late,
         trace=notes,
-        synthetic=new.made.puts.num_rows,
+        synthetic=new.derived.puts.num_rows,
         outside=sum(x.outside for x in files),
         read_once=new.from_counters.alone,
         restarted=new.from_counters.restarted,
@@ -118,7 +118,7 @@ class _NewRows:
     Attributes:
         files: that gave something.
         tables: their rows by table, and those that are made of counts.
-        made: what counts come to.
+        derived: what counts come to.
         from_counters: what two readings of counters come to.
         messages: with the put_seq that they get.
         grown: the line of snapshots; None = there is none to grow.
@@ -126,7 +126,7 @@ class _NewRows:
 
     files: Sequence[LoadFile]
     tables: Mapping[str, pa.Table]
-    made: DerivedPuts
+    derived: DerivedPuts
     from_counters: ReadingCounts
     messages: NumberedPuts
     grown: TimelineSummary | None
@@ -134,7 +134,7 @@ class _NewRows:
     @property
     def has_rows(self) -> bool:
         """Whether a content is loaded."""
-        return bool(self.files or self.made.counts)
+        return bool(self.files or self.derived.counts)
 
     @property
     def is_there(self) -> bool:
@@ -172,7 +172,7 @@ def _save(
     """Write the rows, then the snapshots that are made of them."""
     on_progress("writing", 0, 1)
     if new.has_rows:
-        write_contents(lake, new.files, new.tables, rejects, new.made, new.from_counters.split)
+        write_contents(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
     if line is not None:
         line.write()
     on_progress("writing", 1, 1)

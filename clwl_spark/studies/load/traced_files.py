@@ -24,7 +24,7 @@ from clwl_spark.studies.load.handles import handles_of
 from clwl_spark.studies.load.load_file import LoadFile
 from clwl_spark.studies.load.parts import FilePart, known_parts, read_parts
 from clwl_spark.studies.load.puts_again import IDENTITY, is_in_lake
-from clwl_spark.studies.load.recorded import RecordedRows
+from clwl_spark.studies.load.record_rows import RecordedRows
 from clwl_spark.studies.load.repeats import Flags
 from clwl_spark.studies.load.spool import Longs, TableSpool, ranges, scratch, slices, spooled
 from clwl_spark.studies.load.traces import FILE, SCHEMA, ActivityRows, traced

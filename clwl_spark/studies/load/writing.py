@@ -12,9 +12,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.studies.load.counting import Row
-from clwl_spark.studies.load.derived import DerivedPuts, last_of_keys
-from clwl_spark.studies.load.known import once
+from clwl_spark.studies.load.derivation import DerivedPuts, last_of_keys
 from clwl_spark.studies.load.load_file import LoadFile, LoadReject
+from clwl_spark.studies.load.loaded_files import once
 from clwl_spark.tables import (
     CONFIG_EVENTS,
     COUNTER_READINGS,

@@ -79,7 +79,7 @@ class Ends:
 
     Attributes:
         answer: (messages,) index into the rest.
-        said: rows of `SAID`.
+        answers: rows of `SAID`.
         moved: (answers,) the message goes elsewhere.
         put_again: (answers,) its put time becomes that of the event.
         channel: (answers,) code of the channel that it then waits for.
@@ -87,7 +87,7 @@ class Ends:
     """
 
     answer: NDArray[np.int64]
-    said: pa.Table
+    answers: pa.Table
     moved: NDArray[np.bool_]
     put_again: NDArray[np.bool_]
     channel: NDArray[np.int32]
@@ -152,10 +152,10 @@ def gathered(
 
 def counts_of(ends: Ends) -> dict[str, Any]:
     """Messages by outcome, by reason, and by deciding rule."""
-    each = np.bincount(ends.answer, minlength=ends.said.num_rows).tolist()
+    each = np.bincount(ends.answer, minlength=ends.answers.num_rows).tolist()
     counts: dict[str, Any] = {w.WAITING: len(ends.answer), "reasons": {}, "rules": {}}
     counts |= {x.value.lower(): 0 for x in w.Reallocation}
-    for row, count in zip(ends.said.to_pylist(), each, strict=True):
+    for row, count in zip(ends.answers.to_pylist(), each, strict=True):
         counts[row[w.OUTCOME].lower()] += count
         for name, kind in (("reasons", w.INELIGIBLE_REASON), ("rules", w.DECIDING_RULE)):
             if row[kind] is not None:

@@ -13,7 +13,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.snapshots.channels import channels_in_view
-from clwl_spark.snapshots.defined import is_defined
+from clwl_spark.snapshots.queue_managers import is_defined
 from clwl_spark.snapshots.views import VIEWER, Topology, in_clusters, read_topology, viewers
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import OUTCOMES, REALLOCATIONS

@@ -217,7 +217,7 @@ class Redrive:
         of_message = self._messages.select(
             [c.MESSAGE_ID, c.PUT_SEQ, c.PLAN_ID, w.MESSAGE_KEY, w.DUPLICATE]
         ).take(pa.array(waits))
-        of_answer = ends.said.take(pa.array(answer))
+        of_answer = ends.answers.take(pa.array(answer))
         same = {
             w.EVENT_ID: pa.repeat(event[w.EVENT_ID], len(waits)),
             w.FROM_CHANNEL: pa.repeat(event[c.CHANNEL], len(waits)),

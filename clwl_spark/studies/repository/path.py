@@ -20,7 +20,7 @@ def where_stopped(owner: str, path: Mapping[str, bool | None], viewer: str) -> s
     know = sorted(name for name, knows in path.items() if knows)
     not_know = sorted(name for name, knows in path.items() if knows is False)
     if not know and not not_know:
-        return _not_told(sorted(path))
+        return _no_view_text(sorted(path))
     if not know:
         return f"between {owner} and the full repositories: {_listed(not_know)} {_lacks(not_know)}"
     if not_know:
@@ -31,7 +31,7 @@ def where_stopped(owner: str, path: Mapping[str, bool | None], viewer: str) -> s
     return f"between the full repositories and {viewer}: {_listed(know)} {_has(know)} it"
 
 
-def _not_told(names: list[str]) -> str:
+def _no_view_text(names: list[str]) -> str:
     if len(names) == 1:
         return f"what {names[0]} knows is not told: display its own view"
     return f"what {_listed(names)} know is not told: display their own views"

@@ -15,7 +15,7 @@ from clwl_spark.errors import InputError, UsageError, near_names
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, defined_qmgrs, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, defined_qmgrs, names_defined
 from clwl_spark.snapshots.views import VIEWER, Topology
 from clwl_spark.spark.frames import MOST_ROWS
 from clwl_spark.spark.materialize import checkpoint

@@ -16,7 +16,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.snapshots.defined import names_defined
+from clwl_spark.snapshots.queue_managers import names_defined
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.tables import columns as c

@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm import transmit as t
 from clwl_spark.snapshots.channels import channels_in_view
-from clwl_spark.snapshots.defined import UnknownQueueManagerError, is_defined
+from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError, is_defined
 from clwl_spark.snapshots.views import in_clusters, read_topology, viewers
 from clwl_spark.studies.switch.beside import MessageChannel, message_channels, naming
 from clwl_spark.studies.switch.causes import (

@@ -16,7 +16,7 @@ from clwl_spark.planning.proxies import with_scopes
 from clwl_spark.planning.scopes import REACH
 from clwl_spark.planning.topic_strings import PATTERN
 from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.snapshots.views import Topology, read_topology
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.topics.conflicts import cluster_definitions, conflicts

@@ -25,7 +25,7 @@ from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, PlanKind, Via
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.views import Topology
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE, planned
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE, planned
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import End
 

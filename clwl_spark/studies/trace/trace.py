@@ -16,7 +16,7 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.defined import check_qmgr, names_defined
+from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.snapshots.views import Topology
 from clwl_spark.spark.materialize import Materialize, as_it_is
 from clwl_spark.studies.trace.chances import ROUNDED, Chances, chances

@@ -23,7 +23,7 @@ from clwl_spark.tables import columns as c
 Tables = Mapping[str, DataFrame]
 
 
-def with_defaults_told(tables: Tables) -> Tables:
+def with_defaults_filled(tables: Tables) -> Tables:
     """The tables with such nulls, with the defaults in their place; most snapshots have none.
 
     Args:

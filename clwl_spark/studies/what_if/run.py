@@ -24,10 +24,10 @@ from clwl_spark.spark.parallel import run_whole
 from clwl_spark.storage.places import is_uri
 from clwl_spark.studies.new_host.run import NewHost
 from clwl_spark.studies.shares.traffic import copies_set_aside
-from clwl_spark.studies.what_if.changed import Sides, Tables
 from clwl_spark.studies.what_if.lakes import SideLake
 from clwl_spark.studies.what_if.moves import AFTER, BEFORE, Moves, moves
 from clwl_spark.studies.what_if.new_hosts import hosts_added
+from clwl_spark.studies.what_if.sides import Sides, Tables
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.moments import EPOCH
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from clwl_spark.errors import IngestError
-from clwl_spark.logs import tell_nobody
+from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.needless import OPERATING
 from clwl_spark.snapshots.reading import Sources, read_here
 from clwl_spark.studies.what_if.texts import NothingHitError, SnapshotOutline, texts_of
@@ -18,7 +18,7 @@ def channel_states(scripts: Sources) -> Iterator[ChannelState]:
         IngestError: a script has them, and names no queue manager.
         UnknownChangeError: one is not understood.
     """
-    for reading in read_here(scripts, tell_nobody):
+    for reading in read_here(scripts, ignore_progress):
         if not reading.states and not OPERATING.isdisjoint(reading.needless):
             raise IngestError(
                 f"{reading.source} stops or starts channels and names no queue manager: begin it "

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.spark.materialize import fitting
-from clwl_spark.studies.explain.planned import EXPECTED_SHARE
+from clwl_spark.studies.explain.put_plans import EXPECTED_SHARE
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import PutVolume, traffic_from
 from clwl_spark.studies.sweep.outages import Case, down_qmgrs

@@ -39,7 +39,7 @@ from clwl_spark.studies.where.later import (
     rows_in_order,
     set_aside_after,
 )
-from clwl_spark.studies.where.wanted import MessageQuery
+from clwl_spark.studies.where.message_query import MessageQuery
 from clwl_spark.studies.where.wording import (
     MessageMove,
     MessagePlace,

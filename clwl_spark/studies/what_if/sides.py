@@ -14,14 +14,14 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
-from clwl_spark.logs import tell_nobody
+from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.snapshots.inspection import STATE
 from clwl_spark.snapshots.reading import Sources, sources_of
 from clwl_spark.snapshots.settled import settle_files
 from clwl_spark.snapshots.views import DEFAULTS
 from clwl_spark.studies.what_if.lakes import ChangedLake
-from clwl_spark.studies.what_if.nulls import with_defaults_told
+from clwl_spark.studies.what_if.nulls import with_defaults_filled
 from clwl_spark.studies.what_if.passed_on import passed_on
 from clwl_spark.studies.what_if.scripts import channel_states, is_of_cluster
 from clwl_spark.studies.what_if.texts import ChangeTexts, NothingHitError, SnapshotOutline, texts_of
@@ -67,7 +67,7 @@ def changed_by_words(
         IngestError: a script names no queue manager.
     """
     as_it_is = tables_of(lake, snapshot_id)
-    filled = _BaseTables(lake, snapshot_id, as_it_is).with_tables(with_defaults_told(as_it_is))
+    filled = _BaseTables(lake, snapshot_id, as_it_is).with_tables(with_defaults_filled(as_it_is))
     # Words that say otherwise than a script come later; as one of its files they contradict it.
     sources = sources_of(scripts) if scripts else None
     operated = list(channel_states(sources)) if sources else []
@@ -95,7 +95,7 @@ class _BaseTables:
             InputError: MQ would refuse a piece.
         """
         own = self.snapshot_id
-        outcome = settle_files(self.lake, files, own, own, tell_nobody)
+        outcome = settle_files(self.lake, files, own, own, ignore_progress)
         if outcome.rejects:
             reasons = "; ".join(
                 f"{x.text.strip() or x.file}: {x.reason}" for x in outcome.rejects[:_SHOWN]

@@ -249,7 +249,7 @@ class _QmgrReplay:
     def __init__(self, choices: AnswerChoices, at: int, memory: Memory) -> None:
         """Start with a memory, which stays as it is."""
         plans = self._plans = choices.plans
-        self._made = choices
+        self._by_answer = choices
         self._at = at
         self._channels = list(dict.fromkeys([*plans.channels_of(at), *memory.balance]))
         self._counter = np.array([memory.counter], np.int64)
@@ -272,7 +272,7 @@ class _QmgrReplay:
             batch: of each of these.
             batches: of each batch the snapshots it knows.
         """
-        choices, plans, at = self._made, self._plans, self._at
+        choices, plans, at = self._by_answer, self._plans, self._at
         answer = outcomes.answer[rows]
         first_choice = plans.first_choice[plans.first_plan[at]]
         channel = choices.channel[answer]
@@ -302,7 +302,7 @@ class _QmgrReplay:
     ) -> NDArray[np.bool_]:
         """(outcomes,) True where a reset comes before; what is brought is kept in mind (P21)."""
         resets = np.zeros(len(batch), np.bool_)
-        places = {name: at for at, name in enumerate(self._made.snapshots)}
+        places = {name: at for at, name in enumerate(self._by_answer.snapshots)}
         for number in np.unique(batch).tolist():
             start, end = np.searchsorted(batch, [number, number + 1])
             reached = np.maximum.accumulate(snapshot[start:end])

@@ -8,7 +8,7 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.display import SECOND_COLUMN
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.snapshots.diff import default_of
-from clwl_spark.snapshots.owned import EVERYBODY
+from clwl_spark.snapshots.row_owners import EVERYBODY
 from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of, shown, stamp_pairs
 from clwl_spark.tables import columns as c
 

@@ -11,8 +11,8 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.spark.machine import machine_memory_mib
 from clwl_spark.studies.load.counting import FROM, TO, ReadingCounts, Row, counted
-from clwl_spark.studies.load.known import LoadedContents
 from clwl_spark.studies.load.load_file import FileOptions
+from clwl_spark.studies.load.loaded_files import LoadedContents
 from clwl_spark.studies.load.synthetic import identity, is_usable, puts_of
 from clwl_spark.tables import COUNTER_READINGS, MESSAGES, OBSERVED_COUNTS, TABLES
 from clwl_spark.tables import columns as c

@@ -112,7 +112,7 @@ class Pieces:
             else (np.concatenate(x) for x in zip(*pieces, strict=True))
         )
         distinct, codes = pd.factorize(code)
-        coded = self._answers.said(codes)
+        coded = self._answers.of_codes(codes)
         answer = coded.row[distinct]
         figures = {
             "outcomes": len(answer),
@@ -124,7 +124,7 @@ class Pieces:
         data = pa.Table.from_arrays(
             [pa.array(x) for x in (put_seq, put_time, row, answer, late)], schema=_OUTCOME_SCHEMA
         )
-        data = data.select(self._form.told or data.column_names)
+        data = data.select(self._form.wanted_columns or data.column_names)
         if self._in_force is not None:
             data = data.append_column(c.SNAPSHOT_ID, self._in_force.words(put_time))
         return RoutedBlock(

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from clwl_spark.spark.commanded import commanded
+from clwl_spark.spark.command_session import commanded
 from clwl_spark.spark.signals import on_stop
 
 

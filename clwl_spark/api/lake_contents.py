@@ -7,8 +7,8 @@ from typing import Final
 import pandas as pd
 from pyspark.sql import DataFrame
 
+from clwl_spark.api.display import frame_of
 from clwl_spark.api.rules import Rules, known_algorithm
-from clwl_spark.api.shown import frame_of
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.questions.running import ask, prepared

@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.follow import DIFFERS
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.studies.conform.held import Longs, ObservedSender
+from clwl_spark.studies.conform.observed_sender import Longs, ObservedSender
 from clwl_spark.studies.conform.trial import Trial
 from clwl_spark.tables import columns as c
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import pandas as pd
 
-from clwl_spark.api.shown import frame_of
+from clwl_spark.api.display import frame_of
 from clwl_spark.checks.assertions.answering import SnapshotAnswers
 from clwl_spark.checks.assertions.files import load_assertions
 from clwl_spark.checks.assertions.judge import judge

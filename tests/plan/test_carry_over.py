@@ -17,7 +17,7 @@ from worlds import put_rows, random_cases
 from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.planning.carried import carried_over
+from clwl_spark.planning.carry_over import carried_over
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
 from clwl_spark.snapshots.differences import Differences, pair_rows
 from clwl_spark.snapshots.views import read_topology

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from clwl_spark.snapshots.displayed import displayed
+from clwl_spark.snapshots.display_rows import displayed
 
 
 def queue(name="Q", observer="L", **more):

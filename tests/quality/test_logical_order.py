@@ -5,7 +5,7 @@ import pytest
 from deltalake import write_deltalake
 from small_worlds import NOON
 
-from clwl_spark.checks.quality.ordered import has_none, ordered_words
+from clwl_spark.checks.quality.logical_order import has_none, ordered_words
 from clwl_spark.delta.lake import Lake
 
 
