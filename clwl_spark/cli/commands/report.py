@@ -29,4 +29,7 @@ def report(common: Common, options: ReportWords) -> int:
 
     clwl report --lake build/lake --out build/report --json
     """
-    return run_command("report", common, options)
+    from clwl_spark.present.report.renderer import renderer_ahead  # noqa: PLC0415
+
+    with renderer_ahead():  # before the command's imports, which leave a core idle
+        return run_command("report", common, options)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-import vl_convert as vlc
+from clwl_spark.present.report.renderer import rendered
 
 Spec = Mapping[str, Any]
 """A part of a chart: a layer, a mark, an encoding, or a row of its data."""
@@ -78,7 +78,7 @@ def layer(rows: Sequence[Spec], mark: Spec, **encoding: Spec) -> Spec:
 def svg_of(layers: Sequence[Spec], width: float, height: float | Spec) -> str:
     """Layers as an SVG element for within a page: as wide as there is room, up to its width."""
     chart = {"layer": [*layers], "width": width, "height": height, "config": _CONFIG}
-    svg = vlc.vegalite_to_svg(chart)
+    svg = rendered(chart)
     head, rest = svg.split(">", 1)
     # Within HTML an SVG needs no namespaces; its size comes from the viewBox.
     head = _SIZE.sub(r' style="max-width:\1px"', _NAMESPACES.sub("", head))
