@@ -215,11 +215,7 @@ class HeldSnapshot(Lake):
         definitions = self.distinct("queues", (c.TARGTYPE, *LEADS_TO), defined)
         names |= {name for _, *named in definitions for name in named if name}
         queues = any_of([defined, viewed, lambda col: seen(col) & among(col(c.QUEUE), names)])
-        tables: dict[str, Condition] = {
-            "queue_managers": lambda col: own(col) | (col(c.QSGNAME) != ""),
-            "queues": queues,
-            "views": viewed,
-        }
+        tables: dict[str, Condition] = {"queues": queues, "views": viewed}
         is_alias = any(x[0] == TargetType.TOPIC for x in definitions)
         if is_alias or any(x.object_type == ObjectType.TOPIC for x in requests):
             # How far a subscription reaches depends on what other queue managers see.
@@ -227,6 +223,8 @@ class HeldSnapshot(Lake):
         hosts = senders | names | self.names("queues", c.QMGR, queues)
         return {
             **tables,
+            # A workload exit reads the QMID of each destination.
+            "queue_managers": lambda col: among(col(c.QMGR), hosts) | (col(c.QSGNAME) != ""),
             "cluster_channels": lambda col: (
                 viewed(col)
                 | seen(col) & (among(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value))

@@ -75,7 +75,8 @@ def test_the_exit_sees_what_mq_hands_to_one(capsys, lake, own_exit):
     seen = []
 
     def look(destinations):
-        seen.extend(row.asDict() for row in destinations.collect())
+        # Each destination resolves the name again, and calls the exit too.
+        seen.extend(row.asDict() for row in destinations.where("qmgr = 'QM1'").collect())
         return destinations
 
     own_exit.look = look
