@@ -21,7 +21,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import PlannedPut, listed, object_text
 from clwl_spark.paths.queues import dead_lettering
 from clwl_spark.paths.snapshot_index import Row
-from clwl_spark.paths.stale_entries import stale_entries
+from clwl_spark.paths.stale_entries import stale_queues
 from clwl_spark.tables import TOPICS
 from clwl_spark.tables import columns as c
 
@@ -136,7 +136,7 @@ def _missing_queue(put: PlannedPut, name: str) -> Diagnosis:
             f"the snapshot shows no queue {name} on {put.qmgr}, though MQ may have created it",
             f"ingest the output of dmpmqcfg -a for {put.qmgr}, which includes SYSTEM queues",
         )
-    if caches := {x.observer for x in stale_entries(_network(put), name) if x.host == put.qmgr}:
+    if caches := {x.observer for x in stale_queues(_network(put), name) if x.host == put.qmgr}:
         return (
             f"{missing}, but DISPLAY QCLUSTER on {listed(caches)} still lists it there",
             (

@@ -3,7 +3,7 @@
 Source: SEMANTICS 11.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -15,8 +15,8 @@ from clwl_spark.paths.model import ANY_QUEUE, Diagnosis, Ending, Hop, Row, refus
 from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.planned_put import UNKNOWN_NAMES, PlannedPut, topic_string
 from clwl_spark.paths.repositories import RepositoryProblem, repository_problem
-from clwl_spark.paths.stale_entries import stale_entries
-from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES
+from clwl_spark.paths.stale_entries import StaleEntry, stale_queues, stale_topics
+from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 
@@ -161,35 +161,40 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
             text = f"{host} may never have reached a full repository: {problem.evidence}"
             capture = f"ingest the output of {commands.display('CLUSQMGR', '*', 'ALL')} from {qmgr}"
             yield unknown(host, "REPOSITORIES", host, text, capture)
-    if hop.plan[c.KIND] != PlanKind.TOPIC and any(not x[c.IS_LOCAL] for x in hop.routes):
-        name = hop.plan[
-            c.RESOLVED_OBJECT if hop.plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR
-        ]
-        yield from _stale_advertisements(network, qmgr, name)
+    yield from _stale_advertisements(network, hop)
 
 
-def _stale_advertisements(network: Network, qmgr: str, name: str) -> Iterator[Ending]:
+def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
+    """Return a DISPLAY keyword, and the stale entries for a put whose own cache is not known."""
+    index, qmgr, plan = network.index, hop.place.qmgr, hop.plan
+    if (string := topic_string(plan)) is not None:
+        entries = stale_topics(network, string)
+        is_known = entries and index.rows(TOPICS, c.CLUSTER, index.clusters(qmgr), observer=qmgr)
+        return "TCLUSTER", () if is_known else entries
+    name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
+    entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
+    is_known = entries and index.rows(QUEUES, c.QUEUE, [name], observer=qmgr)
+    return "QCLUSTER", () if is_known else entries
+
+
+def _stale_advertisements(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a doubt if the sender may have learned a deleted instance from a full repository."""
-    index, entries = network.index, stale_entries(network, name)
-    if not entries or index.rows(QUEUES, c.QUEUE, [name], observer=qmgr):
+    index, qmgr = network.index, hop.place.qmgr
+    keyword, entries = _entries_to_learn(network, hop)
+    if not entries:
         return
     full = {
         (x[c.QMGR], x[c.CLUSTER])
         for x in index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
     }
-    for observer, host, cluster in entries:
+    for observer, host, cluster, name in entries:
         if host != qmgr and (observer, cluster) in full and cluster in index.clusters(qmgr):
             text = (
                 f"full repository {observer} still lists {name} on {host}, which does not define it"
             )
-            shown = commands.display("QCLUSTER", "*", "ALL")
-            yield unknown(
-                host,
-                "STALE_CACHE",
-                name,
-                text,
-                f"ingest a new {shown} from {observer}, and a new dump of {host}",
-            )
+            shown = commands.display(keyword, "*", "ALL")
+            capture = f"ingest a new {shown} from {observer}, and a new dump of {host}"
+            yield unknown(host, "STALE_CACHE", name, text, capture)
             return
 
 

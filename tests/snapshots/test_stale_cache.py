@@ -105,7 +105,9 @@ def test_a_sender_with_the_entry_still_chooses_the_host(spark, tmp_path, host, e
         "a": cache("FR"),
         "b": cache("APP"),
     }
-    files["NEW"] = RECEIVER.format("NEW")
+    files["NEW"] = (
+        RECEIVER.format("NEW") + "DEFINE QLOCAL(IN)\nDEFINE SUB(S) TOPICSTR('#') DEST(IN)"
+    )
     files["SRV2"] = RECEIVER.format("SRV2") + "DEFINE QLOCAL(Q) CLUSTER(K)\n"
     for name, text in files.items():
         (folder / f"{name}.mqsc").write_text(text)
@@ -116,6 +118,10 @@ def test_a_sender_with_the_entry_still_chooses_the_host(spark, tmp_path, host, e
         assert (only["qmgr"], only["disposition"]) == ("SRV", ending)
     # The cache of NEW was not captured, and the full repository may have given it the entry.
     assert lake.trace("NEW", "Q").to_json()["verdict"] == ("unknown" if host == DUMP else "ok")
+    verdicts = [
+        lake.trace("NEW", x, object_type="TOPIC").to_json()["verdict"] for x in ("t/a", "tt")
+    ]
+    assert verdicts == ["unknown" if host == DUMP else "ok", "ok"]
 
 
 @pytest.mark.parametrize(
