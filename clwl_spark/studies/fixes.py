@@ -6,8 +6,6 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from clwl_spark.errors import ClwlError
-from clwl_spark.paths.changes.change_parser import understood
-from clwl_spark.paths.changes.changed_tables import changed_by_words
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
@@ -72,6 +70,10 @@ def commands_in(network: Network, fix: str) -> list[str]:
 
 def after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
     """Return the paths once the commands have run."""
+    # Most answers suggest no fix, and importing the MQSC parser would slow them down.
+    from clwl_spark.paths.changes.change_parser import understood  # noqa: PLC0415
+    from clwl_spark.paths.changes.changed_tables import changed_by_words  # noqa: PLC0415
+
     network, changes = paths.network, [*map(understood, commands)]
     changed = changed_by_words(network.snapshot, network.snapshot_id, changes).changed
     return Paths(replace(network, snapshot=changed), paths.ladder)
