@@ -115,9 +115,9 @@ def test_what_serverless_compute_refuses_is_told(request_):
 
 
 def test_no_rows_are_left_that_steps_shared(connect):
-    lakes = [connect[0] / name for name in ("lake", "of many")]
-    assert all((x / "_checkpoints" / "rows").is_dir() for x in lakes)
-    assert not [y for x in lakes for y in (x / "_checkpoints" / "rows").iterdir()]
+    folders = [*connect[0].glob("*/_checkpoints/rows")]
+    assert folders
+    assert not [y for x in folders for y in x.iterdir()]
 
 
 def test_what_spark_says_of_its_streams_is_told_over_connect_too(embedded, connect):
