@@ -97,17 +97,19 @@ def commit(
             _raise_unless_worth_another(folder, error, conflicts - lost, late)
             _wait(lost)
             continue
-        _checkpoint_in_a_store(folder, table, tried_after)
+        if is_store(folder):
+            _spare_later_listings(table, tried_after)
         keep_opened(folder, table)
         return True
 
 
-def _checkpoint_in_a_store(folder: str, table: DeltaTable, before: int) -> None:
-    """Write the checkpoints between delta-rs' own, after a commit; no row depends on one."""
+def _spare_later_listings(table: DeltaTable, before: int) -> None:
+    """Update the object after a commit, and checkpoint more often than delta-rs. Both may fail."""
     commits = before + 2
-    if is_store(folder) and commits % _INTERVAL_IN_STORES == 0 and commits % _CHECKPOINT_INTERVAL:
-        with suppress(DeltaError, OSError):
-            table.update_incremental()  # a commit of files leaves the object as it was
+    with suppress(DeltaError, OSError):
+        if table.version() == before:  # a commit of files leaves the object as it was
+            table.update_incremental()
+        if commits % _INTERVAL_IN_STORES == 0 and commits % _CHECKPOINT_INTERVAL:
             table.create_checkpoint()
 
 

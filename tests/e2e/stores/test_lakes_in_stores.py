@@ -111,7 +111,8 @@ def test_a_commit_asks_for_the_end_of_its_log_only(two, proxy):
     subprocess.run([sys.executable, "-m", "clwl_spark", "route", "--lake", lake], check=True)
     assert any(x.method == "PUT" and "outcomes/_delta_log" in x.path for x in proxy.seen)
     whole = [x.lists for x in proxy.seen if x.lists and not re.search(r"0{18}[1-9]", x.query)]
-    assert len(whole) == len(set(whole)) > 0
+    assert whole
+    assert not {x for x in whole if whole.count(x) > 1}
 
 
 def test_python_asks_it(two):
