@@ -1,4 +1,4 @@
-"""Allocator settings that keep the memory of a long-running process level.
+"""Allocator settings that limit the memory growth of a long-running process.
 
 Arrow, Sail and delta-rs each bring their own allocator, tuned for short bursts of work. Over
 thousands of small batches they hold on to ever more freed memory, although live data does not grow.
