@@ -12,7 +12,6 @@ import signal
 import sys
 import threading
 import traceback
-import warnings
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from copy import copy
@@ -177,8 +176,6 @@ def program() -> NoReturn:
     This skips Python's teardown of imported libraries, which takes a tenth of a short command's
     time.
     """
-    # PySpark also raises the error, and warns even of a call that an interrupt has abandoned.
-    warnings.filterwarnings("ignore", r"\[RETRIES_EXCEEDED\]")
     code = main()
     threading._shutdown()  # type: ignore[attr-defined]  # noqa: SLF001
     atexit._run_exitfuncs()  # noqa: SLF001
