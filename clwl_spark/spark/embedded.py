@@ -108,9 +108,12 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
             again: Any = retries.RetryPolicy(_AGAIN, initial_backoff=50, backoff_multiplier=4.0)
             again.can_retry = _broke_off
             session.client.set_retry_policies([again])
-        session.conf.set("spark.sql.session.timeZone", "UTC")
-        # Where a column was made is looked up in Python's stack, 3 % of an answer's time.
-        session.conf.set("spark.python.sql.dataFrameDebugging.enabled", "false")
+        # Sail's thread installs a Ctrl-C handler that stops the server. It has done so by the time
+        # it answers, and the end of this block replaces that handler with Python's.
+        with uninterrupted():
+            session.conf.set("spark.sql.session.timeZone", "UTC")
+            # Where a column was made is looked up in Python's stack, 3 % of an answer's time.
+            session.conf.set("spark.python.sql.dataFrameDebugging.enabled", "false")
         setattr(session, _SCRATCH, scratch)
         setattr(session, _PORT, port)
         ask = partial(session.conf.get, "spark.sql.session.timeZone")

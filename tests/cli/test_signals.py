@@ -147,3 +147,26 @@ def test_a_task_that_fails_in_java_is_one_sentence(lake):
     file.unlink()
     done = clwl("route", "--lake", str(lake), "--engine", "spark", "--quiet", alone=True)
     complains(done, 2, f"file {file.name} of the messages table", "is gone")
+
+
+HANDLED_INTERRUPT = """
+import os, signal, time
+from clwl_spark.spark.embedded import embedded_session
+
+# On one core and without preemption, the engine's thread starts late.
+os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+signal.signal(signal.SIGINT, lambda *_: None)
+with embedded_session() as spark:
+    signal.raise_signal(signal.SIGINT)
+    time.sleep(0.3)
+    print(spark.range(3).count())
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="sets the scheduling policy")
+def test_a_handled_interrupt_does_not_stop_the_embedded_engine():
+    for _ in range(3):
+        assert (
+            subprocess.check_output([sys.executable, "-c", HANDLED_INTERRUPT], timeout=90) == b"3\n"
+        )
