@@ -3,7 +3,7 @@
 Source: SEMANTICS 11.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -16,7 +16,8 @@ from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.planned_put import UNKNOWN_NAMES, PlannedPut, topic_string
 from clwl_spark.paths.repositories import RepositoryProblem, repository_problem
 from clwl_spark.paths.stale_entries import StaleEntry, stale_queues, stale_topics
-from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES, TOPICS
+from clwl_spark.snapshots.for_everybody import OUTSIDE_FILTER, filter_of
+from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES, TOPICS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 
@@ -129,7 +130,7 @@ def lookup_problem(network: Network, hop: Hop) -> Ending | None:
     is_queue = plan[c.KIND] == PlanKind.QUEUE
     name = plan[c.RESOLVED_OBJECT if is_queue else c.RESOLVED_QMGR]
     caches = ((QUEUES, c.QUEUE), (CLUSTER_CHANNELS, c.QMGR))
-    if any(network.index.rows(*x, [name], observer=qmgr) for x in caches):
+    if any(_cached(network, qmgr, *x, [name]) for x in caches):
         return None
     text = f"{qmgr} cannot reach a full repository ({problem.evidence})"
     if plan[c.FIRST_OPEN] or problem.is_unanswered:
@@ -164,17 +165,29 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
     yield from _stale_advertisements(network, hop)
 
 
+def _cached(
+    network: Network, qmgr: str, table: Table, column: str, values: Iterable[str]
+) -> list[Row]:
+    """Return the rows that a queue manager displayed, without those that ingest assumed."""
+    rows = network.index.rows(table, column, values, observer=qmgr)
+    return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
+
+
 def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
-    """Return a DISPLAY keyword, and the stale entries for a put whose own cache is not known."""
-    index, qmgr, plan = network.index, hop.place.qmgr, hop.plan
+    """Return a DISPLAY keyword, and the stale entries that may be unseen in the sender's cache."""
+    qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
-        entries = stale_topics(network, string)
-        is_known = entries and index.rows(TOPICS, c.CLUSTER, index.clusters(qmgr), observer=qmgr)
-        return "TCLUSTER", () if is_known else entries
-    name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
-    entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
-    is_known = entries and index.rows(QUEUES, c.QUEUE, [name], observer=qmgr)
-    return "QCLUSTER", () if is_known else entries
+        keyword, column, entries = "TCLUSTER", c.TOPIC, stale_topics(network, string)
+        lookup = (TOPICS, c.CLUSTER, network.index.clusters(qmgr) if entries else set())
+    else:
+        name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
+        entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
+        keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
+    cached = _cached(network, qmgr, *lookup) if entries else []
+    if not all(map(filter_of, cached)):
+        return keyword, ()
+    shown = {(x[c.QMGR], x[column]) for x in cached}
+    return keyword, [x for x in entries if (x.host, x.name) not in shown]
 
 
 def _stale_advertisements(network: Network, hop: Hop) -> Iterator[Ending]:
@@ -201,7 +214,7 @@ def _stale_advertisements(network: Network, hop: Hop) -> Iterator[Ending]:
 def _has_met(network: Network, hop: Hop, host: str) -> bool:
     if any((x[c.DEST_QMGR], x[c.STATUS]) == (host, "RUNNING") for x in hop.candidates):
         return True
-    return bool(network.index.rows(CLUSTER_CHANNELS, c.QMGR, [host], observer=hop.place.qmgr))
+    return bool(_cached(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
 
 
 def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:

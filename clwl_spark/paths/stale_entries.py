@@ -49,7 +49,10 @@ def _grouped(network: Network, table: Table, column: str, by: str) -> dict[str, 
     entries = cached.select([*{*key, by, c.OBSERVER, c.CLUSTER}])
     for row in entries.join(defined, key, join_type="left anti").to_pylist():
         host, name = row[c.QMGR], row[column]
-        if host in complete and not (table is QUEUES and network.queue(host, name)):
+        own = (
+            network.queue(host, name) if table is QUEUES else network.row(table, host, column, name)
+        )
+        if host in complete and not own:
             entry = StaleEntry(row[c.OBSERVER], host, row[c.CLUSTER], name)
             found.setdefault(row[by] or "", []).append(entry)
     return {name: sorted(entries) for name, entries in found.items()}

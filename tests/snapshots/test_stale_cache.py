@@ -145,3 +145,33 @@ def test_a_receiver_that_only_a_repository_has_is_no_all_clear(spark, tmp_path, 
     lake = cw.lake(tmp_path / "lake", spark=spark)
     lake.ingest(files, "S")
     assert lake.trace("FR", "Q").to_json()["verdict"] == verdict
+
+
+@pytest.mark.parametrize(
+    ("selection", "verdict"), [("ALL", "ok"), ("WHERE(CLUSQMGR EQ SRV2) ALL", "unknown")]
+)
+def test_only_a_senders_unfiltered_cache_rules_a_stale_entry_out(
+    spark, tmp_path, selection, verdict
+):
+    where = ("CLUSTER(K)", "CLUSQMGR(SRV2)")
+    files = {
+        "FR": FULL,
+        "SRV": DUMP,
+        "SRV2": RECEIVER.format("SRV2")
+        + "DEFINE QLOCAL(Q) CLUSTER(K)\nDEFINE TOPIC(U) TOPICSTR('u') CLUSTER(K)\n",
+        "APP": RECEIVER.format("APP") + "DEFINE QLOCAL(IN)\nDEFINE SUB(S) TOPICSTR('#') DEST(IN)",
+        "a": cache("FR"),
+        "b": session(
+            "APP",
+            f"     1 : DISPLAY QCLUSTER(*) {selection}",
+            queue("QUEUE(Q)", "TYPE(QCLUSTER)", "CLUSQT(QLOCAL)", *where),
+            f"     2 : DISPLAY TCLUSTER(*) {selection}",
+            topic("TOPIC(U)", "TYPE(CLUSTER)", "TOPICSTR(u)", *where),
+        ),
+    }
+    for name, text in files.items():
+        (tmp_path / f"{name}.mqsc").write_text(text)
+    lake = cw.lake(tmp_path / "lake", spark=spark)
+    lake.ingest(sorted(tmp_path.glob("*.mqsc")), "S")
+    answers = (lake.trace("APP", "Q"), lake.trace("APP", "t/a", object_type="TOPIC"))
+    assert [x.to_json()["verdict"] for x in answers] == [verdict] * 2
