@@ -175,6 +175,7 @@ class PlanMaker:
         planned = {snapshot_id for (snapshot_id,) in distinct_rows(known, c.SNAPSHOT_ID)}
         requested = {snapshot_id for (snapshot_id,) in distinct_rows(new, c.SNAPSHOT_ID)}
         pairs = [(x, y) for x, y in self._judged_here if x in requested and y in planned]
+        pairs = [(x, y) for x, y in pairs if has_current_plans(self._lake, y)]
         if not pairs or self._ladder.exit_function is not None:
             return new
         carried = checkpoint(
