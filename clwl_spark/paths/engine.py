@@ -7,7 +7,7 @@ A change is a second `Paths` on a changed `HeldSnapshot`, and `compare` finds th
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -22,6 +22,7 @@ from clwl_spark.paths.put_plans import PutPlan, planned
 from clwl_spark.paths.subscriptions import Arrival, Subscription, subscriptions_at
 from clwl_spark.paths.transfers import Step, arrivals_of, step_of
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import as_it_is
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
@@ -30,6 +31,7 @@ Planner = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
 """Returns the plans that it can supply more cheaply than a planning pass, such as cached ones."""
 
 _MOST_PER_PASS: Final = 50_000
+_FLOWS_AT_ONCE: Final = 2_500
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,17 @@ class Paths:
                     endings[dropped or ending] += share * part
             flows[put] = replace(flows[put], streamed={**endings})
         return flows
+
+    def each_flow(self, puts: Iterable[Place]) -> Iterator[Flow]:
+        """Follow many puts in bounded memory. Unlike `flows`, this does not keep their plans."""
+        # Puts to the same name share their later hops.
+        ordered = sorted({*puts}, key=lambda x: (x.object_name, x))
+        for start in range(0, len(ordered), _FLOWS_AT_ONCE):
+            network = replace(self.network)  # with an empty cache
+            part = Paths(network, self.ladder, self.shortcut, {**self.plans}, {**self.steps})
+            with queries_released(network.snapshot.spark):
+                flows = iter(part.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
+            yield from flows
 
     def replies(
         self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MOST_HOPS

@@ -66,6 +66,8 @@ def planned(
         topology: the snapshots that they name.
         ladder: which rules.
     """
+    if not requests:
+        return {}
     spark, keep = topology.queues.sparkSession, fitting(len(requests))
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}

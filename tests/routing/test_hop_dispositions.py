@@ -156,3 +156,11 @@ def test_spark_gives_the_same_dispositions(lake):
     assert_ends_as_flows(tables, is_expected=False)
     assert opened.ask("failures")["failed"].sum() == 9
     assert opened.traffic_shares().value.dispositions.totals == TOTALS
+
+
+@pytest.mark.core
+def test_flows_in_parts_end_the_same_and_are_not_kept(lake, monkeypatch):
+    monkeypatch.setattr("clwl_spark.paths.engine._FLOWS_AT_ONCE", len(PUTS) // 2)
+    paths = Paths(network_of(lake[1], "S1"))
+    assert expected_dispositions(paths, dict.fromkeys(PUTS, 1)).totals == TOTALS
+    assert (paths.plans, paths.steps, paths.network.results) == ({}, {}, {})

@@ -125,6 +125,7 @@ def test_no_request_writes_to_the_lake_not_even_a_replay(client, lake):
     response = client.send("api/what-if/replay", "POST", params={"change": FIX})
     *progress, last = map(json.loads, response.iter_lines())
     assert {name for line in progress for name in line} == {"progress"}
+    assert last.get("error") is None
     assert (last["result"]["method"], last["result"]["moved"]) == ("replay", 20)
     assert files(lake) == before
 

@@ -42,7 +42,7 @@ class EndingCount(NamedTuple):
     Attributes:
         snapshot_id: the snapshot.
         ending: how they end, or a doubt about their path.
-        put: their first put; None for messages that arrive, which are counted together.
+        put: their first put; None for messages that arrive or were not routed.
         messages: how many; 0 for a doubt.
     """
 
@@ -128,18 +128,17 @@ def amount(messages: float) -> str:
 
 def expected_dispositions(paths: Paths, traffic: Mapping[Place, float]) -> DispositionCounts:
     """Count how messages that were not routed are expected to end in one snapshot."""
-    name, counts = paths.network.snapshot_id, []
+    sums: dict[Ending, float] = defaultdict(float)
     puts = sorted(traffic, key=lambda x: (-traffic[x], x))
-    for put, flow in paths.flows(puts[:_MOST_FLOWS]).items():
+    for flow in paths.each_flow(puts[:_MOST_FLOWS]):
         assumed = (Ending(Disposition.UNKNOWN, x, cause=NO_STATUS) for x in flow.assumed)
         doubts = (x for x in (*flow.problems, *assumed) if x.is_unknown)
-        shares = {**dict.fromkeys(doubts, 0.0), **flow.endings}
-        counts += [EndingCount(name, x, put, y * traffic[put]) for x, y in shares.items()]
+        for ending, share in {**dict.fromkeys(doubts, 0.0), **flow.endings}.items():
+            sums[ending] += share * traffic[flow.put]
     why = (f"only the {_MOST_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
-    counts += [
-        EndingCount(name, unknown(x.qmgr, "NOT_FOLLOWED", "", *why), x, traffic[x])
-        for x in puts[_MOST_FLOWS:]
-    ]
+    for put in puts[_MOST_FLOWS:]:
+        sums[unknown(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
+    counts = [EndingCount(paths.network.snapshot_id, x, None, y) for x, y in sums.items()]
     return DispositionCounts(counts, is_expected=True)
 
 
