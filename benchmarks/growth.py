@@ -118,6 +118,7 @@ def following(lake: Path, hops: int = 0) -> Iterator[Callable[[], Figures]]:
 
 def _follow_on_request(lake_folder: Path, hops: int, pipe: Connection) -> None:
     """Run the loop of `clwl route --follow --hops`, without its pause of at least a second."""
+    prepare_long_run()
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
     settings = read_settings().model_copy(update={"poll": timedelta(milliseconds=1)})
     with embedded_session() as spark:
@@ -397,11 +398,11 @@ RESULTS = {
 
 
 def summary(document: dict[str, list[Figures]]) -> list[dict[str, str]]:
-    """Return the table that `publish.py` shows, with each part's first, middle and last size."""
+    """Return the table that `publish.py` shows, with up to five sizes of each part."""
     return [
         {"Workload": name, "Result": RESULTS[name].format(**rows[at])}
         for name, rows in document.items()
-        for at in sorted({0, (len(rows) - 1) // 2, len(rows) - 1})
+        for at in sorted({(len(rows) - 1) * x // 4 for x in range(5)})
     ]
 
 
