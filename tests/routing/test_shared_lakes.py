@@ -98,6 +98,23 @@ def test_restored_messages_are_not_routed_again_where_only_spark_reads(shared):
     assert len(shared.results()) == 8
 
 
+@pytest.mark.spark
+def test_a_restore_beyond_the_retention_period_routes_nothing_twice(shared, monkeypatch):
+    for _ in range(5):
+        shared.append()
+    shared.route("embedded")
+    grow_older(shared.lake.path("messages"), 10)
+    shared.append()
+    with monkeypatch.context() as patched:
+        patched.setattr(shared.chance, "getrandbits", lambda _: 0)
+        patched.setattr(shared.chance, "randint", max)
+        shared.restore()
+    assert next(iter(shared.table().history(1)))["engineInfo"].startswith("delta-rs")
+    shared.append()
+    shared.route("embedded")
+    assert len(dict(shared.results())) == len(shared.results()) == 28
+
+
 def test_expired_transactions_are_no_loss(shared):
     forget_transactions(shared)
     play(shared, ["repair", "append", "route"])

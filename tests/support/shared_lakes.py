@@ -31,6 +31,7 @@ from aged import grow_older
 from deltalake import DeltaTable, Field, write_deltalake
 from deltalake.exceptions import DeltaError
 from pipeline_lakes import KilledError, Pipeline
+from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
@@ -201,9 +202,13 @@ class SharedLake:
             return False
         if not all(Path(x).exists() for x in files):
             return False
-        self._either(
-            name, f"RESTORE TABLE {{}} TO VERSION AS OF {version}", lambda x: x.restore(version)
-        )
+        sql = f"RESTORE TABLE {{}} TO VERSION AS OF {version}"
+        try:
+            self._either(name, sql, lambda x: x.restore(version))
+        except AnalysisException as error:
+            if "BEYOND_DELETED_FILE_RETENTION" not in str(error):
+                raise
+            self.table(name).restore(version)  # delta-rs allows it while the files exist
         return True
 
     def unknown_commit(self) -> None:
