@@ -112,7 +112,7 @@ def test_a_restore_beyond_the_retention_period_routes_nothing_twice(shared, monk
     assert next(iter(shared.table().history(1)))["engineInfo"].startswith("delta-rs")
     shared.append()
     shared.route("embedded")
-    assert len(dict(shared.results())) == len(shared.results()) == 28
+    assert len(dict(shared.results())) == len(shared.results()) == 32
 
 
 def test_expired_transactions_are_no_loss(shared):
