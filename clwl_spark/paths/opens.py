@@ -184,7 +184,8 @@ def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEn
         entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
         keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
     cached = _cached(network, qmgr, *lookup) if entries else []
-    if not all(map(filter_of, cached)):
+    # The sender's own instances do not record whether their DISPLAY had a filter.
+    if any(x[c.QMGR] != qmgr and not filter_of(x) for x in cached):
         return keyword, ()
     shown = {(x[c.QMGR], x[column]) for x in cached}
     return keyword, [x for x in entries if (x.host, x.name) not in shown]

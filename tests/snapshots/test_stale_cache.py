@@ -148,12 +148,13 @@ def test_a_receiver_that_only_a_repository_has_is_no_all_clear(spark, tmp_path, 
 
 
 @pytest.mark.parametrize(
-    ("selection", "verdict"), [("ALL", "ok"), ("WHERE(CLUSQMGR EQ SRV2) ALL", "unknown")]
+    ("selection", "verdict"), [("ALL", "ok"), ("WHERE(CLUSQMGR NE SRV) ALL", "unknown")]
 )
+@pytest.mark.parametrize("is_host", [False, True])
 def test_only_a_senders_unfiltered_cache_rules_a_stale_entry_out(
-    spark, tmp_path, selection, verdict
+    spark, tmp_path, selection, verdict, is_host
 ):
-    where = ("CLUSTER(K)", "CLUSQMGR(SRV2)")
+    hosts = [("CLUSTER(K)", f"CLUSQMGR({x})") for x in ("SRV2", "APP")[: 1 + is_host]]
     files = {
         "FR": FULL,
         "SRV": DUMP,
@@ -164,11 +165,13 @@ def test_only_a_senders_unfiltered_cache_rules_a_stale_entry_out(
         "b": session(
             "APP",
             f"     1 : DISPLAY QCLUSTER(*) {selection}",
-            queue("QUEUE(Q)", "TYPE(QCLUSTER)", "CLUSQT(QLOCAL)", *where),
+            *(queue("QUEUE(Q)", "TYPE(QCLUSTER)", "CLUSQT(QLOCAL)", *x) for x in hosts),
             f"     2 : DISPLAY TCLUSTER(*) {selection}",
-            topic("TOPIC(U)", "TYPE(CLUSTER)", "TOPICSTR(u)", *where),
+            *(topic("TOPIC(U)", "TYPE(CLUSTER)", "TOPICSTR(u)", *x) for x in hosts),
         ),
     }
+    if is_host:
+        files["APP"] += "\nDEFINE QLOCAL(Q) CLUSTER(K) CLWLUSEQ(ANY)"
     for name, text in files.items():
         (tmp_path / f"{name}.mqsc").write_text(text)
     lake = cw.lake(tmp_path / "lake", spark=spark)
