@@ -31,10 +31,10 @@ from processes import TREE, watched
 from clwl_spark import tables
 from clwl_spark.delta.creation import create_in_folder
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.snapshots.run_snapshots import hash_of, omissible
 from clwl_spark.services.context import Context
 from clwl_spark.services.route import follow
 from clwl_spark.settings import read_settings
-from clwl_spark.snapshots.run_snapshots import hash_of, omissible
 from clwl_spark.spark.allocators import prepare_long_run
 from clwl_spark.spark.embedded import embedded_session
 

@@ -59,6 +59,7 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MOST_HOPS
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.present.metrics.exposing import registry_of
 from clwl_spark.present.text import advise as advise_text
 from clwl_spark.present.text import assertions as assertions_text
@@ -131,7 +132,6 @@ from clwl_spark.services.upgrade import UpgradeResult
 from clwl_spark.services.xmitq import Interruption, SwitchResult, TransmissionQueues
 from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.diff import SnapshotDiff
-from clwl_spark.snapshots.ingest import IngestSummary
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.studies.conform.find import LOOKED_INTO
 from clwl_spark.studies.conform.model import Conformity
@@ -1547,7 +1547,7 @@ class OpenLake:
     ) -> Iterator[Context]:
         """Scope one use case, and yield its context."""
         context = self._configured(exit_function, algorithm, settings or {})
-        with queries_released(context.lake.spark), use_case(context, command, uses):
+        with queries_released(context.source.spark), use_case(context, command, uses):
             yield context
 
     def _configured(

@@ -94,7 +94,7 @@ def at_work(
         with (
             screen.others_to_stderr(),
             plan.open(f"clwl {command}") as opened,
-            commanded(opened.lake.spark, verbose=common.verbose) if is_own else nullcontext(),
+            commanded(opened.source.spark, verbose=common.verbose) if is_own else nullcontext(),
         ):
             context, rejected = _read_files(opened, files) if files else (opened, {})
             with (

@@ -6,13 +6,12 @@ A path lake is a folder or URI with one Delta table per subfolder. A catalog lak
 
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cache, cached_property, partial
+from dataclasses import dataclass, field
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final, cast
 
 import pyarrow as pa
-import pyarrow.compute as pc
 from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame, SparkSession
@@ -75,7 +74,7 @@ from clwl_spark.delta.spark_writes import (
 )
 from clwl_spark.delta.stored_changes import StoredChange, steps_among, with_steps
 from clwl_spark.errors import EngineError, LakeStateError, MissingLakeError, UsageError
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.files import delete_folder, keeps_files_here
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import ROWS_HERE, rows_in_files
@@ -83,11 +82,11 @@ from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.storage.places import is_store, is_uri
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.arrow import to_arrow_schema
 from clwl_spark.tables.moments import FIRST, LAST
 from clwl_spark.tables.require import refuse_wrong, require
 
 CHECKPOINTS: Final = "_checkpoints"
+_IN_MEMORY: Final = "memory://files"
 _CONTENT: Final = frozenset(x.name for x in SNAPSHOT_CONTENT)
 
 
@@ -122,7 +121,7 @@ class SchemaGap:
 
 
 @dataclass(frozen=True)
-class Lake:
+class Lake(TableSource):
     """The contract's tables in one folder or catalog schema.
 
     Attributes:
@@ -130,12 +129,21 @@ class Lake:
         root: folder or URI of a path lake, or `catalog.schema`.
         in_catalog: whether `root` is a `catalog.schema`.
         checkpoints: folder of the routing's checkpoint.
+        memory: holds the tables of a read-only lake that is not stored, such as `cw.files()`.
     """
 
     spark: SparkSession
     root: str
     in_catalog: bool = False
     checkpoints: str = ""
+    memory: TableSource | None = field(default=None, kw_only=True, repr=False, compare=False)
+
+    @staticmethod
+    def of(source: TableSource) -> "Lake":
+        """Return the source if it is a lake, and otherwise a read-only lake with its tables."""
+        if isinstance(source, Lake):
+            return source
+        return Lake(source.spark, _IN_MEMORY, memory=source)
 
     @property
     def checkpoint_root(self) -> str:
@@ -163,7 +171,9 @@ class Lake:
         return table
 
     def path(self, table: str) -> str:
-        """Folder of a table of a path lake."""
+        """Folder of a table of a path lake. Every write starts by asking for it."""
+        if self.memory is not None:
+            raise UsageError(f"this needs the table '{table}' in a lake; ingest the files first")
         return f"{self.root.rstrip('/')}/{self.name_of(table)}"
 
     @cached_property
@@ -180,14 +190,14 @@ class Lake:
         return not is_uri(self.root) and keeps_files_here(self.spark)
 
     @property
+    def is_local(self) -> bool:
+        """Whether the tables are in memory, or delta-rs reads them."""
+        return self.is_here or self.memory is not None
+
+    @property
     def backend(self) -> SparkBackend:
         """What can be known about the tables' logs and files."""
         return DeltaRsBackend(self) if self.is_here else SparkBackend(self)
-
-    @property
-    def is_embedded(self) -> bool:
-        """Whether the session is one without Java, of this process."""
-        return is_embedded(self.spark)
 
     @property
     def left_out(self) -> frozenset[str]:
@@ -199,10 +209,6 @@ class Lake:
         if self.in_catalog:
             return name_in_catalog(self.root, self.name_of(table))
         return name_of_folder(self.path(table))
-
-    def arrow_schema(self, table: str) -> pa.Schema:
-        """The contract's columns of the table, in Arrow's types."""
-        return _arrow_schema(table)
 
     def _refuse_if_embedded(self, table: str) -> None:
         if self.is_embedded and is_odd_place(self.path(table)):
@@ -235,6 +241,8 @@ class Lake:
 
     def exists(self, table: str) -> bool:
         """Whether the table is there."""
+        if self.memory is not None:
+            return self.memory.exists(table)
         delta = opened(self.path(table)) if self.is_here else None
         return (delta is not None and not unread_features(delta)) or self._load(table) is not None
 
@@ -308,6 +316,8 @@ class Lake:
 
     def steps(self) -> dict[str, StoredChange]:
         """The snapshots that are stored as changes, by name, in the order of their lines."""
+        if self.memory is not None:
+            return {}
         if self.is_here and delta_files.is_absent(self.path(SNAPSHOT_CHANGES.name)):
             return {}
         heads = self._small_again(SNAPSHOTS.name)  # Spark takes longer to miss a table
@@ -341,39 +351,6 @@ class Lake:
             frame = with_steps(frame, TABLES[table], wanted, changes, line)
         return with_one_of(frame, column, values)
 
-    def rows(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
-    ) -> list[dict[str, Any]]:
-        """The rows of `read` as values by column; moments are in UTC, a map is its pairs."""
-        rows = self.in_memory(table, column, values, or_empty=False)
-        return cast("list[dict[str, Any]]", rows.to_pylist())
-
-    def in_memory(
-        self,
-        table: str,
-        column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
-        *,
-        names: Sequence[str] = (),
-        or_empty: bool = True,
-    ) -> pa.Table:
-        """The rows of `read` in memory, whoever reads them.
-
-        Args:
-            table: the table.
-            column: name of the column; '' = all rows.
-            values: of the column.
-            names: of the columns wanted; () = all.
-            or_empty: a table that is not there has no rows.
-        """
-        is_missed = not or_empty and self._is_absent(table)
-        rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
-        if rows is not None:
-            return rows
-        wanted = self._arrow_columns(table, names)
-        read = self.read_or_empty if or_empty else self.read
-        return to_arrow(read(table, column, values).select(*wanted.names)).cast(wanted)
-
     def _is_absent(self, table: str) -> bool:
         return delta_files.is_absent(self.path(table)) if self.is_here else not self.exists(table)
 
@@ -398,7 +375,9 @@ class Lake:
         Returns:
             The rows; None where they are not few, or only Spark can tell.
         """
-        columns = self._arrow_columns(table, names).names
+        if self.memory is not None:
+            return self.memory.few_in_memory(table, column, values, most, names=names)
+        columns = self.arrow_schema(table, names).names
         wanted = pa.array(values, self.arrow_schema(table).field(column).type) if column else None
         if not self.is_here:
             rows = None if self._steps_among(table, column, values) else self._small_or_empty(table)
@@ -409,14 +388,17 @@ class Lake:
             return None
         return rows if rows is not None and (most is None or rows.num_rows <= most) else None
 
+    def reads_directly(
+        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
+    ) -> bool:
+        """Only the engine reads a catalog, or a snapshot that is stored as changes."""
+        return self.dataset(table, column, values) is not None
+
     def _small_or_empty(self, table: str) -> pa.Table | None:
         """As `_small`, but a table that is not there has no rows."""
         if (rows := self._small_again(table)) is not None:
             return rows
         return self._small(table) if self.exists(table) else self.arrow_schema(table).empty_table()
-
-    def _arrow_columns(self, table: str, names: Sequence[str]) -> pa.Schema:
-        return pa.schema([x for x in self.arrow_schema(table) if not names or x.name in names])
 
     def dataset(
         self,
@@ -463,7 +445,7 @@ class Lake:
         rows = delta_files.greatest_rows(self.path(table), column) if self.is_here else None
         wanted = self.arrow_schema(table)
         if rows is None or rows.schema.types != wanted.types:
-            rows = _greatest(self.read(table), column).cast(wanted)
+            return super().greatest(table, column)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
     def stream(self, table: str, after: int | None = None) -> DataFrame:
@@ -553,6 +535,8 @@ class Lake:
 
     def _frame(self, table: str) -> DataFrame | None:
         """As `_load`; the rows of a small table that Spark alone reads are at hand, too."""
+        if self.memory is not None:
+            return self.memory.read_or_empty(table)
         if (rows := self._small_again(table)) is not None:
             return frame_from_arrow(self.spark, rows)
         frame = self._load(table)
@@ -924,16 +908,5 @@ def _with_changes(snapshots: pa.Table) -> pa.Table:
     return snapshots.select(columns).filter(snapshots[c.CHANGED_TABLES].is_valid())
 
 
-def _greatest(frame: DataFrame, column: str) -> pa.Table:
-    if (rows := rows_at_hand(frame)) is not None:
-        return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
-    return frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
-
-
 def _plain_rows(table: DeltaTable) -> Dataset | None:
     return None if unread_features(table) else rows_of(table)
-
-
-@cache
-def _arrow_schema(table: str) -> pa.Schema:
-    return to_arrow_schema(TABLES[table].schema)

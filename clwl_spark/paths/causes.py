@@ -14,14 +14,13 @@ from clwl_spark.mq.algorithm.ladder import EXIT, PUT_ENABLED
 from clwl_spark.mq.algorithm.resolve import MOST_STEPS
 from clwl_spark.mq.quoting import named
 from clwl_spark.mq.vocabulary import SCTQ, DefBind, FailedStep, PlanKind, QueueType, Reason, Usage
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.instances import exclusions, instances
 from clwl_spark.paths.model import Diagnosis
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import PlannedPut, listed, object_text
 from clwl_spark.paths.queues import dead_lettering
-from clwl_spark.paths.snapshot_index import Row
 from clwl_spark.paths.stale_entries import stale_queues
+from clwl_spark.snapshots.snapshot import Row
 from clwl_spark.tables import TOPICS
 from clwl_spark.tables import columns as c
 
@@ -89,7 +88,7 @@ def diagnosis_of(put: PlannedPut, step: str, name: str) -> Diagnosis:
 
 
 def _network(put: PlannedPut) -> Network:
-    return Network(HeldSnapshot.of(put.index.lake, put.index.snapshot_id))
+    return Network(put.index)
 
 
 def _dead_letter(put: PlannedPut) -> tuple[str | None, str]:
@@ -151,7 +150,7 @@ def _missing_queue(put: PlannedPut, name: str) -> Diagnosis:
         return f"{missing}; it exists on {listed(hosts)}, but {why}", fix
     if similar := {x[c.QUEUE] for x in instances(put, name)} - {name}:
         return missing, f"use the exact name, {listed(map(named, similar))}"
-    if any(x[c.TOPIC] == name for x in put.index.rows(TOPICS, c.TOPIC, [name])):
+    if any(x[c.TOPIC] == name for x in put.index.lookup(TOPICS, c.TOPIC, [name])):
         return f"{missing}; that is a topic object", "use a QALIAS with TARGTYPE(TOPIC) to publish"
     return (
         f"{missing}, and neither has any other queue manager in the snapshot",
@@ -316,11 +315,11 @@ def _loop(put: PlannedPut, _name: str) -> Diagnosis:
 
 
 def _topic(put: PlannedPut, name: str) -> Diagnosis:
-    rows = [x for x in put.index.rows(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
+    rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
     is_own = any(x[c.QMGR] == put.qmgr for x in rows)
     hosts = put.qmgr if is_own else listed(x[c.QMGR] for x in rows if x[c.CLUSTER]) or "its host"
     strings = (x[c.TOPICSTR] for x in rows if x[c.QMGR] == put.qmgr and not x[c.CLUSTER])
-    overrides = any(x[c.CLUSTER] for x in put.index.rows(TOPICS, c.TOPICSTR, strings))
+    overrides = any(x[c.CLUSTER] for x in put.index.lookup(TOPICS, c.TOPICSTR, strings))
     local = ", and a local definition overrides the cluster's" if overrides else ""
     topic, fix = commands.parameter("TOPIC", name), commands.alter("TOPIC", name, PUB=True)
     return f"{topic} on {hosts} has PUB(DISABLED){local}", f"{fix} on {hosts}"

@@ -87,8 +87,8 @@ def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: 
     """Return the crossing of the best sender or server channel of a transmission queue."""
     hosts = [qmgr]
     if network.queue(qmgr, xmitq).get(c.QSGDISP) == SHARED:
-        group = network.index.qmgr(qmgr).get(c.QSGNAME)
-        members = network.index.rows(QUEUE_MANAGERS, c.QSGNAME, [group] if group else [])
+        group = network.snapshot.qmgr(qmgr).get(c.QSGNAME)
+        members = network.snapshot.lookup(QUEUE_MANAGERS, c.QSGNAME, [group] if group else [])
         hosts += [x[c.QMGR] for x in members]
     senders = [x for host in hosts for x in network.rows(MESSAGE_CHANNELS, host, c.XMITQ, xmitq)]
     if not senders and not network.has_all_channels(qmgr):
@@ -191,7 +191,7 @@ def _unserved(network: Network, link: Link) -> Iterator[Ending]:
 def _no_receiver(network: Network, link: Link) -> Iterator[Ending]:
     qmgr, xmitq, channel, dest = link
     is_linked = (qmgr, xmitq) in network.links
-    is_missing = network.has_all_channels(dest) and not network.index.qmgr(dest).get(c.CHAD)
+    is_missing = network.has_all_channels(dest) and not network.snapshot.qmgr(dest).get(c.CHAD)
     if is_missing and (is_linked or xmitq == dest):
         text = f"channel {channel} cannot start, because {dest} has no receiver of that name"
         fix = f"{commands.define('CHANNEL', channel, CHLTYPE='RCVR')} on {dest}"

@@ -3,7 +3,7 @@
     paths = Paths(network_of(lake, snapshot_id), ladder)
     flows = paths.flows([Place("QM1", "ORDERS")])
 
-A change is a second `Paths` on a changed `HeldSnapshot`, and `compare` finds the differences.
+A change is a second `Paths` on a changed `Snapshot`, and `compare` finds the differences.
 """
 
 from collections import defaultdict

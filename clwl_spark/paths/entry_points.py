@@ -34,11 +34,11 @@ def entry_points(
         select: narrows the senders of each name, before the puts are listed.
     """
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
-        network.index.rows(table, c.QMGR, network.defined)
+        network.snapshot.lookup(table, c.QMGR, network.defined)
     senders = {x for x in network.defined - network.down if network.is_ingested(x)}
     members: dict[str, set[str]] = defaultdict(set)
     for qmgr in senders:
-        for cluster in network.index.clusters(qmgr):
+        for cluster in network.snapshot.clusters(qmgr):
             members[cluster].add(qmgr)
     puts = {
         (sender, name, qmgr, kind)

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import PlanKind, QueueType
 from clwl_spark.paths.planned_put import PlannedPut, listed, object_text
-from clwl_spark.paths.snapshot_index import Row
+from clwl_spark.snapshots.snapshot import Row
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
@@ -35,8 +35,8 @@ class Exclusion(NamedTuple):
 
 def instances(put: PlannedPut, name: str) -> list[Row]:
     """Return the queues of this name in any letter case, as defined and as the sender sees them."""
-    defined = put.index.rows(QUEUES, c.QUEUE, [name], any_case=True)
-    return [*defined, *put.index.rows(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
+    defined = put.index.lookup(QUEUES, c.QUEUE, [name], any_case=True)
+    return [*defined, *put.index.lookup(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
 
 
 def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
@@ -55,7 +55,7 @@ def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
     rows = (x for x in instances(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
     for row in sorted(rows, key=lambda x: (x[c.CLUSTER] not in clusters, not x[c.CLUSTER])):
         by_host.setdefault(row[c.QMGR], row)
-    put.index.rows(CLUSTER_CHANNELS, c.QMGR, by_host)
+    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
     hosts: dict[tuple[str, str], list[str]] = defaultdict(list)
     for host, row in by_host.items():
         hosts[next(_obstacles(put, row, clusters))].append(host)

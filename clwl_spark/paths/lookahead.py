@@ -22,8 +22,8 @@ def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Reque
     found, seen = [*requests], {*requests}
     if len(found) > _FEW_REQUESTS:
         return found
-    network.index.rows(QUEUES, c.QMGR, {x.qmgr for x in found})
-    network.index.rows(QUEUES, c.QUEUE, {x.object_qmgr or x.object_name for x in found})
+    network.snapshot.lookup(QUEUES, c.QMGR, {x.qmgr for x in found})
+    network.snapshot.lookup(QUEUES, c.QUEUE, {x.object_qmgr or x.object_name for x in found})
     for request in found:
         if len(found) >= _MOST + 2 * len(requests):
             break
@@ -37,7 +37,7 @@ def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Reque
 def _at_topic_hosts(network: Network, request: Request) -> Iterator[Request]:
     if request.via != Via.CLUSTER:
         onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
-        for row in network.index.rows(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
+        for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
             if request.object_name.startswith(row[c.TOPICSTR] or ""):
                 yield onward._replace(qmgr=row[c.QMGR])
 
@@ -53,6 +53,6 @@ def _next(network: Network, request: Request) -> Iterator[Request]:
         yield onward._replace(qmgr=other, via=Via.LOCAL.value)
     elif named in network.defined:
         yield onward._replace(qmgr=named)
-    for row in network.index.rows(QUEUES, c.QUEUE, [named or name]):
+    for row in network.snapshot.lookup(QUEUES, c.QUEUE, [named or name]):
         if row[c.CLUSTER] and (host := row[c.QMGR]) != qmgr:
             yield from (onward._replace(qmgr=host, object_qmgr=named or x) for x in ("", host))

@@ -5,14 +5,13 @@ from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.model import Hits
-from clwl_spark.paths.snapshot_index import Row, SnapshotIndex
 from clwl_spark.snapshots.channel_links import channel_links
 from clwl_spark.snapshots.for_everybody import SHOWS_IT
 from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.snapshots.views import EVERYBODY, Topology, read_topology
+from clwl_spark.snapshots.snapshot import Row, Snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames, read_topology
 from clwl_spark.tables import (
     CAPTURES,
     CHANNEL_STATUS,
@@ -66,7 +65,7 @@ class Network:
         results: the cache of `per_network`.
     """
 
-    snapshot: HeldSnapshot
+    snapshot: Snapshot
     stated: Links = field(default_factory=dict)
     failed: frozenset[str] = frozenset()
     stopped: frozenset[tuple[str, str]] = frozenset()
@@ -84,15 +83,9 @@ class Network:
         return self.failed | self.snapshot.ended
 
     @property
-    def topology(self) -> Topology:
+    def topology(self) -> TopologyFrames:
         """The whole snapshot as DataFrames, which do not outlive the current request."""
         return read_topology(self.snapshot, [self.snapshot_id])
-
-    @cached_property
-    def index(self) -> SnapshotIndex:
-        """Lookups in the snapshot."""
-        held = self.snapshot
-        return held.memo.get("index", lambda: SnapshotIndex(held, held.snapshot_id))
 
     @cached_property
     def defined(self) -> frozenset[str]:
@@ -125,14 +118,14 @@ class Network:
         names = {*qmgrs}
         definitions = (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS, CAPTURES)
         for table in (*definitions, QUEUE_STATUS, CLUSTER_SENDERS):
-            self.index.rows(table, c.QMGR, names)
+            self.snapshot.lookup(table, c.QMGR, names)
         for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS):
-            self.index.rows(table, c.QMGR, names)
-            self._unedited.rows(table, c.QMGR, names)
+            self.snapshot.lookup(table, c.QMGR, names)
+            self.snapshot.unedited.lookup(table, c.QMGR, names)
 
     def rows(self, table: Table, qmgr: str, column: str, value: str) -> list[Row]:
         """Return the rows of one queue manager that have a value in a column."""
-        return self.index.grouped(table, qmgr, column).get(value, [])
+        return self.snapshot.grouped(table, qmgr, column).get(value, [])
 
     def row(self, table: Table, qmgr: str, column: str, value: str) -> Row:
         """Return the first of `rows`; empty if there is none."""
@@ -141,9 +134,9 @@ class Network:
     def queue(self, qmgr: str, name: str) -> Row:
         """Return a queue's definition; empty if the snapshot has none."""
         own = self.row(QUEUES, qmgr, c.QUEUE, name)
-        if own or not self.index.qmgr(qmgr).get(c.QSGNAME):
+        if own or not self.snapshot.qmgr(qmgr).get(c.QSGNAME):
             return own
-        return self.index.queue(qmgr, name) or {}
+        return self.snapshot.queue(qmgr, name) or {}
 
     def captured(self, qmgr: str, subject: str) -> bool | None:
         """Return whether a DISPLAY ran completely (True), failed (False) or was not ingested."""
@@ -153,26 +146,23 @@ class Network:
         """Return whether a queue manager's channel status was ingested, and not just simulated."""
         tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
         return bool(self.captured(qmgr, "CHSTATUS")) or any(
-            self._unedited.grouped(x, qmgr, c.CHANNEL) for x in tables
+            self.snapshot.unedited.grouped(x, qmgr, c.CHANNEL) for x in tables
         )
-
-    @cached_property
-    def _unedited(self) -> SnapshotIndex:
-        snapshot = self.snapshot
-        while isinstance(snapshot.source, HeldSnapshot):
-            snapshot = snapshot.source
-        return Network(snapshot).index
 
     def is_ingested(self, qmgr: str) -> bool:
         """Return whether a queue manager's rows come from itself, and not from a repository."""
-        if self.index.qmgr(qmgr):
+        if self.snapshot.qmgr(qmgr):
             return True
-        rows = (x for y in (CLUSTER_CHANNELS, QUEUES) for x in self.index.rows(y, c.QMGR, [qmgr]))
+        rows = (
+            x for y in (CLUSTER_CHANNELS, QUEUES) for x in self.snapshot.lookup(y, c.QMGR, [qmgr])
+        )
         return any(not (x[c.SOURCE] or "").endswith(SHOWS_IT) for x in rows)
 
     def has_all_queues(self, qmgr: str) -> bool:
         """Return whether a queue that the snapshot lacks does not exist on the queue manager."""
-        return self.is_ingested(qmgr) and self.index.qmgr(qmgr).get(c.QUEUES_COMPLETE) is not False
+        return (
+            self.is_ingested(qmgr) and self.snapshot.qmgr(qmgr).get(c.QUEUES_COMPLETE) is not False
+        )
 
     def has_all_channels(self, qmgr: str) -> bool:
         """Return whether a channel that the snapshot lacks does not exist on the queue manager."""
@@ -183,11 +173,11 @@ class Network:
         return bool(self.captured(qmgr, "DUMP") or self.captured(qmgr, "SCRIPT"))
 
 
-def network_of(lake: Lake, snapshot_id: str, links: Links | None = None) -> Network:
+def network_of(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
     """Open a snapshot for the path engine.
 
     Args:
-        lake: where it is. This can be a `HeldSnapshot` with changes, or a `MemoryLake`.
+        lake: where it is. This can be a `Snapshot` with changes, or `MemoryTables`.
         snapshot_id: the snapshot.
         links: in addition to those in the table `xmitq_links`.
 
@@ -195,7 +185,7 @@ def network_of(lake: Lake, snapshot_id: str, links: Links | None = None) -> Netw
         LakeStateError: a table has the same key twice.
         UnknownQueueManagerError: a link names a queue manager that the snapshot does not have.
     """
-    snapshot = HeldSnapshot.of(lake, snapshot_id)
+    snapshot = Snapshot.of(lake, snapshot_id)
     snapshot.check()
     rows = lake.in_memory(XMITQ_LINKS.name).to_pylist()
     stored = {(x[c.QMGR], x[c.XMITQ]): x[c.REMOTE_QMGR] for x in rows}

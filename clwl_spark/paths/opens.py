@@ -30,7 +30,7 @@ def not_ingested(qmgr: str, name: str, text: str = "") -> Ending:
 
 def failed_put(network: Network, hop: Hop, route: Row | None) -> Ending:
     """Return the ending of a plan that fails, or of one of its routes that does."""
-    put = PlannedPut(network.index, hop.plan, hop.candidates, hop.routes)
+    put = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
     reason, step, name = put.reason, hop.plan[c.FAILED_STEP], hop.plan[c.FAILED_OBJECT]
     if route is not None:
         reason, step, name = route[c.PUT_REASON], FailedStep.CLUSTER_XMITQ, route[c.XMITQ]
@@ -67,7 +67,7 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
         text = f"the snapshot has only some queues of {qmgr}, and does not show {name or 'TARGET'}"
         return not_ingested(qmgr, name, text)
     cluster = put.misses_in_cluster and _unseen_cluster(network, qmgr)
-    if cluster and not network.index.rows(QUEUES, c.QUEUE, [name], any_case=True):
+    if cluster and not network.snapshot.lookup(QUEUES, c.QUEUE, [name], any_case=True):
         text = f"{name} is not in the snapshot, which has no full repository of {cluster}"
         shown = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
         return unknown(qmgr, "NOT_INGESTED", name, text, f"ingest {shown} from a full repository")
@@ -77,17 +77,17 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
 @per_network
 def _unseen_cluster(network: Network, qmgr: str) -> str:
     """Return a cluster of the queue manager whose full repositories were not ingested, if any."""
-    index = network.index
-    repositories = index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+    index = network.snapshot
+    repositories = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
     unseen = index.clusters(qmgr) - {x[c.CLUSTER] for x in repositories}
-    senders = (x for x in index.rows(CLUSTER_SENDERS, c.QMGR, [qmgr]) if x[c.CLUSTER] in unseen)
-    outward = (x for x in senders if not index.rows(CLUSTER_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]))
+    senders = (x for x in index.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr]) if x[c.CLUSTER] in unseen)
+    outward = (x for x in senders if not index.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]))
     return min((x[c.CLUSTER] for x in outward), default="")
 
 
 @per_network
 def _isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
-    problem = repository_problem(network.index, qmgr, cluster, network.hits)
+    problem = repository_problem(network.snapshot, qmgr, cluster, network.hits)
     return problem if problem and not problem.has_untried else None
 
 
@@ -103,19 +103,19 @@ def isolated_by_outage(network: Network) -> set[str]:
         ),
     )
     clusters = {cluster for qmgr, name, cluster in repositories if (qmgr, name) in network.hits}
-    members = network.index.rows(CLUSTER_CHANNELS, c.CLUSTER, clusters)
+    members = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
     return {x[c.QMGR] for x in members if is_isolated(network, x[c.QMGR])}
 
 
 @per_network
 def is_isolated(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager reaches no full repository in one of its clusters."""
-    return any(_isolation(network, qmgr, x) for x in network.index.clusters(qmgr))
+    return any(_isolation(network, qmgr, x) for x in network.snapshot.clusters(qmgr))
 
 
 def repository_access(network: Network, qmgr: str) -> tuple[object, ...]:
     """Return all that paths read about a member's full repositories, to compare two networks."""
-    clusters = sorted(network.index.clusters(qmgr))
+    clusters = sorted(network.snapshot.clusters(qmgr))
     return _unseen_cluster(network, qmgr), *(_isolation(network, qmgr, x) for x in clusters)
 
 
@@ -149,7 +149,7 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
     """Yield what can make MQ route differently; `has_exit` means that clwl runs a model of it."""
     qmgr = hop.place.qmgr
     is_choice = any(not x[c.IS_LOCAL] for x in hop.candidates)
-    for caveat in network.index.caveats.get(qmgr, ()):
+    for caveat in network.snapshot.caveats.get(qmgr, ()):
         text = caveat.text.removesuffix(".")
         if caveat.attribute == "CLWLEXIT" and is_choice and not has_exit:
             yield unknown(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
@@ -169,7 +169,7 @@ def _cached(
     network: Network, qmgr: str, table: Table, column: str, values: Iterable[str]
 ) -> list[Row]:
     """Return the rows that a queue manager displayed, without those that ingest assumed."""
-    rows = network.index.rows(table, column, values, observer=qmgr)
+    rows = network.snapshot.lookup(table, column, values, observer=qmgr)
     return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
 
 
@@ -178,7 +178,7 @@ def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEn
     qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
         keyword, column, entries = "TCLUSTER", c.TOPIC, stale_topics(network, string)
-        lookup = (TOPICS, c.CLUSTER, network.index.clusters(qmgr) if entries else set())
+        lookup = (TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr) if entries else set())
     else:
         name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
         entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
@@ -193,13 +193,13 @@ def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEn
 
 def _stale_advertisements(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a doubt if the sender may have learned a deleted instance from a full repository."""
-    index, qmgr = network.index, hop.place.qmgr
+    index, qmgr = network.snapshot, hop.place.qmgr
     keyword, entries = _entries_to_learn(network, hop)
     if not entries:
         return
     full = {
         (x[c.QMGR], x[c.CLUSTER])
-        for x in index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+        for x in index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
     }
     for observer, host, cluster, name in entries:
         if host != qmgr and (observer, cluster) in full and cluster in index.clusters(qmgr):
@@ -220,7 +220,7 @@ def _has_met(network: Network, hop: Hop, host: str) -> bool:
 
 def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:
     """Yield what can change which subscribers get a publication on a queue manager."""
-    for caveat in network.index.caveats.get(qmgr, ()):
+    for caveat in network.snapshot.caveats.get(qmgr, ()):
         is_harmless = caveat.value == "COMPAT" or (
             caveat.attribute == "PSCLUS" and not is_clustered
         )

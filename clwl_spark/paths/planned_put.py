@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.quoting import named
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
-from clwl_spark.paths.snapshot_index import Row, SnapshotIndex
+from clwl_spark.snapshots.snapshot import Row, Snapshot
 from clwl_spark.tables import columns as c
 
 UNKNOWN_NAMES: Final = frozenset({2082, 2085, 2087})
@@ -29,7 +29,7 @@ class PlannedPut:
         is_addressed: the sender named this queue manager; a binding did not put it in the header.
     """
 
-    index: SnapshotIndex
+    index: Snapshot
     plan: Row
     candidates: Sequence[Row] = ()
     routes: Sequence[Row] = ()

@@ -16,14 +16,14 @@ from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.planning.facts import senders_among, transmission_queues
 from clwl_spark.planning.patch import STATUS_EDITS, VARIANTS, patched
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import DraftPlans, Ladder, judged_by, unjudged
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.relevant import as_met_by
-from clwl_spark.snapshots.views import VIEWER, Topology, viewers
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
 from clwl_spark.spark.materialize import FEW, Materialize, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
@@ -57,7 +57,7 @@ class PutPlan:
 
 
 def planned(
-    requests: Collection[Request], topology: Topology, ladder: Ladder
+    requests: Collection[Request], topology: TopologyFrames, ladder: Ladder
 ) -> dict[Request, PutPlan]:
     """Plan puts in one pass.
 
@@ -77,7 +77,7 @@ def planned(
 
 
 def with_statuses(
-    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: HeldSnapshot, ladder: Ladder
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, ladder: Ladder
 ) -> list[PutPlan]:
     """Apply the rules again to plans of a snapshot, each with other statuses of some channels."""
     if not variants:
@@ -134,7 +134,7 @@ def _rows(frame: DataFrame) -> list[Row]:
     return rows
 
 
-def _relevant_part(requests: Collection[Request], topology: Topology) -> Topology:
+def _relevant_part(requests: Collection[Request], topology: TopologyFrames) -> TopologyFrames:
     """What these puts can meet; all of the topology where they are many, or it is a few rows."""
     tables = [rows_at_hand(getattr(topology, x.name)) for x in fields(topology)]
     if len(requests) > _NAMED or all(x is not None and x.num_rows <= FEW for x in tables):

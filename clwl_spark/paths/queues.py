@@ -38,7 +38,7 @@ def rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | N
     """Return the failure of a put to a local queue that is full, or too small for the message."""
     queue = network.queue(qmgr, name)
     limits = (
-        (network.index.qmgr(qmgr), Reason.MSG_TOO_BIG_FOR_Q_MGR, "QMGR", None),
+        (network.snapshot.qmgr(qmgr), Reason.MSG_TOO_BIG_FOR_Q_MGR, "QMGR", None),
         (queue, Reason.MSG_TOO_BIG_FOR_Q, "QLOCAL", name),
     )
     for row, reason, kind, subject in limits:
@@ -71,7 +71,7 @@ def delivery(network: Network, qmgr: str, name: str, length: int) -> Ending:
     handles = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
     if queue.get(c.QGET):
         why, fix = "GET(DISABLED)", f"{commands.alter('QLOCAL', name, GET=True)} on {qmgr}"
-    elif handles == 0 and unread_share(readers_at(network.index, [(qmgr, name, 1.0)])):
+    elif handles == 0 and unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
         why, fix = "IPPROCS(0)", "start the application that reads it"
     else:
         return Ending(Disposition.DELIVERED, qmgr, name)
@@ -94,8 +94,8 @@ def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> End
 @per_network
 def dead_lettering(network: Network, qmgr: str, channel: str, length: int) -> Fallback:
     """Return what a channel on this queue manager does with a message that it cannot pass on."""
-    name = network.index.qmgr(qmgr).get(c.DEADQ)
-    caveats = network.index.caveats.get(qmgr, ())
+    name = network.snapshot.qmgr(qmgr).get(c.DEADQ)
+    caveats = network.snapshot.caveats.get(qmgr, ())
     if any((x.attribute, x.kind, x.name) == ("USEDLQ", "CHANNEL", channel) for x in caveats):
         why = f"channel {channel} on {qmgr} has USEDLQ(NO)"
     elif name is None:
@@ -111,7 +111,7 @@ def _unusable(network: Network, qmgr: str, name: str, length: int) -> str:
     """Return why a dead-letter queue cannot take a message, or an empty string."""
     queue = network.queue(qmgr, name)
     if not queue:
-        is_known = network.index.qmgr(qmgr)[c.QUEUES_COMPLETE] and not name.startswith("SYSTEM.")
+        is_known = network.snapshot.qmgr(qmgr)[c.QUEUES_COMPLETE] and not name.startswith("SYSTEM.")
         return f"DEADQ({name}) is not defined on {qmgr}" if is_known else ""
     if not queue[c.PUT_ENABLED]:
         return f"DEADQ({name}) on {qmgr} has PUT(DISABLED)"

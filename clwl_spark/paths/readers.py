@@ -12,8 +12,8 @@ from typing import Final
 from clwl_spark.mq.vocabulary import SHARED, PlanKind, QueueType, TargetType, Usage
 from clwl_spark.paths.planned_put import PlannedPut, listed
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.paths.snapshot_index import Row, SnapshotIndex
 from clwl_spark.snapshots.applications import ApplicationFinding, application_findings
+from clwl_spark.snapshots.snapshot import Row, Snapshot
 from clwl_spark.tables import (
     APPLICATION_STATUS,
     CLUSTER_CHANNELS,
@@ -71,7 +71,7 @@ def readers_of(put: PlannedPut) -> list[InstanceReaders]:
 
 
 def readers_at(
-    index: SnapshotIndex, destinations: Iterable[tuple[str, str, float]]
+    index: Snapshot, destinations: Iterable[tuple[str, str, float]]
 ) -> list[InstanceReaders]:
     """Return the readers of each distinct (queue manager, queue, share).
 
@@ -81,34 +81,34 @@ def readers_at(
     for qmgr, name, share in destinations:
         shares[qmgr, name] += share
     # Each lookup scans a table, so fill the cache for all destinations at once.
-    index.rows(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in shares))
-    index.rows(QUEUES, c.QUEUE, (name for _, name in shares), any_case=True)
+    index.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in shares))
+    index.lookup(QUEUES, c.QUEUE, (name for _, name in shares), any_case=True)
     resolved: dict[tuple[str, str], float] = defaultdict(float)
     for (qmgr, name), share in shares.items():
         resolved[qmgr, _base_queue(index, qmgr, name)] += share
     names = {name for _, name in resolved}
-    index.rows(QUEUES, c.QUEUE, names, any_case=True)
-    index.rows(QUEUE_STATUS, c.QUEUE, names)
+    index.lookup(QUEUES, c.QUEUE, names, any_case=True)
+    index.lookup(QUEUE_STATUS, c.QUEUE, names)
     found = (_instance(index, *key, share) for key, share in sorted(resolved.items()) if share > 0)
     return [x for x in found if x is not None]
 
 
-def _base_queue(index: SnapshotIndex, qmgr: str, name: str) -> str:
+def _base_queue(index: Snapshot, qmgr: str, name: str) -> str:
     queue = index.queue(qmgr, name)
     if queue is None or queue[c.QTYPE] != QueueType.QALIAS or queue[c.TARGTYPE] == TargetType.TOPIC:
         return name
     return str(queue[c.TARGET] or name)
 
 
-def _instance(index: SnapshotIndex, qmgr: str, name: str, share: float) -> InstanceReaders | None:
-    statuses = {x[c.QMGR]: x for x in index.rows(QUEUE_STATUS, c.QUEUE, [name])}
+def _instance(index: Snapshot, qmgr: str, name: str, share: float) -> InstanceReaders | None:
+    statuses = {x[c.QMGR]: x for x in index.lookup(QUEUE_STATUS, c.QUEUE, [name])}
     queue: Row = index.queue(qmgr, name) or {}
     if name.startswith("SYSTEM.") or queue.get(c.USAGE) == Usage.XMITQ:
         return None
     hosts = {qmgr}
     if queue.get(c.QSGDISP) == SHARED and (group := index.qmgr(qmgr).get(c.QSGNAME)):
         # Each member of a queue-sharing group counts only its own handles.
-        hosts |= {x[c.QMGR] for x in index.rows(QUEUE_MANAGERS, c.QSGNAME, [group])}
+        hosts |= {x[c.QMGR] for x in index.lookup(QUEUE_MANAGERS, c.QSGNAME, [group])}
     handles = [statuses.get(x, {}).get(c.IPPROCS) for x in hosts]
     depths = (statuses.get(x, {}).get(c.CURDEPTH) for x in hosts)
     depth = max((x for x in depths if x is not None), default=None)
@@ -152,7 +152,7 @@ def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts"
     return [f"{share:.1%} of {puts} go to an instance without a reader: {instances}"]
 
 
-def reader_notes(index: SnapshotIndex, readers: Sequence[InstanceReaders]) -> list[str]:
+def reader_notes(index: Snapshot, readers: Sequence[InstanceReaders]) -> list[str]:
     """Note the instances whose readers are uncertain, and why some may have none."""
     if unread_share(readers) is None:
         return []
@@ -166,7 +166,7 @@ def reader_notes(index: SnapshotIndex, readers: Sequence[InstanceReaders]) -> li
 
 
 def applications_near(
-    index: SnapshotIndex, readers: Sequence[InstanceReaders]
+    index: Snapshot, readers: Sequence[InstanceReaders]
 ) -> list[ApplicationFinding]:
     """Return the findings about applications in the clusters of the instances without a reader.
 
@@ -174,12 +174,12 @@ def applications_near(
     """
     hosts = {x.qmgr for x in readers if x.state == ReaderState.NO_READER}
     types = ("APPL", "QMGR", "LOCAL") if hosts else ()
-    statuses = index.rows(APPLICATION_STATUS, c.STATUS_TYPE, types)
+    statuses = index.lookup(APPLICATION_STATUS, c.STATUS_TYPE, types)
     if not statuses:
         return []
-    clusters = {x[c.CLUSTER] for x in index.rows(CLUSTER_CHANNELS, c.QMGR, hosts)}
-    channels = index.rows(CLUSTER_CHANNELS, c.CLUSTER, clusters)
+    clusters = {x[c.CLUSTER] for x in index.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
+    channels = index.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
     members = hosts | {x[c.QMGR] for x in channels}
-    qmgrs = index.rows(QUEUE_MANAGERS, c.QMGR, members)
+    qmgrs = index.lookup(QUEUE_MANAGERS, c.QMGR, members)
     findings = application_findings([x for x in statuses if x[c.QMGR] in members], channels, qmgrs)
     return [x for x in findings if x.cluster in clusters or not x.cluster]

@@ -11,8 +11,8 @@ from clwl_spark.mq.read.views import TEMPORARY_NAMES
 from clwl_spark.mq.vocabulary import STATUS_TIERS, ChannelType, QmType
 from clwl_spark.paths.model import Hit, Hits
 from clwl_spark.paths.planned_put import listed
-from clwl_spark.paths.snapshot_index import Row, SnapshotIndex
 from clwl_spark.snapshots.for_everybody import SHOWS_IT
+from clwl_spark.snapshots.snapshot import Row, Snapshot
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
 
@@ -34,22 +34,22 @@ class RepositoryProblem(NamedTuple):
 
 
 def repository_problem(
-    index: SnapshotIndex, qmgr: str, cluster: str, hits: Hits | None = None
+    index: Snapshot, qmgr: str, cluster: str, hits: Hits | None = None
 ) -> RepositoryProblem | None:
     """Return the evidence against a member's connection to the full repositories, if any."""
-    own = [x for x in index.rows(CLUSTER_CHANNELS, c.QMGR, [qmgr]) if x[c.CLUSTER] == cluster]
+    own = [x for x in index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]) if x[c.CLUSTER] == cluster]
     if not own or any(x[c.QMTYPE] == QmType.REPOS for x in own):
         return None
-    shown = index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
+    shown = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
     shown = [x for x in shown if x[c.CLUSTER] == cluster]
-    defined = index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+    defined = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
     receivers = {x[c.CHANNEL] for x in (*shown, *defined) if x[c.CLUSTER] == cluster}
-    senders = index.rows(CLUSTER_SENDERS, c.QMGR, [qmgr])
+    senders = index.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
     manual = {x[c.CHANNEL] for x in senders if x[c.CLUSTER] == cluster}
     elsewhere = {x[c.CHANNEL] for x in senders} - manual
     statuses = [
         x
-        for x in index.rows(CHANNEL_STATUS, c.QMGR, [qmgr])
+        for x in index.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
         if x[c.CHLTYPE] == ChannelType.CLUSSDR
         # A status has no cluster: the manual CLUSSDRs show which one a temporary name is in.
         and (x[c.CHANNEL] in receivers or (_is_temporary(x) and x[c.CHANNEL] not in elsewhere))
@@ -97,15 +97,15 @@ def _by_status(
 
 
 def _by_definitions(
-    index: SnapshotIndex, qmgr: str, manual: set[str], receivers: set[str]
+    index: Snapshot, qmgr: str, manual: set[str], receivers: set[str]
 ) -> RepositoryProblem | None:
     if manual:
         # Without any known repository, the other end was probably just not ingested.
-        ends = index.rows(CLUSTER_CHANNELS, c.CHANNEL, manual)
+        ends = index.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
         is_wrong = receivers or any(x[c.QMTYPE] == QmType.NORMAL for x in ends)
         evidence = f"CLUSSDR {listed(manual)} matches no CLUSRCVR of a full repository"
         return RepositoryProblem(evidence) if is_wrong else None
     # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
-    if index.rows(CLUSTER_SENDERS, c.CHANNEL, receivers):
+    if index.lookup(CLUSTER_SENDERS, c.CHANNEL, receivers):
         return RepositoryProblem(f"the snapshot has no CLUSSDR of {qmgr} in this cluster")
     return None

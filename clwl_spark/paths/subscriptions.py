@@ -9,7 +9,7 @@ from operator import itemgetter
 from typing import Final
 
 from clwl_spark.planning.proxies import handed_to
-from clwl_spark.snapshots.views import Topology
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
@@ -56,7 +56,7 @@ class Subscription:
 
 
 def subscriptions_at(
-    arrivals: Iterable[Arrival], topology: Topology, keep: Materialize
+    arrivals: Iterable[Arrival], topology: TopologyFrames, keep: Materialize
 ) -> dict[Arrival, list[Subscription]]:
     """The subscriptions by arrival, in order of their names; those without have no key.
 

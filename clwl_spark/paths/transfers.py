@@ -161,7 +161,7 @@ def _transfer(network: Network, hop: Hop, branch: Branch, crossing: Crossing | N
 
 def _outside(network: Network, end: WayEnd, link: Link) -> Ending:
     """Return the ending of a route to a queue manager whose definitions the snapshot lacks."""
-    seen = network.index.rows(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
+    seen = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
     is_final = any((x[c.QMGR], x[c.QTYPE]) == (link.dest, QueueType.QLOCAL) for x in seen)
     if end.end == End.QUEUE and is_final:
         return Ending(Disposition.DELIVERED, end.qmgr, end.object_name)
@@ -201,8 +201,8 @@ def _copies(
 def _topics_above(network: Network, arrival: Arrival) -> list[Row]:
     """Return the topic objects that a publication inherits from, the nearest first."""
     strings = ["", *accumulate(arrival.topic.split("/"), "{}/{}".format)]
-    clusters = network.index.clusters(arrival.qmgr)
-    topics = network.index.rows(TOPICS, c.TOPICSTR, strings)
+    clusters = network.snapshot.clusters(arrival.qmgr)
+    topics = network.snapshot.lookup(TOPICS, c.TOPICSTR, strings)
     seen = (x for x in topics if x[c.QMGR] == arrival.qmgr or x[c.CLUSTER] in clusters)
     return sorted(seen, key=lambda x: (-len(x[c.TOPICSTR]), x[c.QMGR] != arrival.qmgr))
 

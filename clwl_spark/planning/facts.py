@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.planning.names import NAME, own_definitions
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, viewers
 from clwl_spark.tables import columns as c
 
 FACTS: Final = "facts"
@@ -72,7 +72,9 @@ def used_channels(plans: DataFrame, candidates: DataFrame, history: DataFrame) -
     return _routes(plans, candidates).select(*key).union(chosen.select(*key)).distinct()
 
 
-def senders(view_keys: DataFrame, topology: Topology, used: DataFrame | None = None) -> DataFrame:
+def senders(
+    view_keys: DataFrame, topology: TopologyFrames, used: DataFrame | None = None
+) -> DataFrame:
     """What each queue manager has to do with routes beyond the plans.
 
     Args:
@@ -87,7 +89,9 @@ def senders(view_keys: DataFrame, topology: Topology, used: DataFrame | None = N
     return senders_among(viewers(view_keys, topology), topology, used)
 
 
-def senders_among(known: DataFrame, topology: Topology, used: DataFrame | None = None) -> DataFrame:
+def senders_among(
+    known: DataFrame, topology: TopologyFrames, used: DataFrame | None = None
+) -> DataFrame:
     """As `senders`, of queue managers of which `viewers` is known."""
     queues = own_definitions(known, topology).where(
         (F.col(c.USAGE) == Usage.XMITQ.value)

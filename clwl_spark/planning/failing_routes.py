@@ -16,7 +16,7 @@ from clwl_spark.mq.algorithm.transmit import now
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Reason, StreamQuality, Usage
 from clwl_spark.planning.facts import senders_among, transmission_queues
 from clwl_spark.planning.names import NAME, own_definitions
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
 
@@ -32,7 +32,7 @@ def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401 - as of `v
 
 
 def with_closed_xmitqs(
-    candidates: DataFrame, plans: DataFrame, known: DataFrame, topology: Topology
+    candidates: DataFrame, plans: DataFrame, known: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
     """Set `put_reason` of the remote candidates whose transmission queue is put-disabled.
 
@@ -64,7 +64,7 @@ def with_closed_xmitqs(
     return _with_failures(candidates, failing)
 
 
-def duplicated(plans: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def duplicated(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The plans that can end on an own MUSTDUP queue: (plan_id, snapshot_id, qmgr, streamq)."""
     queues = own_definitions(known, topology).where(must_duplicate(F.col))
     named = queues.select(

@@ -22,7 +22,7 @@ from clwl_spark.snapshots.views import (
     CLUSTERS,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     in_clusters,
     own_rows,
 )
@@ -51,7 +51,7 @@ COLUMNS: Final = (
 )
 
 
-def queue_instances(plans: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def queue_instances(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Instances of kind QUEUE: the queue on other queue managers, and the own QLOCAL.
 
     Args:
@@ -79,7 +79,7 @@ def queue_instances(plans: DataFrame, known: DataFrame, topology: Topology) -> D
     )
 
 
-def qmgr_instances(plans: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def qmgr_instances(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Instances of kind QMGR: the queue manager itself, and aliases of its name on others.
 
     Args:

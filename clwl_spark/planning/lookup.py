@@ -26,7 +26,7 @@ from clwl_spark.planning.topics import (
     topic_resolutions,
 )
 from clwl_spark.snapshots.channels import channels_asked, with_channel_status
-from clwl_spark.snapshots.views import VIEW_KEY, Topology, has_row
+from clwl_spark.snapshots.views import VIEW_KEY, TopologyFrames, has_row
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import columns as c
@@ -50,7 +50,7 @@ class LookupContext:
     """What requests of every type are looked up in: the senders, the tables, and how."""
 
     known: DataFrame
-    topology: Topology
+    topology: TopologyFrames
     edition: Edition
     is_onward: bool
     keep: Materialize
@@ -170,7 +170,7 @@ def _opened(instances: DataFrame, channels: DataFrame) -> DataFrame:
 
 
 def _resolved_queues(
-    requests: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
+    requests: DataFrame, known: DataFrame, topology: TopologyFrames, keep: Materialize
 ) -> DataFrame:
     """Requests for queues with their resolution."""
     names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()

@@ -24,7 +24,7 @@ from clwl_spark.snapshots.views import (
     CLUSTERS,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     group_members,
     has_row,
     in_clusters,
@@ -91,7 +91,7 @@ _GATHERED: Final = from_arrow_schema(
 
 
 def resolutions(
-    requests: DataFrame, known: DataFrame, topology: Topology, keep: Materialize
+    requests: DataFrame, known: DataFrame, topology: TopologyFrames, keep: Materialize
 ) -> DataFrame:
     """Resolve each distinct (O, R) of each sender.
 
@@ -122,7 +122,7 @@ def resolutions(
     return mapped(gathered, _resolve_batches, _ARROW_SCHEMA, keep)
 
 
-def sender_settings(known: DataFrame, topology: Topology) -> DataFrame:
+def sender_settings(known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The attributes of the senders that resolution looks at, and the members of their groups.
 
     Grain: one row per (snapshot_id, viewer).
@@ -136,7 +136,7 @@ def sender_settings(known: DataFrame, topology: Topology) -> DataFrame:
     return known.select(*names).join(listed, group, "left").select(*names, _MEMBERS)
 
 
-def own_definitions(known: DataFrame, topology: Topology) -> DataFrame:
+def own_definitions(known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The senders' own queue definitions, as resolution sees them.
 
     Grain: one row per (snapshot_id, viewer, name): the attributes of the row of the lowest
@@ -159,7 +159,9 @@ def own_definitions(known: DataFrame, topology: Topology) -> DataFrame:
     )
 
 
-def seen_queues(known: DataFrame, topology: Topology, names: DataFrame | None = None) -> DataFrame:
+def seen_queues(
+    known: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
+) -> DataFrame:
     """The queues that the viewers see on other queue managers; of these names, or all.
 
     Grain: one row per (snapshot_id, viewer, name), with the DEFBIND of the lowest (qmgr, cluster).
@@ -170,7 +172,9 @@ def seen_queues(known: DataFrame, topology: Topology, names: DataFrame | None = 
     return queues.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
 
 
-def seen_qmgrs(known: DataFrame, topology: Topology, names: DataFrame | None = None) -> DataFrame:
+def seen_qmgrs(
+    known: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
+) -> DataFrame:
     """The queue managers, and aliases of them on others, that the viewers see; as `seen_queues`.
 
     Grain: one row per (snapshot_id, viewer, name).
@@ -187,7 +191,9 @@ def seen_qmgrs(known: DataFrame, topology: Topology, names: DataFrame | None = N
     return aliases.select(*VIEW_KEY, NAME).union(qmgrs.select(*VIEW_KEY, NAME)).distinct()
 
 
-def _others_queues(known: DataFrame, topology: Topology, names: DataFrame | None) -> DataFrame:
+def _others_queues(
+    known: DataFrame, topology: TopologyFrames, names: DataFrame | None
+) -> DataFrame:
     """The rows of others' queues in the viewer's clusters, with `name`; of these names, or all."""
     sight = sight_of(known, QUEUES_SIGHT)
     looking = known.select(*VIEW_KEY, CLUSTERS, *sight)

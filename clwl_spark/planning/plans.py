@@ -39,7 +39,7 @@ from clwl_spark.rules.exit import seeing_all
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, in_play
 from clwl_spark.rules.routes import choice_reason
 from clwl_spark.snapshots.first_opens import with_first_opens, without_asking
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, has_row, viewers
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, has_row, viewers
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
 from clwl_spark.spark.materialize import Materialize, as_it_is, select_at_hand
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
@@ -75,7 +75,7 @@ class DraftPlans:
     plans: DataFrame
     candidates: DataFrame
     known: DataFrame
-    topology: Topology
+    topology: TopologyFrames
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,7 @@ def plan_id() -> Column:
 
 def make_plans(
     requests: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     ladder: Ladder,
     keep: Materialize = as_it_is,
     object_types: Collection[str] = tuple(ObjectType),
@@ -132,7 +132,7 @@ def make_plans(
 
 def unjudged(
     requests: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     ladder: Ladder,
     keep: Materialize,
     object_types: Collection[str] = tuple(ObjectType),
@@ -164,7 +164,7 @@ def unjudged(
 
 def _looked_up(
     requests: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     ladder: Ladder,
     keep: Materialize,
     object_types: Collection[str],
@@ -212,7 +212,7 @@ def judged_by(ladder: Ladder, draft: DraftPlans, keep: Materialize) -> Plans:
     )
 
 
-def exit_for(ladder: Ladder, plans: DataFrame, topology: Topology) -> Rule | None:
+def exit_for(ladder: Ladder, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
     """The ladder's exit, told all that it may ask for, where plans are judged once more."""
     if ladder.exit_function is None:
         return None

@@ -11,14 +11,14 @@ from clwl_spark.mq.vocabulary import Edition, Reach, SubType
 from clwl_spark.planning.scopes import REACH, has_no_scope, scopes_above
 from clwl_spark.planning.topic_strings import PATTERN, matching
 from clwl_spark.planning.topic_tree import STRING, with_blocks
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
 
 
 def subscribed(
-    reached: DataFrame, topology: Topology, edition: Edition, keep: Materialize
+    reached: DataFrame, topology: TopologyFrames, edition: Edition, keep: Materialize
 ) -> DataFrame:
     """The queue managers that have a proxy subscription which matches: (plan_id, qmgr).
 
@@ -48,13 +48,13 @@ def subscribed(
     return by_proxy.union(_by_users(left, topology, keep))
 
 
-def _are_none(topology: Topology, kind: SubType) -> bool:
+def _are_none(topology: TopologyFrames, kind: SubType) -> bool:
     """Whether there are seen to be no subscriptions of a kind."""
     rows = rows_at_hand(topology.subscriptions)
     return rows is not None and kind.value not in pc.unique(rows[c.SUBTYPE]).to_pylist()
 
 
-def handed_to(arrived: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
+def handed_to(arrived: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
     """The user subscriptions that get a publication where it has come to.
 
     Args:
@@ -73,14 +73,14 @@ def handed_to(arrived: DataFrame, topology: Topology, keep: Materialize) -> Data
     return getting.select(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL, *columns)
 
 
-def _by_users(reached: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
+def _by_users(reached: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
     """(plan_id, qmgr) of those with a user subscription, of effective scope ALL, that matches."""
     users = _users(topology).distinct()
     matches = _with_reach(reached.drop(VIEWER), users, topology, keep)
     return matches.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()
 
 
-def _users(topology: Topology, *more: str) -> DataFrame:
+def _users(topology: TopologyFrames, *more: str) -> DataFrame:
     """User subscriptions: (snapshot_id, qmgr, pattern, wschema, sub_scope, and what is asked)."""
     users = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.USER.value)
     pattern = F.col(c.TOPICSTR).alias(PATTERN)
@@ -88,14 +88,14 @@ def _users(topology: Topology, *more: str) -> DataFrame:
 
 
 def _with_reach(
-    arrived: DataFrame, users: DataFrame, topology: Topology, keep: Materialize
+    arrived: DataFrame, users: DataFrame, topology: TopologyFrames, keep: Materialize
 ) -> DataFrame:
     """The pairs of publication and subscription that match, with the effective scope `reach`."""
     pairs = matching(with_blocks(arrived, c.QMGR, topology, keep), users, (c.SNAPSHOT_ID, c.QMGR))
     return with_scopes(pairs.drop(c.WSCHEMA), topology, keep)
 
 
-def with_scopes(subs: DataFrame, topology: Topology, keep: Materialize) -> DataFrame:
+def with_scopes(subs: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
     """User subscriptions with their effective scope: their own, else that of the nearest topic.
 
     Args:

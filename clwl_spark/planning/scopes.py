@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Reach
 from clwl_spark.planning.topic_tree import IS_OTHERS, STRING, topics_above
-from clwl_spark.snapshots.views import VIEW_KEY, Topology
+from clwl_spark.snapshots.views import VIEW_KEY, TopologyFrames
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import columns as c
 
@@ -21,7 +21,9 @@ _ORDER: Final = (IS_OTHERS, c.TOPIC, c.CLUSTER, c.QMGR)
 """Of topic objects with one TOPICSTR."""
 
 
-def scopes_above(strings: DataFrame, known: DataFrame, topology: Topology, scope: str) -> DataFrame:
+def scopes_above(
+    strings: DataFrame, known: DataFrame, topology: TopologyFrames, scope: str
+) -> DataFrame:
     """The effective scope of topic strings, where a topic object has one.
 
     Args:
@@ -36,7 +38,7 @@ def scopes_above(strings: DataFrame, known: DataFrame, topology: Topology, scope
 
 
 def scopes_with_origin(
-    wanted: DataFrame, known: DataFrame, topology: Topology, scope: str
+    wanted: DataFrame, known: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
     """As `scopes_above`, and which topic object says so.
 
@@ -51,7 +53,7 @@ def scopes_with_origin(
     return by_string.select(*VIEW_KEY, STRING, *fields)
 
 
-def has_no_scope(topology: Topology, scope: str) -> bool:
+def has_no_scope(topology: TopologyFrames, scope: str) -> bool:
     """Whether no topic object is seen to say how far publications or subscriptions go.
 
     Args:
@@ -62,7 +64,7 @@ def has_no_scope(topology: Topology, scope: str) -> bool:
     return rows is not None and not {*_WORDS}.intersection(pc.unique(rows[scope]).to_pylist())
 
 
-def kept_local(requests: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def kept_local(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The publications that their scope keeps on their queue manager: (plan_id).
 
     Args:

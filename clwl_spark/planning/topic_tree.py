@@ -15,7 +15,7 @@ from clwl_spark.snapshots.views import (
     TOPICS_SEEN_BY,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     has_row,
     others_rows,
     own_rows,
@@ -29,7 +29,9 @@ IS_OTHERS: Final = "is_others"
 _BLOCK: Final = WildcardOperation.BLOCK.value
 
 
-def topics_seen(wanted: DataFrame, known: DataFrame, topology: Topology, by: str) -> DataFrame:
+def topics_seen(
+    wanted: DataFrame, known: DataFrame, topology: TopologyFrames, by: str
+) -> DataFrame:
     """Join rows with the viewer's own topic objects and the cluster topics that it sees.
 
     Args:
@@ -50,7 +52,7 @@ def topics_seen(wanted: DataFrame, known: DataFrame, topology: Topology, by: str
     )
 
 
-def topics_above(strings: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def topics_above(strings: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """`topics_seen` at and above each (snapshot_id, viewer, string), the root included."""
     above = F.array_distinct(F.concat(ancestors(F.col(STRING)), F.array(F.lit(""))))
     return topics_seen(
@@ -58,14 +60,14 @@ def topics_above(strings: DataFrame, known: DataFrame, topology: Topology) -> Da
     )
 
 
-def _in_effect(strings: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def _in_effect(strings: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """`topics_above`, without the cluster's definitions that a local one overrides."""
     first = F.min(IS_OTHERS).over(Window.partitionBy(*VIEW_KEY, STRING, c.TOPICSTR))
     rows = topics_above(strings, known, topology).withColumn("first", first)
     return rows.where(F.col(IS_OTHERS) == F.col("first"))
 
 
-def publish_disabled(requests: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def publish_disabled(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The publications whose effective PUB is DISABLED: (plan_id, failed_object = topic object).
 
     Args:
@@ -92,7 +94,9 @@ def publish_disabled(requests: DataFrame, known: DataFrame, topology: Topology) 
     return named.join(disabled, [*VIEW_KEY, STRING]).select(c.PLAN_ID, c.FAILED_OBJECT)
 
 
-def with_blocks(rows: DataFrame, qmgr: str, topology: Topology, keep: Materialize) -> DataFrame:
+def with_blocks(
+    rows: DataFrame, qmgr: str, topology: TopologyFrames, keep: Materialize
+) -> DataFrame:
     """Add `blocked_levels` for `topic_strings.matching`, if any topic has WILDCARD(BLOCK).
 
     Args:

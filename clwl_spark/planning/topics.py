@@ -28,7 +28,7 @@ from clwl_spark.snapshots.views import (
     TOPICS_SEEN_BY,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     in_clusters,
     others_rows,
     own_rows,
@@ -80,7 +80,9 @@ def published(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
     return requests.where(is_topic).withColumn(CAME_FROM, came)
 
 
-def aliased_publications(aliases: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def aliased_publications(
+    aliases: DataFrame, known: DataFrame, topology: TopologyFrames
+) -> DataFrame:
     """The publications that puts to aliases with TARGTYPE(TOPIC) make.
 
     Args:
@@ -103,7 +105,7 @@ def aliased_publications(aliases: DataFrame, known: DataFrame, topology: Topolog
     )
 
 
-def matching_topics(requests: DataFrame, known: DataFrame, topology: Topology) -> DataFrame:
+def matching_topics(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The rows of the topic object that each publication meets.
 
     Args:
@@ -146,7 +148,11 @@ def matching_topics(requests: DataFrame, known: DataFrame, topology: Topology) -
 
 
 def not_kept_local(
-    requests: DataFrame, matched: DataFrame, known: DataFrame, topology: Topology, edition: Edition
+    requests: DataFrame,
+    matched: DataFrame,
+    known: DataFrame,
+    topology: TopologyFrames,
+    edition: Edition,
 ) -> DataFrame:
     """The rows of `matching_topics` of the publications that their scope lets go (P38).
 
@@ -159,7 +165,7 @@ def not_kept_local(
     return matched.join(local, c.PLAN_ID, "left_anti")
 
 
-def topic_ends(matched: DataFrame, topology: Topology) -> DataFrame:
+def topic_ends(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The queue managers that publications may go to: topic hosts, and members of topics' clusters.
 
     Args:
@@ -179,7 +185,7 @@ def topic_ends(matched: DataFrame, topology: Topology) -> DataFrame:
 def destinations(
     matched: DataFrame,
     channels: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     edition: Edition,
     keep: Materialize,
 ) -> DataFrame:
@@ -208,7 +214,7 @@ def destinations(
 
 
 def routed_directly(
-    requests: DataFrame, topology: Topology, edition: Edition, keep: Materialize
+    requests: DataFrame, topology: TopologyFrames, edition: Edition, keep: Materialize
 ) -> DataFrame:
     """The publications to topics with CLROUTE(DIRECT).
 
@@ -231,7 +237,7 @@ def routed_directly(
 
 
 def rejected(
-    requests: DataFrame, chosen: DataFrame, known: DataFrame, topology: Topology
+    requests: DataFrame, chosen: DataFrame, known: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
     """The publications that PUB(DISABLED) ends with 2051: (plan_id, failed_object).
 
@@ -294,7 +300,7 @@ def topic_resolutions(
 def _copies(
     matched: DataFrame,
     channels: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     edition: Edition,
     keep: Materialize,
 ) -> DataFrame:

@@ -35,7 +35,7 @@ from clwl_spark.mq.algorithm.ladder import EXIT
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.function_references import FAULTS, named_function
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
-from clwl_spark.snapshots.views import EVERYBODY, VIEWER, Topology
+from clwl_spark.snapshots.views import EVERYBODY, VIEWER, TopologyFrames
 from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.materialize import checkpoint
@@ -104,7 +104,9 @@ def _refuse_others(kept: DataFrame, given: DataFrame) -> None:
         )
 
 
-def seeing_all(exit_function: Rule, plans: DataFrame, known: DataFrame, topology: Topology) -> Rule:
+def seeing_all(
+    exit_function: Rule, plans: DataFrame, known: DataFrame, topology: TopologyFrames
+) -> Rule:
     """Add the request, queue manager, channel and queue attributes to the exit's input.
 
     Args:

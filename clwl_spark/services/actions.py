@@ -45,7 +45,7 @@ def actions(context: Context, options: ActionOptions) -> Actions:
     """List the changes that make a difference after the earlier ones."""
     network = paths_in(context, options.snapshot, options.change).network
     qmgr, queue, channel, sender = options.qmgr, options.queue, options.channel, options.sender
-    receivers = network.index.rows(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     offers = {}
     if channel and sender:
         offers[f"Channel {channel} on {sender}"] = _of_channel(network, sender, channel)
@@ -81,7 +81,7 @@ def _on(qmgr: str, command: str) -> str:
 def _of_channel(network: Network, sender: str, channel: str) -> _Actions:
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     statuses = {x[c.STATUS] for y in tables for x in network.rows(y, sender, c.CHANNEL, channel)}
-    is_clustered = network.index.rows(CLUSTER_CHANNELS, c.CHANNEL, [channel])
+    is_clustered = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
     # An inactive cluster channel starts by itself.
     if statuses - {"RUNNING", "INACTIVE"} if is_clustered else "RUNNING" not in statuses:
         yield "Start the channel", _on(sender, commands.start_channel(channel))

@@ -114,8 +114,8 @@ def ask(context: Context, options: AskOptions) -> Answer:
         MissingLakeError: nothing has been routed yet.
     """
     (result,) = _run(context, [options.question()], options.limit)
-    if SNAPSHOTS.name in options.footprint().reads and context.lake.exists(SNAPSHOTS.name):
-        snapshot_catalog(context.lake).note_skipped()
+    if SNAPSHOTS.name in options.footprint().reads and context.source.exists(SNAPSHOTS.name):
+        snapshot_catalog(context.source).note_skipped()
     return Answer(result)
 
 
@@ -127,7 +127,7 @@ def page_footprint() -> Footprint:
 def ask_all(context: Context, file: Path, limit: int = 50) -> AnswerPage:
     """Run all queries, and write the results to one HTML page."""
     results = _run(context, list_questions().questions, limit)
-    text = page(context.lake.root, results, all_views().values(), datetime.now(UTC))
+    text = page(context.source.root, results, all_views().values(), datetime.now(UTC))
     write_whole(file, text, "--page")
     return AnswerPage(file, results)
 

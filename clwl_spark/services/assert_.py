@@ -66,7 +66,7 @@ def assert_(context: Context, options: AssertOptions) -> AssertResult:
     """Evaluate each assertion, and write the JUnit file if one is named."""
     snapshot_id = context.snapshot(options.snapshot, options.at)
     ladder = context.ladder()
-    network = network_of(context.lake, snapshot_id)
+    network = network_of(context.source, snapshot_id)
     total = len(options.assertions)
     context.progress("assertions", 0, total)
     report = judge(options.assertions, SnapshotAnswers(network, ladder))

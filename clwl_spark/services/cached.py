@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
 from clwl_spark.delta.versions import states_of
-from clwl_spark.paths.held_snapshot import Memo
 from clwl_spark.services.context import Context
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS
 
 _Result = TypeVar("_Result")
@@ -28,7 +28,7 @@ def cached(
     Threads that ask for the same key at once share one computation. The least recently used
     results are dropped. Nothing is kept for a lake whose versions only Spark can read.
     """
-    states = states_of(context.lake, tables) if context.is_long_lived else None
+    states = states_of(context.source, tables) if context.is_long_lived else None
     if states is None:
         return compute()
     latest = context.cache(_Results).by_key.get(key, lambda: Memo(1))

@@ -20,8 +20,8 @@ from clwl_spark.settings import duration
 from clwl_spark.text.limits import DUMP_BYTES
 
 if TYPE_CHECKING:
+    from clwl_spark.pipeline.snapshots.ingest import IngestSummary
     from clwl_spark.services.context import Context, Footprint
-    from clwl_spark.snapshots.ingest import IngestSummary
 
 _MOST_CONCURRENT: Final = 200
 _LONGEST_SECONDS: Final = 24 * 3600

@@ -7,7 +7,6 @@ from typing import Any, Self, TypeVar
 import structlog
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.delta.versions import States, states_of
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
@@ -19,6 +18,7 @@ from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, refuse_module
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.semantics import semantics_in, semantics_of
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.tables import MESSAGES, RUNS, TOPOLOGY_TABLES
 from clwl_spark.time_options import Moment, moment_of
 
@@ -67,23 +67,28 @@ class Context:
     """An open lake, as services see it.
 
     Attributes:
-        lake: its tables.
+        source: its tables. With `--files`, or after a simulated change, they are in memory.
         settings: the settings in effect.
         progress: called with (stage, done, total) during long work.
         is_long_lived: more requests will follow, so it pays to compute ahead and cache.
     """
 
-    lake: Lake
+    source: TableSource
     settings: Settings
     progress: OnProgress = ignore_progress
     is_long_lived: bool = False
     _caches: dict[type, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @property
+    def lake(self) -> Lake:
+        """The same tables as a lake, which is read-only if they are in memory."""
+        return Lake.of(self.source)
+
+    @property
     def arguments(self) -> list[str]:
         """The command-line arguments that name the same lake or files."""
-        if isinstance(self.lake, MemoryLake):
-            return [*self.lake.arguments]
+        if isinstance(self.source, MemoryTables):
+            return [*self.source.arguments]
         return [self.lake.option, self.settings.lake or self.settings.catalog or self.lake.root]
 
     def cache(self, kind: type[_Cache]) -> _Cache:
@@ -120,19 +125,19 @@ class Context:
             MissingLakeError: the lake has no snapshots.
         """
         if at is None:
-            return chosen_snapshot(self.lake, name)
+            return chosen_snapshot(self.source, name)
         if name is not None:
             raise UsageError("--snapshot and --at cannot be combined; specify only one")
-        return chosen_snapshot(self.lake, None, moment_of("--at", at))
+        return chosen_snapshot(self.source, None, moment_of("--at", at))
 
     def semantics(self) -> Semantics:
         """Return the semantics for analysing a snapshot: those of the settings, else the lake's."""
-        known, versions = self.cache(_KnownSemantics), states_of(self.lake, [RUNS.name])
+        known, versions = self.cache(_KnownSemantics), states_of(self.source, [RUNS.name])
         if versions is None:
-            return self.settings.wanted.or_those(semantics_of(self.lake))
+            return self.settings.wanted.or_those(semantics_of(self.source))
         latest = known.latest
         if latest is None or latest[0] != versions:
-            latest = known.latest = versions, semantics_of(self.lake)
+            latest = known.latest = versions, semantics_of(self.source)
         return self.settings.wanted.or_those(latest[1])
 
     def ladder(self) -> Ladder:
@@ -141,7 +146,7 @@ class Context:
 
     def routed_by(self) -> Ladder:
         """Return the rules that the lake was routed with, and warn if its exit was another one."""
-        last = newest_run(self.lake) if self.lake.exists(RUNS.name) else None
+        last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
         was, now = (last or {}).get("exit_function"), self.settings.exit
         if was not in (None, now):
             why = (

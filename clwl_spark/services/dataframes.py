@@ -21,12 +21,12 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, did_you_mean
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.write import Snapshot, commit, snapshot_row
 from clwl_spark.routing.ledger.run_outcomes import outcomes_of_run
 from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.ingest import check_snapshot_name
 from clwl_spark.snapshots.inspection import CONTENT, OF_SNAPSHOTS, inspect
-from clwl_spark.snapshots.write import Snapshot, commit, snapshot_row
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.small_queries import ONE_TASK_ROWS, interpreting

@@ -16,7 +16,7 @@ from clwl_spark.checks.diagnosis.snapshot import snapshot_findings, usage_of
 from clwl_spark.checks.diagnosis.traffic import event_findings, failed_puts, puts_in, puts_in_files
 from clwl_spark.checks.findings import ranked
 from clwl_spark.checks.quality.judge import risk_findings
-from clwl_spark.delta.memory_lake import MemoryLake
+from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.evidence.catalog import parse_reason
 from clwl_spark.mq.evidence.damage import Evidence
@@ -25,12 +25,13 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.verdicts import assumption_of
+from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.files import SNAPSHOT_ID, without_lake
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.in_memory import read_snapshot
-from clwl_spark.snapshots.ingest import snapshot_tables
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import MESSAGES, RUNS, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import Moment
@@ -141,7 +142,9 @@ def _diagnose(
             "definitions or DISPLAY output"
         )
     traffic = (
-        puts_in(context.lake) + puts_in_files(context.lake.spark, loaded) if context else Counter()
+        puts_in(context.source) + puts_in_files(context.source.spark, loaded)
+        if context
+        else Counter()
     )
     found, paths = Diagnosis((), Examined(messages=traffic.total())), None
     status_of: StatusOf = lambda _qmgr, _channel: None  # noqa: E731
@@ -174,7 +177,7 @@ def _read_traffic(
     observer = None if "{" in (options.observer or "") else options.observer
     # Times do not matter here, so those without a zone need not be rejected.
     how = FileOptions(reading=reading_of(observer, "UTC", None))
-    loaded = read_files(MemoryLake(context.lake.spark, tables={}), files.traffic, how)
+    loaded = read_files(Lake.of(MemoryTables(context.source.spark, {})), files.traffic, how)
     for file in loaded:
         if not file.is_of_use:
             # The reader's reason can quote the file, which may be a message body.
@@ -195,12 +198,12 @@ def _network(context: Context, snapshot_id: str | None, files: EvidenceFiles) ->
     for x in content.rejects:
         files.damage.add(x.file, x.line, x.reason)
     tables = {**content.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
-    return network_of(MemoryLake(lake.spark, tables=tables), name)
+    return network_of(MemoryTables(lake.spark, tables=tables), name)
 
 
 def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusOf:
     """Return channel statuses, except stored ones that may be older than the logs."""
-    heads = context.lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
+    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
     log_end = max(files.logs.latest.values(), default="9999")
     is_recent = all(x and x.isoformat() > log_end for x in heads[c.VALID_FROM].to_pylist())
     given = tuple(f"{x.source}:" for x in files.readings)

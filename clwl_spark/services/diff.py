@@ -12,4 +12,4 @@ FOOTPRINT: Final = Footprint(WRITABLE, needs=SNAPSHOTS.name)
 
 def diff(context: Context, before: str, after: str) -> SnapshotDiff:
     """Return the rows and attributes that were added, removed or changed."""
-    return compare(context.lake, before, after)
+    return compare(context.source, before, after)

@@ -53,5 +53,5 @@ def explain(context: Context, options: ExplainOptions) -> study.Explanation:
         length=options.length,
     )
     if context.is_long_lived:
-        return explain_by(context.cache(PlanCache), context.lake, request)
-    return study.explain(context.lake, request)
+        return explain_by(context.cache(PlanCache), context.source, request)
+    return study.explain(context.source, request)

@@ -50,7 +50,7 @@ class ExportResult:
 
 def export(context: Context, options: ExportOptions) -> ExportResult:
     """Export the snapshot, or one of its queue managers."""
-    summary = snapshots.export(context.lake, options.snapshot, options.qmgr, options.out)
+    summary = snapshots.export(context.source, options.snapshot, options.qmgr, options.out)
     result = ExportResult(options.snapshot, options.format, summary)
     logged = result.to_json() | {"left_out": len(summary.left_out)}
     structlog.get_logger().info("exported", **logged)

@@ -9,7 +9,6 @@ from typing import Final
 
 import pyarrow as pa
 
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.uniform import parse_members
@@ -20,6 +19,7 @@ from clwl_spark.settings import Settings
 from clwl_spark.snapshots.in_memory import read_snapshot
 from clwl_spark.snapshots.input_files import Sources, sources_of
 from clwl_spark.snapshots.rejects import reject_rows
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -84,8 +84,8 @@ def with_files(context: Context, files: Files) -> tuple[Context, list[Reject]]:
     }
     tables = {
         **content.tables,
-        SNAPSHOTS.name: pa.Table.from_pylist([head], context.lake.arrow_schema(SNAPSHOTS.name)),
+        SNAPSHOTS.name: pa.Table.from_pylist([head], context.source.arrow_schema(SNAPSHOTS.name)),
         INGEST_REJECTS.name: reject_rows(SNAPSHOT_ID, content.rejects),
     }
-    lake = MemoryLake(context.lake.spark, tables=tables, arguments=files.arguments)
+    lake = MemoryTables(context.source.spark, tables=tables, arguments=files.arguments)
     return Context(lake, context.settings, context.progress, context.is_long_lived), content.rejects

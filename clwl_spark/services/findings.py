@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from clwl_spark.checks.quality.results import Severity, Verdict
-from clwl_spark.delta.lake import Lake
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
 from clwl_spark.services.lint import LintOptions, lint
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS, MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -54,7 +54,7 @@ def findings(context: Context, snapshot: str | None = None) -> Findings:
 
 
 def _read(context: Context, snapshot_id: str) -> Findings:
-    stored = _latest_validation(context.lake, snapshot_id)
+    stored = _latest_validation(context.source, snapshot_id)
     linted = lint(context, LintOptions(snapshot=snapshot_id)).to_json()["results"]
     by_gate = {x["gate"]: x for x in (*stored, *linted)}
     gates = [
@@ -72,7 +72,7 @@ def _objects(row: Row) -> Row:
     return {name: row.get(name) or None for name in _OBJECTS} | {"detail": detail or None}
 
 
-def _latest_validation(lake: Lake, snapshot_id: str) -> list[Row]:
+def _latest_validation(lake: TableSource, snapshot_id: str) -> list[Row]:
     results = lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if not results:
         return []

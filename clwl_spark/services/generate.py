@@ -7,12 +7,12 @@ from typing import Any
 
 import structlog
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.sessions import FEW_ROWS
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.settings import duration, moment
-from clwl_spark.snapshots.write import write_topology
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.synthetic import GenerateSpec, messages, topology
 from clwl_spark.synthetic.topology import GENERATED
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, TOPOLOGY
@@ -78,7 +78,7 @@ def generate(context: Context, spec: GenerateSpec) -> GenerateResult:
     return result
 
 
-def _check_unused(lake: Lake) -> None:
+def _check_unused(lake: TableSource) -> None:
     # Generated messages are numbered from 1, so their keys would clash with existing ones. A real
     # snapshot could be replaced by one of the same name, or be followed by a synthetic cluster.
     if not lake.read_or_empty(MESSAGES.name).isEmpty():

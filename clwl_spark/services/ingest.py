@@ -7,9 +7,9 @@ from pathlib import Path
 import structlog
 
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.snapshots import ingest as snapshots
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots import ingest as snapshots
-from clwl_spark.snapshots.ingest import IngestSummary
 from clwl_spark.snapshots.input_files import may_be_large
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.time_options import Moment, moment_of

@@ -42,7 +42,7 @@ def insights(
     context: Context, snapshot: str | None = None, at: Moment | None = None
 ) -> InsightsResult:
     """Analyse a snapshot with the lake's messages: deciding rules, idle attributes, failures."""
-    lake, snapshot_id = context.lake, context.snapshot(snapshot, at)
+    lake, snapshot_id = context.source, context.snapshot(snapshot, at)
     ladder = context.ladder()
     topology = consistent_topology(lake, [snapshot_id], checkpoint)
     context.progress("requests", 0, 1)

@@ -10,16 +10,16 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import states_of
 from clwl_spark.mq.vocabulary import STATUS_TIERS, ObjectType, QmType
 from clwl_spark.paths.readers import ReaderState, readers_at
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
 from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
 from clwl_spark.services.traffic import traffic
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY, FILLED
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -57,9 +57,9 @@ class Document:
 class Inventory:
     """The tables of one snapshot in memory, each read on first use."""
 
-    def __init__(self, lake: Lake, snapshot_id: str) -> None:
+    def __init__(self, lake: TableSource, snapshot_id: str) -> None:
         self.snapshot_id = snapshot_id
-        self.index = SnapshotIndex(lake, snapshot_id)
+        self.index = Snapshot.of(lake, snapshot_id)
         self._lake = lake
         self._tables: dict[str, pa.Table] = {}
 
@@ -122,12 +122,12 @@ def inventory(context: Context, snapshot: str | None) -> Inventory:
     """Return the objects of a snapshot; the default is the latest valid one."""
     name = _catalog(context).chosen(snapshot)
     return cached(
-        context, ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.lake, name)
+        context, ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.source, name)
     )
 
 
 def _catalog(context: Context) -> SnapshotCatalog:
-    return cached(context, "catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.lake))
+    return cached(context, "catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.source))
 
 
 @dataclass(frozen=True)
@@ -151,7 +151,7 @@ class LakeContents(Document):
 
 def lake_contents(context: Context) -> LakeContents:
     """Describe the lake, which may be empty. This is cheap enough to poll."""
-    lake = context.lake
+    lake = context.source
     states = states_of(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
     ordered = _catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     SnapshotCatalog(lake.root, ordered).note_skipped()

@@ -21,7 +21,7 @@ from clwl_spark.tables import MESSAGES
 
 def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
     """Return the path engine of a snapshot, after any changes in the syntax of `clwl what-if`."""
-    lake, ladder = context.lake, context.ladder()
+    lake, ladder = context.source, context.ladder()
     if changes:
         sides = changed_snapshot(context, WhatIfOptions(change=tuple(changes), snapshot=snapshot))
         links = paths_in(context, snapshot).network.stated
@@ -35,7 +35,7 @@ def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()
 
 def recorded_puts(context: Context) -> Mapping[Place, float]:
     """Count the lake's messages by put, whether or not they have been routed."""
-    return cached(context, "puts", [MESSAGES.name], lambda: puts_in(context.lake))
+    return cached(context, "puts", [MESSAGES.name], lambda: puts_in(context.source))
 
 
 def put_json(put: Place) -> Row:

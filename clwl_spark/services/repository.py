@@ -62,7 +62,7 @@ def repository(context: Context, options: RepositoryOptions) -> RepositoryView:
     """Compare a queue manager's view of the cluster with the owners' definitions."""
     at = None if options.at is None else moment_of("--at", options.at)
     name = options.object_name and jms.queue_name(options.object_name)
-    return repository_view(context.lake, options.qmgr, at, name)
+    return repository_view(context.source, options.qmgr, at, name)
 
 
 def simulate_repository(

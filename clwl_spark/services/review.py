@@ -19,7 +19,7 @@ from clwl_spark.checks.review.versions import (
     unreadable_changes,
     with_views_of_files,
 )
-from clwl_spark.delta.memory_lake import MemoryLake
+from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import Reject
@@ -35,6 +35,7 @@ from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.files import Files
 from clwl_spark.services.path import recorded_puts
 from clwl_spark.snapshots.input_files import read_here, sources_of
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.storage.git import at_revision
 from clwl_spark.studies.explain.plan_cache import PlanCache
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
@@ -169,7 +170,7 @@ def _side(
     earlier: Version | None = None,
     revision: str | None = None,
 ) -> _Side:
-    lake = context.lake
+    lake = context.source
     snapshots = lake.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
     if name is None:
         if not snapshots:
@@ -193,16 +194,16 @@ def _side(
             "dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue manager"
         )
     tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
-    network = network_of(MemoryLake(lake.spark, tables=tables), version.snapshot_id)
+    network = network_of(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
     return _Side(network, version.rejects, version, accepted)
 
 
 def _stored(context: Context, name: str | None) -> _Side:
     snapshot_id = context.snapshot(name)
-    rows = context.lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    rows = context.source.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     rejects = [Reject(x["file"], x["line"], x["text"] or "", x["reason"]) for x in rows]
-    version = context.cache(PlanCache).current(context.lake) if context.is_long_lived else None
-    held = version.snapshot(context.lake, snapshot_id) if version else context.lake
+    version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
+    held = version.snapshot(context.source, snapshot_id) if version else context.source
     return _Side(network_of(held, snapshot_id), rejects)
 
 
@@ -269,14 +270,16 @@ def _accepted_in(path: Path) -> list[str]:
 
 
 def _traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Place, float]:
-    lake = context.lake
+    lake = context.source
     stored = recorded_puts(context)
     if not paths:
         return stored
     # Times do not matter here, so those without a zone need not be rejected.
     how = FileOptions(reading=reading_of(None, "UTC", None))
     files = [PlainFile(str(x), x) for x in sources_of(paths).files]
-    loaded = puts_in_files(lake.spark, read_files(MemoryLake(lake.spark, tables={}), files, how))
+    loaded = puts_in_files(
+        lake.spark, read_files(Lake.of(MemoryTables(lake.spark, {})), files, how)
+    )
     if not loaded:
         raise InputError("--traffic contains no messages; clwl load --dry-run shows why")
     return {x: stored.get(x, 0) + loaded[x] for x in (*stored, *loaded)}

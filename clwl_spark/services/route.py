@@ -217,9 +217,9 @@ def quarantined(
     context: Context, reported: Sequence[QuarantinedSnapshot] = ()
 ) -> list[QuarantinedSnapshot]:
     """Return the newer snapshots that routing skips, and warn about those not yet `reported`."""
-    if not context.lake.exists(SNAPSHOTS.name):
+    if not context.source.exists(SNAPSHOTS.name):
         return []
-    skipped = [QuarantinedSnapshot(*x) for x in snapshot_catalog(context.lake).passed_over()]
+    skipped = [QuarantinedSnapshot(*x) for x in snapshot_catalog(context.source).passed_over()]
     for snapshot in (x for x in skipped if x not in reported):
         why = (
             f"routing skips snapshot {snapshot.snapshot_id}, because it failed a quality check. "

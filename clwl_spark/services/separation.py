@@ -35,4 +35,4 @@ def separation(context: Context, options: SeparationOptions) -> Separation:
     snapshot_id = context.snapshot(options.snapshot, options.at)
     queues = [*map(jms.queue_name, options.objects)]
     question = SeparationQuestion(snapshot_id, options.qmgr or "", queues, options.limit)
-    return separation_of(context.lake, question, Ladder(context.semantics()))
+    return separation_of(context.source, question, Ladder(context.semantics()))

@@ -14,7 +14,6 @@ import structlog
 from pyspark.sql import SparkSession
 
 from clwl_spark.delta.catalogs import require_schema
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.delta.sessions import (
     Engine,
     EngineChoice,
@@ -31,6 +30,7 @@ from clwl_spark.present.metrics.lineage import lineage_of
 from clwl_spark.routing.engines.fitness import Workload, waiting_messages
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.settings import Settings
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage import access, places
@@ -69,7 +69,7 @@ class SessionPlan:
         tuning = _session_settings(_with_traffic(self.choice, self.settings, self.uses), self.uses)
         with session_for(self.choice, self.settings, app_name, tuning) as spark:
             has_lake = self.settings.lake or self.settings.catalog
-            lake = lake_of(spark, self.settings) if has_lake else MemoryLake(spark, tables={})
+            lake = lake_of(spark, self.settings) if has_lake else MemoryTables(spark, tables={})
             yield Context(lake, self.settings)
 
 

@@ -67,7 +67,7 @@ def share_queue(context: Context | None, options: ShareQueueOptions) -> SharingR
     entries = options.entries
     if context is not None:
         options.check_lookup()
-        members = members_of(context.lake, entries["name"], entries["queue"], options.snapshot)
+        members = members_of(context.source, entries["name"], entries["queue"], options.snapshot)
         entries = entries | {_MEMBERS: _member_entries(members, entries)}
     elif options.snapshot is not None:
         raise UsageError("--snapshot requires a lake; add --lake DIR")

@@ -109,11 +109,11 @@ def shares(context: Context, options: SharesOptions) -> SharesResult:
     """Return the exact long-run shares of a mix of puts, which share the channels' counters."""
     snapshot_id = context.snapshot(options.snapshot, options.at)
     ladder = context.ladder()
-    topology = consistent_topology(context.lake, [snapshot_id])
+    topology = consistent_topology(context.source, [snapshot_id])
     check_qmgr(options.qmgr, names_defined(topology), snapshot_id)
     puts = [PutVolume(options.qmgr, x, messages=float(n)) for x, n in options.objects.items()]
     mix = balance(puts, snapshot_id, topology, ladder)
-    paths = Paths(network_of(context.lake, snapshot_id), ladder)
+    paths = Paths(network_of(context.source, snapshot_id), ladder)
     traffic = {x.request(snapshot_id): x.messages for x in puts}
     paths.plans_of(traffic)
     # The first hop has the shares of the mix, and not those of each object by itself.
@@ -151,7 +151,7 @@ def traffic_shares(
 
 def _each_by_itself(context: Context, paths: Paths) -> replay.Replay:
     """Use long-run shares, for a Spark session that has no folder to route in."""
-    traffic = traffic_of_lake(context.lake, paths.network.snapshot_id)
+    traffic = traffic_of_lake(context.source, paths.network.snapshot_id)
     base = base_of(traffic, paths.network.topology, paths.ladder)
     expected = (F.col(MESSAGES_OF) * F.col(SHARE)).alias(EXPECTED)
     routes = base.ends.select(*REQUEST[:-1], taken_channel(), expected).collect()

@@ -72,7 +72,7 @@ def _with_reasons(
 def _failed_gates(context: Context, snapshots: Sequence[str]) -> dict[str, list[str]]:
     """Return the error gates that each snapshot failed in its latest failed validation."""
     columns = (c.SNAPSHOT_ID, "judged_at", "gate", "severity", "verdict")
-    rows = context.lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, snapshots, names=columns)
+    rows = context.source.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, snapshots, names=columns)
     runs: dict[tuple[str, object], list[str]] = {}
     for row in rows.sort_by("judged_at").to_pylist():
         if (row["severity"], row["verdict"]) == ("error", "FAILED"):

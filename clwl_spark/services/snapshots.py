@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from clwl_spark.pipeline.snapshots.dropping import DROPPED_FROM, drop_snapshot
+from clwl_spark.pipeline.snapshots.listing import SnapshotEntry, list_snapshots
 from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.catalog import SnapshotEntry, list_snapshots
-from clwl_spark.snapshots.dropping import DROPPED_FROM, drop_snapshot
 from clwl_spark.snapshots.inspection import WRITABLE
 from clwl_spark.tables import SNAPSHOTS
 

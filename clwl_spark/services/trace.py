@@ -7,9 +7,9 @@ from typing import Final
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.model import MOST_HOPS, Place
 from clwl_spark.services.context import Context, Footprint
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.plan_cache import PlanCache
 from clwl_spark.studies.explain.request import check_words
 from clwl_spark.studies.topics.strings import check_topic_string
@@ -71,9 +71,9 @@ def trace(context: Context, options: TraceOptions) -> study.Trace:
         options.reply_to,
         options.reply_to_qmgr,
     )
-    lake = context.lake
+    lake = context.source
     # A side of a what-if is already held, and the cache knows only the unchanged lake.
-    if context.is_long_lived and not isinstance(lake, HeldSnapshot):
+    if context.is_long_lived and not isinstance(lake, Snapshot):
         version = context.cache(PlanCache).current(lake)
         lake = version.snapshot(lake, snapshot) if version else lake
     return study.trace(lake, request)

@@ -107,4 +107,4 @@ def deliver(context: Context, options: ValidateOptions, report: ValidationReport
         write_whole(options.html, page(report), "--html")
     if options.on_failure is None or not (report.failed or report.broken):
         return ""
-    return run_hook(options.on_failure, report, context.lake.root)
+    return run_hook(options.on_failure, report, context.source.root)

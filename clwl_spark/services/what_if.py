@@ -18,7 +18,6 @@ from clwl_spark.paths.changes.changed_tables import Sides, changed_by_words, cha
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.held_snapshot import HeldSnapshot, Memo
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.planning.plans import Ladder
@@ -28,6 +27,7 @@ from clwl_spark.services.explain import ExplainOptions, explain
 from clwl_spark.services.trace import TraceOptions, trace
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.queue_managers import check_qmgr
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.studies.explain.plan_cache import (
     LakeVersion,
     PlanCache,
@@ -234,14 +234,14 @@ def changed_snapshot(context: Context, options: WhatIfOptions) -> Sides:
 
 
 def _version(context: Context) -> LakeVersion:
-    cached = context.cache(PlanCache).current(context.lake) if context.is_long_lived else None
-    return cached or LakeVersion(snapshot_catalog(context.lake))
+    cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
+    return cached or LakeVersion(snapshot_catalog(context.source))
 
 
 def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> tuple[Sides, Effect]:
     """Apply the change, or find it among the recent ones."""
     name = context.snapshot(options.snapshot, options.at) if options.at else options.snapshot
-    snapshot = version.snapshot(context.lake, name)
+    snapshot = version.snapshot(context.source, name)
     paths, cache = _paths(snapshot, context.ladder())
 
     def apply() -> tuple[Sides, Effect]:
@@ -257,7 +257,7 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
     return apply() if options.script else cache.get((tuple(options.change), options.to), apply)
 
 
-def _paths(snapshot: HeldSnapshot, ladder: Ladder) -> tuple[Paths, Memo]:
+def _paths(snapshot: Snapshot, ladder: Ladder) -> tuple[Paths, Memo]:
     """Return the paths before any change, and the cache for what is derived from them."""
     network = network_of(snapshot, snapshot.snapshot_id)
     fresh = Paths(network, ladder), Memo(_MOST_CHANGES)
@@ -275,7 +275,7 @@ def _has_messages(lake: Lake) -> bool:
 
 
 def _traffic(
-    lake: Lake, paths: Paths, puts: Sequence[str | PutVolume], changed: HeldSnapshot
+    lake: Lake, paths: Paths, puts: Sequence[str | PutVolume], changed: Snapshot
 ) -> Workload | None:
     """Return the given puts, else the lake's messages if it has any."""
     snapshot, name = paths.network.snapshot, paths.network.snapshot_id

@@ -1,33 +1,27 @@
 """The snapshots of a lake: which there are, from when on they are in force, how large they are."""
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cached_property, reduce
-from typing import Any, Final, NamedTuple
+from functools import cached_property
+from typing import Final, NamedTuple
 
 import pyarrow as pa
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.inspection import CONTENT, WRITABLE
-from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOT_CHANGES, SNAPSHOTS
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import micros, moment_at, moment_text
-from clwl_spark.tables.stored_changes import ADDED, CHANGE, REMOVED
 
 _NAMED: Final = 10
 _VALID: Final = SnapshotStatus.VALID.value
 _HEAD: Final = (c.SNAPSHOT_ID, c.VALID_FROM, c.STATUS, c.BEING_WRITTEN, c.BASE, c.CHANGED_TABLES)
 _LAST_READ: Final[dict[str, tuple[pa.Table, "SnapshotCatalog"]]] = {}
 """The last catalog and its rows, by lake. Every batch needs it, and it rarely changes."""
-_MORE: Final = {ADDED: 1, REMOVED: -1}
 
 
 class MissingSnapshotError(InputError):
@@ -251,7 +245,7 @@ class SnapshotCatalog:
         return [x.snapshot_id for x in upto if x.is_valid]
 
 
-def snapshot_catalog(lake: Lake) -> SnapshotCatalog:
+def snapshot_catalog(lake: TableSource) -> SnapshotCatalog:
     """The lake's snapshots.
 
     Raises:
@@ -260,13 +254,13 @@ def snapshot_catalog(lake: Lake) -> SnapshotCatalog:
     rows = lake.in_memory(SNAPSHOTS.name, names=_HEAD, or_empty=False)
     last = _LAST_READ.get(lake.root)
     if last is None or not last[0].equals(rows):
-        last = rows, SnapshotCatalog(lake.root, _heads(rows))
+        last = rows, SnapshotCatalog(lake.root, snapshot_heads(rows))
         _LAST_READ.clear()
         _LAST_READ[lake.root] = last
     return last[1]
 
 
-def _heads(rows: pa.Table) -> tuple[SnapshotHead, ...]:
+def snapshot_heads(rows: pa.Table) -> tuple[SnapshotHead, ...]:
     """Convert rows of `snapshots`, and sort them by validity."""
     columns = {x: rows[x] for x in _HEAD}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
@@ -275,7 +269,7 @@ def _heads(rows: pa.Table) -> tuple[SnapshotHead, ...]:
     return tuple(sorted(heads, key=lambda x: x.order))
 
 
-def chosen_snapshot(lake: Lake, wanted: str | None, at: datetime | None = None) -> str:
+def chosen_snapshot(lake: TableSource, wanted: str | None, at: datetime | None = None) -> str:
     """The snapshot that is asked for, whatever its status; by default the last valid one.
 
     Args:
@@ -291,7 +285,7 @@ def chosen_snapshot(lake: Lake, wanted: str | None, at: datetime | None = None) 
     return catalog.chosen(wanted) if at is None else list(catalog.history(at))[-1]
 
 
-def require_snapshots(lake: Lake, *snapshot_ids: str) -> None:
+def require_snapshots(lake: TableSource, *snapshot_ids: str) -> None:
     """Refuse names that no snapshot has.
 
     Raises:
@@ -299,112 +293,3 @@ def require_snapshots(lake: Lake, *snapshot_ids: str) -> None:
         MissingSnapshotError: a name is not one of them; it says which there are.
     """
     snapshot_catalog(lake).require(*snapshot_ids)
-
-
-@dataclass(frozen=True, slots=True)
-class SnapshotEntry:
-    """One snapshot, as `clwl snapshots` lists it.
-
-    Attributes:
-        snapshot_id: its name.
-        valid_from: in force from this moment, UTC.
-        status: VALID or QUARANTINED.
-        being_written: withdrawn because its rows are being replaced, or that was interrupted.
-        source: where it was read from.
-        base: the snapshot that it was made from, None = none.
-        base_changed: whether that one has changed since, so that this one is not what the texts
-            would make of it now.
-        loaded_at: when it was written, UTC; None = not known.
-        rows: rows by table; `ingest_rejects` counts the pieces that could not be used.
-    """
-
-    snapshot_id: str
-    valid_from: datetime | None
-    status: str | None
-    being_written: bool
-    source: str | None
-    base: str | None
-    base_changed: bool
-    loaded_at: datetime | None
-    rows: dict[str, int]
-
-    def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl snapshots --json`."""
-        return {
-            "snapshot_id": self.snapshot_id,
-            "valid_from": self.valid_from and moment_text(self.valid_from),
-            "status": self.status,
-            "being_written": self.being_written,
-            "source": self.source,
-            "base": self.base,
-            "base_changed": self.base_changed,
-            "loaded_at": self.loaded_at and moment_text(self.loaded_at),
-            "rows": self.rows,
-        }
-
-
-def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
-    """All snapshots, in the order in which they come into force."""
-    counts = _counts(lake)
-    table = lake.in_memory(SNAPSHOTS.name)
-    rows = {x[c.SNAPSHOT_ID]: x for x in table.to_pylist()}
-    return [
-        SnapshotEntry(
-            snapshot_id=head[c.SNAPSHOT_ID],
-            valid_from=head[c.VALID_FROM],
-            status=head[c.STATUS],
-            being_written=bool(head[c.BEING_WRITTEN]),
-            source=head[c.SOURCE],
-            base=head[c.BASE],
-            base_changed=is_stale(
-                head[c.LOADED_AT],
-                head[c.BASE_LOADED_AT],
-                rows[head[c.BASE]][c.LOADED_AT] if head[c.BASE] in rows else None,
-            ),
-            loaded_at=head[c.LOADED_AT],
-            rows={name: counts.get((head[c.SNAPSHOT_ID], name), 0) for name in WRITABLE},
-        )
-        for head in (rows[x] for x in dict.fromkeys(y.snapshot_id for y in _heads(table)))
-    ]
-
-
-def is_stale(
-    made_at: datetime | None, base_then: datetime | None, base_now: datetime | None
-) -> bool:
-    """Whether the base of a snapshot has changed since the snapshot was made of it.
-
-    Args:
-        made_at: `loaded_at` of the snapshot.
-        base_then: its `base_loaded_at`; None = not known.
-        base_now: `loaded_at` of its base; None = it is not there.
-    """
-    if base_now is None:
-        return False
-    if base_then is not None:
-        return base_then != base_now
-    return made_at is not None and base_now > made_at
-
-
-def _counts(lake: Lake) -> dict[tuple[str, str], int]:
-    """Rows by (snapshot, table); those of a timeline are counted by their changes."""
-    frames = [
-        lake.stored(name).groupBy(c.SNAPSHOT_ID).count().select(F.lit(name).alias("of"), "*")
-        for name in WRITABLE
-    ]
-    counts = Counter(
-        {
-            (row[c.SNAPSHOT_ID], row["of"]): row["count"]
-            for row in reduce(DataFrame.unionByName, frames).collect()
-        }
-    )
-    steps = lake.steps()
-    more: Counter[tuple[str, str]] = Counter()
-    for row in lake.in_memory(SNAPSHOT_CHANGES.name).to_pylist() if steps else ():
-        more[row[c.SNAPSHOT_ID], row[c.TABLE]] += _MORE.get(row[CHANGE], 0)
-    before: dict[str, str] = {}
-    for name, step in steps.items():
-        base = before.get(step.root, step.root)
-        for table in CONTENT:
-            counts[name, table] = counts[base, table] + more[name, table]
-        before[step.root] = name
-    return counts

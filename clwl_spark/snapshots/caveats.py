@@ -8,9 +8,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_of
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import TABLES, VIEWS
 from clwl_spark.tables import columns as c
 
@@ -42,7 +42,7 @@ class Caveat:
     text: str
 
 
-def read_caveats(lake: Lake, snapshot_id: str) -> list[Caveat]:
+def read_caveats(lake: TableSource, snapshot_id: str) -> list[Caveat]:
     """Read all caveats of a snapshot, ordered by queue manager and object."""
     caveats = {x for table in _OBJECTS for x in _of_attributes(lake, snapshot_id, table)}
     return sorted({*caveats, *_of_refusals(lake, snapshot_id)}, key=lambda x: (x.qmgr, x.text))
@@ -62,7 +62,7 @@ def caveats_for(
     return [x.text for x in relevant if (x.qmgr, x.kind, x.name) in objects]
 
 
-def _of_attributes(lake: Lake, snapshot_id: str, table: str) -> Iterator[Caveat]:
+def _of_attributes(lake: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
     kind, name_column = OBJECT_TABLES[table].kind.upper(), OBJECT_TABLES[table].name
     columns = columns_of(table, Role.CAVEAT)
     names = [*dict.fromkeys((c.QMGR, name_column)), *columns]
@@ -81,7 +81,7 @@ def _of_attributes(lake: Lake, snapshot_id: str, table: str) -> Iterator[Caveat]
             yield Caveat(qmgr, kind, name, attribute.keyword, value, applies_to, text)
 
 
-def _of_refusals(lake: Lake, snapshot_id: str) -> Iterator[Caveat]:
+def _of_refusals(lake: TableSource, snapshot_id: str) -> Iterator[Caveat]:
     unknown: dict[tuple[str, ObjectType | None], list[str]] = {}
     for row in lake.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
         if row[c.WHOLE] is False:

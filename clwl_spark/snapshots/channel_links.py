@@ -3,14 +3,14 @@
 from collections import defaultdict
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
 _RECEIVING: Final = ("RCVR", "RQSTR")
 
 
-def channel_links(lake: Lake, snapshot_id: str) -> dict[tuple[str, str], str]:
+def channel_links(lake: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
     """Map (queue manager, transmission queue) to the queue manager at the other end.
 
     The RQMNAME in the sender's status decides. Without it, if several queue managers have a
@@ -40,7 +40,7 @@ def channel_links(lake: Lake, snapshot_id: str) -> dict[tuple[str, str], str]:
     return {xmitq: min(names) for xmitq, names in ends.items() if len(names) == 1}
 
 
-def _addresses(lake: Lake, snapshot_id: str, qmgrs: set[str]) -> dict[str, set[str]]:
+def _addresses(lake: TableSource, snapshot_id: str, qmgrs: set[str]) -> dict[str, set[str]]:
     addresses: dict[str, set[str]] = defaultdict(set)
     if qmgrs:
         channels = lake.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])

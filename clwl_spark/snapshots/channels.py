@@ -16,7 +16,7 @@ from clwl_spark.snapshots.views import (
     CLUSTERS,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     others_rows,
     own_rows,
 )
@@ -35,7 +35,7 @@ _CHANNEL_COLUMNS: Final = (
 
 
 def channels_in_view(
-    known: DataFrame, topology: Topology, ends: DataFrame | None = None
+    known: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
 ) -> DataFrame:
     """Every CLUSRCVR that each viewer sees, its own included, whatever the cluster.
 
@@ -53,7 +53,7 @@ def channels_in_view(
 
 
 def channels_asked(
-    known: DataFrame, topology: Topology, ends: DataFrame | None = None
+    known: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
 ) -> DataFrame:
     """As `channels_in_view`, and those that a first open brings.
 
@@ -81,7 +81,7 @@ def _looking(
     return ends.join(F.broadcast(looking), list(VIEW_KEY)), (c.QMGR,)
 
 
-def _own_channels(known: DataFrame, topology: Topology, ends: DataFrame | None) -> DataFrame:
+def _own_channels(known: DataFrame, topology: TopologyFrames, ends: DataFrame | None) -> DataFrame:
     """The viewers' own."""
     mine = own_rows(known, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
         known.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
@@ -90,7 +90,7 @@ def _own_channels(known: DataFrame, topology: Topology, ends: DataFrame | None) 
 
 
 def _in_view(
-    others: DataFrame, mine: DataFrame, columns: Sequence[str], topology: Topology
+    others: DataFrame, mine: DataFrame, columns: Sequence[str], topology: TopologyFrames
 ) -> DataFrame:
     """Channels of others and own ones together; one that is suspended suspends all (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
@@ -102,7 +102,7 @@ def _in_view(
 
 
 def with_channel_status(
-    channels: DataFrame, topology: Topology, ends: DataFrame | None = None
+    channels: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
 ) -> DataFrame:
     """Add `status` and `status_tier` as the viewer sees them.
 

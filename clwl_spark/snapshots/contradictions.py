@@ -7,9 +7,9 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.snapshots.views import DEFAULTS, Topology, read_topology
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import DEFAULTS, TopologyFrames, read_topology
 from clwl_spark.spark.materialize import Materialize, as_it_is, is_seen_to_differ
 from clwl_spark.tables import TABLES
 
@@ -17,8 +17,8 @@ _SHOWN: Final = 3
 
 
 def consistent_topology(
-    lake: Lake, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
-) -> Topology:
+    lake: TableSource, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
+) -> TopologyFrames:
     """`read_topology` for plans, which can be made where no key is there twice.
 
     Args:
@@ -36,7 +36,7 @@ def consistent_topology(
     return topology
 
 
-def _refuse_contradictions(topology: Topology) -> None:
+def _refuse_contradictions(topology: TopologyFrames) -> None:
     """Refuse a topology that has a key twice, in one query over all its tables."""
     unseen = [
         name
@@ -58,7 +58,7 @@ def _refuse_contradictions(topology: Topology) -> None:
     )
 
 
-def _suspected(topology: Topology, names: Sequence[str]) -> list[str]:
+def _suspected(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
     """The tables of which two rows' keys have one hash, as those of one key have.
 
     Many statuses are grouped by a number each in a twentieth of the time that their keys take.
@@ -69,7 +69,7 @@ def _suspected(topology: Topology, names: Sequence[str]) -> list[str]:
     return [row["table"] for row in collisions.collect()]
 
 
-def _hashes(topology: Topology, name: str) -> DataFrame:
+def _hashes(topology: TopologyFrames, name: str) -> DataFrame:
     """The table's name, if a hash is there twice.
 
     Grain: one row at the most.
@@ -81,7 +81,7 @@ def _hashes(topology: Topology, name: str) -> DataFrame:
     return most.select(F.lit(name).alias("table"))
 
 
-def _repeated(topology: Topology, name: str) -> DataFrame:
+def _repeated(topology: TopologyFrames, name: str) -> DataFrame:
     """The keys that a table has more than once.
 
     Grain: one row per such key: table, row (the key as text), count.

@@ -9,11 +9,11 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.inspection import STATE
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
@@ -63,7 +63,7 @@ class SnapshotDiff:
         }
 
 
-def compare(lake: Lake, before: str, after: str) -> SnapshotDiff:
+def compare(lake: TableSource, before: str, after: str) -> SnapshotDiff:
     """Compare two snapshots and bring the changes here, for a reader; `diff` is for many.
 
     Raises:
@@ -75,7 +75,7 @@ def compare(lake: Lake, before: str, after: str) -> SnapshotDiff:
     return SnapshotDiff(before, after, tuple(_typed(row.asDict()) for row in changes.collect()))
 
 
-def diff(lake: Lake, before: str, after: str) -> DataFrame:
+def diff(lake: TableSource, before: str, after: str) -> DataFrame:
     """What is different in the snapshot `after`, in every table of the topology.
 
     Null and the default that MQ gives it are the same, so a text that spells a default out makes

@@ -13,7 +13,6 @@ import pandas as pd
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.mqsc_writer import texts_of
@@ -26,6 +25,7 @@ from clwl_spark.snapshots.own_display import (
 )
 from clwl_spark.snapshots.row_owners import OF, ROW, TEXT_OF, by_table, owned_rows
 from clwl_spark.snapshots.spelling import Omission
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULTS
 
 SUFFIX: Final = ".mqsc"
@@ -49,7 +49,9 @@ class ExportSummary:
     left_out: list[Omission] = field(default_factory=list)
 
 
-def export(lake: Lake, snapshot_id: str, qmgr: str | None, folder: Path | None) -> ExportSummary:
+def export(
+    lake: TableSource, snapshot_id: str, qmgr: str | None, folder: Path | None
+) -> ExportSummary:
     """Write a snapshot as MQSC and DISPLAY output, which `ingest` reads back to the same rows.
 
     Args:
@@ -95,7 +97,7 @@ def _emptied_again(folder: Path | None) -> Iterator[None]:
         raise
 
 
-def made_texts(lake: Lake, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
+def made_texts(lake: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
     """The texts of each queue manager.
 
     Grain: one row per queue manager that has or sees anything: text_of, texts, rows, left_out.

@@ -17,7 +17,7 @@ from clwl_spark.snapshots.views import (
     QUEUES_SEEN_BY,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     has_own_views,
     others_rows,
     own_rows,
@@ -38,7 +38,7 @@ _LOOKED_UP: Final = (
 
 
 def with_first_opens(
-    known: DataFrame, topology: Topology, edition: Edition, senders: DataFrame | None = None
+    known: DataFrame, topology: TopologyFrames, edition: Edition, senders: DataFrame | None = None
 ) -> DataFrame:
     """Add whether the senders ask for queues and queue managers that their own view lacks.
 
@@ -95,7 +95,7 @@ def sight_of(known: DataFrame, sight: Sequence[str]) -> tuple[str, ...]:
     return tuple(x for x in sight if x in known.columns)
 
 
-def repositories_asked(qmgr: str, snapshot_id: str, topology: Topology) -> list[str]:
+def repositories_asked(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> list[str]:
     """The full repositories that a queue manager asks: those of its clusters, by name.
 
     Args:
@@ -112,7 +112,7 @@ def repositories_asked(qmgr: str, snapshot_id: str, topology: Topology) -> list[
     return sorted(row[c.QMGR] for row in repositories.select(c.QMGR).distinct().collect())
 
 
-def clusters_held(qmgr: str, snapshot_id: str, topology: Topology) -> set[str]:
+def clusters_held(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> set[str]:
     """The clusters that a queue manager is a full repository of, by its own definitions."""
     own = topology.cluster_channels.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id)
@@ -124,7 +124,7 @@ def clusters_held(qmgr: str, snapshot_id: str, topology: Topology) -> set[str]:
 
 
 def partly_shown(
-    qmgr: str, snapshot_id: str, topology: Topology, view: Mapping[str, str]
+    qmgr: str, snapshot_id: str, topology: TopologyFrames, view: Mapping[str, str]
 ) -> tuple[str, ...]:
     """The tables of which a full repository's own view counts here, and is not whole.
 

@@ -13,9 +13,9 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, TopologyError
 from clwl_spark.snapshots.comparison import NEW, OLD, stored_values
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
@@ -87,7 +87,9 @@ class Inspection:
         return frozenset().union(*(self.changed.get(name, ()) for name in CONTENT))
 
 
-def inspect(lake: Lake, snapshot_ids: Sequence[str], tables: Mapping[str, DataFrame]) -> Inspection:
+def inspect(
+    lake: TableSource, snapshot_ids: Sequence[str], tables: Mapping[str, DataFrame]
+) -> Inspection:
     """Check frames that are to be all rows of some snapshots, and compare them with the lake's.
 
     Raises:
@@ -107,7 +109,10 @@ def inspect(lake: Lake, snapshot_ids: Sequence[str], tables: Mapping[str, DataFr
 
 
 def inspect_parsed(
-    lake: Lake, snapshot_id: str, tables: Mapping[str, pa.Table], stored: Mapping[str, pa.Table]
+    lake: TableSource,
+    snapshot_id: str,
+    tables: Mapping[str, pa.Table],
+    stored: Mapping[str, pa.Table],
 ) -> Inspection:
     """Compare rows that the parser has already checked with the lake's, without a query.
 
@@ -138,7 +143,7 @@ def inspect_parsed(
 
 
 def inspect_all(
-    lake: Lake, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
+    lake: TableSource, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
 ) -> Inspection:
     """Check and compare all frames in one query: each is read once here."""
     typed = {name: require(frame, TABLES[name]) for name, frame in frames.items()}
@@ -167,7 +172,7 @@ def inspect_all(
 
 
 def differences(
-    lake: Lake, table: Table, frame: DataFrame, snapshot_ids: Sequence[str]
+    lake: TableSource, table: Table, frame: DataFrame, snapshot_ids: Sequence[str]
 ) -> DataFrame:
     """The rows in which a table has to change so that these snapshots have the frame's rows.
 
@@ -185,7 +190,7 @@ def differences(
     return pairs.select(latest, gone).select("row.*", GONE)
 
 
-def _is_new(lake: Lake, table: str, snapshot_ids: Sequence[str]) -> bool:
+def _is_new(lake: TableSource, table: str, snapshot_ids: Sequence[str]) -> bool:
     """Whether a table is seen to have no rows of these snapshots."""
     existing = lake.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
     return existing is not None
@@ -197,7 +202,7 @@ def _is_seen_to_be_empty(frame: DataFrame) -> bool:
 
 
 def _inspected(
-    lake: Lake, table: Table, frame: DataFrame, snapshot_ids: Sequence[str], *, is_new: bool
+    lake: TableSource, table: Table, frame: DataFrame, snapshot_ids: Sequence[str], *, is_new: bool
 ) -> DataFrame:
     """Check and compare one frame.
 
@@ -269,7 +274,7 @@ def _compared(table: Table) -> list[TableColumn]:
     return [x for x in table.columns if x.name in (*compared.keys, *compared.columns)]
 
 
-def _existing_rows(lake: Lake, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
+def _existing_rows(lake: TableSource, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
     """The rows of these snapshots that are there."""
     return lake.read_or_empty(table.name, c.SNAPSHOT_ID, snapshot_ids)
 

@@ -14,7 +14,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.snapshots.comparison import Comparison
-from clwl_spark.snapshots.views import EVERYBODY, VIEWER, Topology
+from clwl_spark.snapshots.views import EVERYBODY, VIEWER, TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
@@ -31,7 +31,7 @@ def pair_rows(spark: SparkSession, pairs: Collection[tuple[str, ...]]) -> DataFr
 class Differences:
     """What differs between the two snapshots of each pair, under the later one's id."""
 
-    def __init__(self, pairs: DataFrame, topology: Topology, keep: Materialize) -> None:
+    def __init__(self, pairs: DataFrame, topology: TopologyFrames, keep: Materialize) -> None:
         """Compare snapshots, each table when it is asked for.
 
         Args:

@@ -6,7 +6,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, near_names
-from clwl_spark.snapshots.views import EVERYBODY, Topology
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
 from clwl_spark.tables import columns as c
 
 
@@ -14,7 +14,7 @@ class UnknownQueueManagerError(InputError):
     """The snapshot has no queue manager of that name."""
 
 
-def defined_qmgrs(topology: Topology) -> DataFrame:
+def defined_qmgrs(topology: TopologyFrames) -> DataFrame:
     """The queue managers whose own definitions are known, and not only what others see of them.
 
     Grain: one row per (snapshot_id, qmgr).
@@ -24,19 +24,19 @@ def defined_qmgrs(topology: Topology) -> DataFrame:
     return reduce(DataFrame.union, rows).distinct()
 
 
-def names_defined(topology: Topology) -> frozenset[str]:
+def names_defined(topology: TopologyFrames) -> frozenset[str]:
     """The names of `defined_qmgrs`, of a topology of one snapshot."""
     return frozenset(str(row[c.QMGR]) for row in defined_qmgrs(topology).collect())
 
 
-def is_defined(qmgr: str, snapshot_id: str, topology: Topology) -> bool:
+def is_defined(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> bool:
     """Whether a snapshot has any row that is about the queue manager's own."""
     own = (F.col(c.QMGR) == qmgr) & (F.col(c.SNAPSHOT_ID) == snapshot_id)
     rows = (table.where(own).select(c.QMGR).limit(1) for table in _owned(topology))
     return not reduce(DataFrame.union, rows).isEmpty()
 
 
-def _owned(topology: Topology) -> tuple[DataFrame, ...]:
+def _owned(topology: TopologyFrames) -> tuple[DataFrame, ...]:
     return topology.queue_managers, topology.cluster_channels, topology.queues
 
 

@@ -6,12 +6,12 @@ from dataclasses import asdict, fields
 
 import pyarrow as pa
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.snapshots.for_everybody import OUTSIDE_FILTER, SHOWS_IT
 from clwl_spark.snapshots.in_memory import SnapshotContent, Tables, as_table
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.row_owners import owners_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import INGEST_REJECTS
 from clwl_spark.tables import columns as c
 
@@ -24,7 +24,7 @@ def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
 
 
 def standing_rejects(
-    lake: Lake, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
+    lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
 ) -> list[Reject]:
     """The rejects of earlier files that a merge leaves: those of other queue managers.
 

@@ -6,14 +6,14 @@ from dataclasses import replace
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import TargetType
-from clwl_spark.snapshots.views import EVERYBODY, Topology
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
 from clwl_spark.spark.materialize import inline
 from clwl_spark.tables import columns as c
 
 
 def as_met_by(
-    qmgrs: Collection[str], names: Collection[str], topology: Topology, *, published: bool
-) -> Topology:
+    qmgrs: Collection[str], names: Collection[str], topology: TopologyFrames, *, published: bool
+) -> TopologyFrames:
     """What puts on these queue managers to these names can meet: a few rows of a few definitions.
 
     Own definitions, those of the names and of what own definitions lead to. Rows of own views stay

@@ -13,8 +13,8 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots.inspection import CONTENT
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
 
@@ -47,7 +47,7 @@ def owner_column(table: Table) -> Column:
     return F.when(F.col(c.OBSERVER) == EVERYBODY, F.col(c.QMGR)).otherwise(F.col(c.OBSERVER))
 
 
-def owned_rows(lake: Lake, snapshot_id: str) -> DataFrame:
+def owned_rows(lake: TableSource, snapshot_id: str) -> DataFrame:
     """All rows of a snapshot's topology.
 
     Grain: one row per row of any table: text_of, of (the table), row (JSON without nulls).

@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from typing import Any
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import RUNS
 
 
-def semantics_of(lake: Lake) -> Semantics:
+def semantics_of(lake: TableSource) -> Semantics:
     """The semantics that the lake was first routed with; v9 and the newest edition if it was not.
 
     A lake that was routed before there were editions is of the first one, and one that does not

@@ -17,9 +17,9 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import Role, columns_of, default_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import FEW, Materialize, as_it_is, frame_at_hand, inline
 from clwl_spark.spark.parallel import run_parallel
@@ -43,7 +43,7 @@ FILLED: Final = {
     table: {name: x for name, x in defaults.items() if name not in (c.USAGE, c.PUB_ENABLED)}
     for table, defaults in DEFAULTS.items()
 }
-"""The defaults that a `Topology` has. A null usage may be unknown, and a null PUB is ASPARENT."""
+"""Defaults in `TopologyFrames`. A null usage may be unknown, and a null PUB is ASPARENT."""
 
 _MOST_HERE: Final = 100_000
 """Rows of a table that this process reads for the engine within it."""
@@ -63,7 +63,7 @@ _UNUSED: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Topology:
+class TopologyFrames:
     """The topology tables of some snapshots, with MQ's defaults in place of nulls (P1)."""
 
     queue_managers: DataFrame
@@ -81,8 +81,8 @@ class Topology:
 
 
 def read_topology(
-    lake: Lake, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
-) -> Topology:
+    lake: TableSource, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
+) -> TopologyFrames:
     """Read the topology tables of the snapshots; tables that are not there have no rows.
 
     Args:
@@ -107,13 +107,13 @@ def read_topology(
         return rows if name == "channel_status" else keep(rows)
 
     frames = dict(zip(DEFAULTS, run_parallel(lake.spark, read, DEFAULTS), strict=True))
-    return _with_shared_queues(Topology(**frames), keep)
+    return _with_shared_queues(TopologyFrames(**frames), keep)
 
 
-def topology_of(tables: Mapping[str, DataFrame]) -> Topology:
+def topology_of(tables: Mapping[str, DataFrame]) -> TopologyFrames:
     """The topology of tables that are at hand as frames, all of their rows."""
     frames = {x: tables[x].drop(*_UNUSED).fillna(FILLED[x]) for x in DEFAULTS}
-    return _with_shared_queues(Topology(**frames), as_it_is)
+    return _with_shared_queues(TopologyFrames(**frames), as_it_is)
 
 
 def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) -> bool:
@@ -137,7 +137,7 @@ def group_members(queue_managers: DataFrame) -> DataFrame:
     return members.select(c.SNAPSHOT_ID, c.QSGNAME, c.QMGR)
 
 
-def _with_shared_queues(topology: Topology, keep: Materialize) -> Topology:
+def _with_shared_queues(topology: TopologyFrames, keep: Materialize) -> TopologyFrames:
     """Copy each QSGDISP(SHARED) queue to the members of its group that do not define it (S4)."""
     queues, qmgrs = topology.queues, topology.queue_managers
     if not has_row(qmgrs, lambda col: col(c.QSGNAME) != "") or not has_row(
@@ -164,7 +164,7 @@ def _with_shared_queues(topology: Topology, keep: Materialize) -> Topology:
     return replace(topology, queues=keep(every) if rows_at_hand(queues) is None else inline(every))
 
 
-def _at_hand(lake: Lake, name: str, rows: pa.Table) -> DataFrame:
+def _at_hand(lake: TableSource, name: str, rows: pa.Table) -> DataFrame:
     """Rows of a topology table, with MQ's defaults in place of nulls."""
     schema, defaults = TABLES[name].schema, FILLED[name]
     columns = {x.name: rows[x.name] for x in schema if x.name not in _UNUSED}
@@ -173,7 +173,7 @@ def _at_hand(lake: Lake, name: str, rows: pa.Table) -> DataFrame:
     return frame_at_hand(lake.spark, pa.table(columns), StructType([schema[x] for x in columns]))
 
 
-def viewers(senders: DataFrame, topology: Topology) -> DataFrame:
+def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """What there is to know about each sender once: clusters, sights, own attributes.
 
     Args:
@@ -204,7 +204,7 @@ def viewers(senders: DataFrame, topology: Topology) -> DataFrame:
     return frame
 
 
-def observers_of(qmgr: str, snapshot_id: str, topology: Topology) -> dict[str, str]:
+def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
     """Whose view of others' objects counts for a queue manager, by table: its own, or everybody's.
 
     Source: SEMANTICS S2.

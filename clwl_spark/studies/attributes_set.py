@@ -22,7 +22,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import LARGEST_STEP, PlanKind, Reason
-from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, Topology, own_qmgrs
+from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, TopologyFrames, own_qmgrs
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
 from clwl_spark.studies.sweep.sweep import Baseline
@@ -76,7 +76,7 @@ class _Attribute:
     messages: str = MESSAGES_OF
 
 
-def attributes_set(base: Baseline, judged: DataFrame, topology: Topology) -> list[Row]:
+def attributes_set(base: Baseline, judged: DataFrame, topology: TopologyFrames) -> list[Row]:
     """Attributes that are set on some object; those that decide least first.
 
     Args:
@@ -116,7 +116,7 @@ def _totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
     return {name: {"requests_decided": x, "messages_decided": float(y)} for name, x, y in rows}
 
 
-def _defined(topology: Topology, table: str) -> DataFrame:
+def _defined(topology: TopologyFrames, table: str) -> DataFrame:
     """The rows of objects as they are defined; a queue manager as it sees itself."""
     if table == "queue_managers":
         return own_qmgrs(topology.queue_managers)

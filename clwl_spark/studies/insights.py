@@ -22,7 +22,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.ladder import ORDER, PUT_ENABLED, RECENTLY_USED
 from clwl_spark.mq.vocabulary import Algorithm, DefBind, PlanKind
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.snapshots.views import Topology, own_qmgrs
+from clwl_spark.snapshots.views import TopologyFrames, own_qmgrs
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.studies.attributes_set import attributes_set, by_recent_use
@@ -72,7 +72,7 @@ class Insights:
 
 
 def insights(
-    traffic: DataFrame, topology: Topology, ladder: Ladder, views: Sequence[Row]
+    traffic: DataFrame, topology: TopologyFrames, ladder: Ladder, views: Sequence[Row]
 ) -> Insights:
     """Look at all of it.
 
@@ -101,7 +101,7 @@ def insights(
 
 
 def _planned_in_parts(
-    traffic: DataFrame, topology: Topology, ladders: Sequence[Ladder]
+    traffic: DataFrame, topology: TopologyFrames, ladders: Sequence[Ladder]
 ) -> list[Baseline]:
     """As `bases_of`. Sail's joins and windows cannot spill, so it plans some requests at a time."""
     if not is_embedded(traffic.sparkSession):
@@ -132,7 +132,7 @@ def _failing(base: Baseline) -> list[Row]:
     return _rows(rows.orderBy(F.desc(MESSAGES_OF), *_ASKED, c.OBJECT_TYPE, c.VIA))
 
 
-def _deciding(base: Baseline, judged: DataFrame, topology: Topology) -> list[Row]:
+def _deciding(base: Baseline, judged: DataFrame, topology: TopologyFrames) -> list[Row]:
     """By rule, the messages whose last eliminated destination it took; the most first.
 
     Rule 15 takes some from each choice that has more remote routes than the CLWLMRUC of its queue

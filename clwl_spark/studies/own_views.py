@@ -8,7 +8,7 @@ from typing import Any, Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.studies.repository.objects import OBJECT_TABLES, attributes_of, differing
 from clwl_spark.tables import columns as c
@@ -19,7 +19,7 @@ _SEEN: Final = "seen"
 _DEFINED: Final = "defined"
 
 
-def own_views(lake: Lake, snapshot_id: str) -> list[Row]:
+def own_views(lake: TableSource, snapshot_id: str) -> list[Row]:
     """Rows of own views that differ from the definition, by observer and table.
 
     Compared is what `clwl repository` compares: what a view shows at all. What is absent counts
@@ -51,7 +51,7 @@ def own_views(lake: Lake, snapshot_id: str) -> list[Row]:
     return mismatches
 
 
-def _clusters(lake: Lake, snapshot_id: str) -> DataFrame:
+def _clusters(lake: TableSource, snapshot_id: str) -> DataFrame:
     """The clusters of each queue manager that has a CLUSRCVR: (observer, cluster), distinct."""
     rows = lake.read_or_empty("cluster_channels", c.SNAPSHOT_ID, [snapshot_id])
     shared = rows.where(F.col(c.CLUSTER) != "")

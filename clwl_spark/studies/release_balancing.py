@@ -18,7 +18,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Edition
 from clwl_spark.rules.routes import ROUTE_ORDER
-from clwl_spark.snapshots.views import VIEWER, Topology, own_rows
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, own_rows
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
 from clwl_spark.studies.sweep.sweep import Baseline
 from clwl_spark.tables import columns as c
@@ -36,7 +36,7 @@ _LEAST_COUNTED: Final = 1e-3
 _ASKED: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
-def balancing_moves(base: Baseline, topology: Topology, edition: Edition) -> list[Row]:
+def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) -> list[Row]:
     """Requests whose messages the other release's balancing sends elsewhere, with how many.
 
     Args:
@@ -78,7 +78,7 @@ def _routes(base: Baseline) -> DataFrame:
     )
 
 
-def _most_recently_used(base: Baseline, topology: Topology) -> dict[str, int]:
+def _most_recently_used(base: Baseline, topology: TopologyFrames) -> dict[str, int]:
     """CLWLMRUC of the queue managers that put."""
     senders = base.plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     rows = own_rows(senders, topology.queue_managers, ()).select(VIEWER, c.CLWLMRUC).collect()

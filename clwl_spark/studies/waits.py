@@ -9,15 +9,15 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, ChannelType
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CHANNEL_STATUS
 from clwl_spark.tables import columns as c
 
 WAY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
 
 
-def ways_that_wait(lake: Lake, outcomes: DataFrame) -> DataFrame:
+def ways_that_wait(lake: TableSource, outcomes: DataFrame) -> DataFrame:
     """The ways whose channel was RETRYING or worse, as its sender saw it.
 
     The snapshot says so and not the plan: a bound message keeps its way where the plan of its own

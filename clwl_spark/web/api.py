@@ -245,7 +245,7 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
         # A replay works in the checkpoint folder, which by default is inside the lake.
         with tempfile.TemporaryDirectory(prefix="clwl-replay-") as folder:
             lake = replace(app.context.lake, checkpoints=app.context.settings.checkpoints or folder)
-            context = replace(app.context, lake=lake, progress=on_progress)
+            context = replace(app.context, source=lake, progress=on_progress)
             return app.run(lambda x: what_if(x, query.for_what_if("replay")), context)
 
     async def lines() -> AsyncIterator[str]:

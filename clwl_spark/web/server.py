@@ -52,12 +52,12 @@ def create_app(
     context: Context, access: Access, limits: Limits, config: str | Path | None = None
 ) -> Guard:
     """Build the ASGI application. `config` is the settings file for the commands that it shows."""
-    engine = Engine.EMBEDDED if is_embedded(context.lake.spark) else Engine.SPARK
+    engine = Engine.EMBEDDED if is_embedded(context.source.spark) else Engine.SPARK
     # The commands leave out --set, which may hold secrets.
     arguments = [without_secrets(x) for x in context.arguments]
     arguments += ["--config", str(config)] if config else []
-    workers = Workers(context.lake.spark, limits.threads, limits.queue, limits.seconds)
-    replays = Workers(context.lake.spark, 1, 1, limits.seconds * _REPLAY_TIME_FACTOR)
+    workers = Workers(context.source.spark, limits.threads, limits.queue, limits.seconds)
+    replays = Workers(context.source.spark, 1, 1, limits.seconds * _REPLAY_TIME_FACTOR)
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:

@@ -4,9 +4,9 @@ import io
 
 from rich.console import Console
 
+from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
 from clwl_spark.present.text.diff import changes_table, counts_table
 from clwl_spark.present.text.snapshots import snapshots_table
-from clwl_spark.snapshots.catalog import SnapshotEntry
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.snapshots.inspection import WRITABLE
 

@@ -10,7 +10,7 @@ from small_worlds import Definition
 from clwl_spark.mq.algorithm.request import REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.snapshots.first_opens import with_first_opens, without_asking
-from clwl_spark.snapshots.views import FILLED, VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import FILLED, VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import frame_at_hand, inline
 from clwl_spark.tables import TABLES
@@ -22,7 +22,7 @@ class Planning:
 
     def __init__(self, spark: SparkSession, *definitions: Definition) -> None:
         self.spark = spark
-        self.topology = Topology(**{x: self._table(x, definitions) for x in FILLED})
+        self.topology = TopologyFrames(**{x: self._table(x, definitions) for x in FILLED})
 
     def _table(self, name: str, definitions: tuple[Definition, ...]) -> DataFrame:
         unsaid = {"snapshot_id": "S1", "observer": "*", **FILLED[name]}

@@ -9,13 +9,13 @@ from random_clusters import START
 from worlds import put_rows
 
 from clwl_spark.errors import InputError, MissingLakeError, UsageError
-from clwl_spark.paths import held_snapshot
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.context import Context
 from clwl_spark.services.explain import ExplainOptions, explain
 from clwl_spark.services.trace import TraceOptions
 from clwl_spark.services.what_if import WhatIfOptions, explain_change, trace_change, what_if
 from clwl_spark.settings import read_settings
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.snapshots import snapshot as held_snapshot
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.studies.what_if import workload
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.spark.embedded import embedded_session
 
 

@@ -9,9 +9,9 @@ from clwl_spark.checks.quality.results import Scope
 from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import compare
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
 from clwl_spark.studies.explain.request import ExplainRequest, explain
 

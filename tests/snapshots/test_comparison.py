@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.paths.changes.differences import changed_rows
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.snapshots.comparison import effective_values, stored_values
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.snapshots.in_memory import as_table
 from clwl_spark.snapshots.inspection import STATE
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES
 
 SEED = int(os.environ.get("CLWL_SEED") or Random().randrange(10**6))
@@ -46,9 +46,9 @@ def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory)
         tables[table] = as_table(table, rows)
     head = {"valid_from": datetime(2026, 1, 1, tzinfo=UTC), "status": "VALID"}
     tables["snapshots"] = as_table("snapshots", [head | {"snapshot_id": x} for x in "ab"])
-    lake = MemoryLake(spark, tables=tables)
+    lake = MemoryTables(spark, tables=tables)
     if not in_memory:
-        monkeypatch.setattr(HeldSnapshot, "held", lambda *_: None)
+        monkeypatch.setattr(Snapshot, "held", lambda *_: None)
     by_diff = {
         (
             x["table"],
@@ -59,7 +59,7 @@ def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory)
     }
     by_what_if = {
         (x.table, min(x.to_json()["key"].values()), what)
-        for x in changed_rows(*(HeldSnapshot.of(lake, side) for side in "ab"), STATE)
+        for x in changed_rows(*(Snapshot.of(lake, side) for side in "ab"), STATE)
         for what in (x.columns if x.before and x.after else ["ADDED" if x.after else "REMOVED"])
     }
     assert by_diff == by_what_if == expected, f"CLWL_SEED={SEED}"

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.ingest import STEM, IngestOptions, ingest
+from clwl_spark.pipeline.snapshots.ingest import STEM, IngestOptions, ingest
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 RECEIVER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CONNAME('{0}(1414)') CLUSTER(K)\n"

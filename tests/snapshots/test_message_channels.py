@@ -10,9 +10,9 @@ from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.changes.changed_tables import changed_by_words
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import compare
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 CLUSTER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('{0}')\n"

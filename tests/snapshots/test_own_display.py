@@ -7,8 +7,8 @@ from lakes import lake_with
 from mq.read.mqsc_texts import clusqmgr, queue, session
 from worlds import put_rows
 
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots.export import export
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 DUMP = """* Queue manager name: {0}

@@ -11,9 +11,9 @@ from clwl_spark.checks.quality.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.changes.changed_tables import NothingHitError, changed_to
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import diff
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 
 COMMANDS = "SYSTEM.CLUSTER.COMMAND.QUEUE"
 DEFINED = HEADER.format(qmgr="QM1") + (

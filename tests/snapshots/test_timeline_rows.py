@@ -9,8 +9,8 @@ from small_worlds import NOON, at, rcvr, sender, snapshot, tables
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.snapshots.dropping import drop_snapshot
-from clwl_spark.snapshots.timeline import (
+from clwl_spark.pipeline.snapshots.dropping import drop_snapshot
+from clwl_spark.pipeline.snapshots.timeline import (
     Moment,
     RowChange,
     line_of,
@@ -18,7 +18,7 @@ from clwl_spark.snapshots.timeline import (
     refuse_steps,
     write_moments,
 )
-from clwl_spark.snapshots.write import Snapshot, first_used, write_snapshot
+from clwl_spark.pipeline.snapshots.write import Snapshot, first_used, write_snapshot
 
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
 STATUS = {"qmgr": "L", "channel": "TO.A", "chltype": "CLUSSDR", "remote_qmgr": "A"}

@@ -15,7 +15,7 @@ from clwl_spark.errors import (
     TopologyError,
     UsageError,
 )
-from clwl_spark.snapshots.write import Snapshot, write_snapshot, write_topology
+from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot, write_topology
 from clwl_spark.tables import ROUTE_PLANS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

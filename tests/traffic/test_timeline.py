@@ -14,7 +14,7 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.traffic import records_of
-from clwl_spark.snapshots.write import write_topology
+from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.synthetic import GenerateSpec, messages, topology
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c

@@ -30,9 +30,9 @@ from clwl_spark.paths.model import MOST_HOPS, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.readers import InstanceReaders, ReaderState, readers_at
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.paths.transfers import Step
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.separation.apart import Leg, legs_of
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
@@ -88,7 +88,7 @@ class SnapshotAnswers:
         return {
             x: _answer(
                 flow,
-                _way(flow, replies.get(x), self._network.index) if x.is_whole_way else None,
+                _way(flow, replies.get(x), self._network.snapshot) if x.is_whole_way else None,
                 legs[flow.put] if x.is_lines else None,
             )
             for x, flow in flows.items()
@@ -146,9 +146,7 @@ def _answer(flow: Flow, way: WholeWay | None, legs: Iterable[Leg] | None) -> Ans
     return Answer(routes=tuple(routes), way=way, lines=lines)
 
 
-def _way(
-    flow: Flow, replies: Sequence[tuple[Flow, float]] | None, index: SnapshotIndex
-) -> WholeWay:
+def _way(flow: Flow, replies: Sequence[tuple[Flow, float]] | None, index: Snapshot) -> WholeWay:
     """Describe a flow. With `replies`, a message that arrives ends as its reply does."""
     ends = [*_ends(flow, 1.0)]
     total = sum(flow.endings.values())

@@ -83,12 +83,12 @@ def channel_status(
 
     Only the statuses whose source starts with one of `files` count.
     """
-    rows = (x for y in _STATUS_TABLES for x in network.index.rows(y, c.CHANNEL, [channel]))
+    rows = (x for y in _STATUS_TABLES for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
     rows = (x for x in rows if (x[c.SOURCE] or "").startswith(files))
     if statuses := {x[c.STATUS] or "" for x in rows if qmgr in ("", x[c.QMGR])}:
         return str(min(statuses, key=lambda x: (x not in DOWN, x == "RUNNING", x)))
     tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
-    return "" if any(network.index.rows(x, c.CHANNEL, [channel]) for x in tables) else None
+    return "" if any(network.snapshot.lookup(x, c.CHANNEL, [channel]) for x in tables) else None
 
 
 def channel_findings(usage: Usage) -> Iterator[Finding]:
@@ -110,7 +110,7 @@ def channel_findings(usage: Usage) -> Iterator[Finding]:
             yield replace(found, impact=impact, flows=flows)
     down: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
     for table in _STATUS_TABLES:
-        for x in network.index.rows(table, c.STATUS, DOWN):
+        for x in network.snapshot.lookup(table, c.STATUS, DOWN):
             is_shared = (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")
             down[x[c.CHANNEL], x[c.STATUS], "" if is_shared else x[c.QMGR]].append(x)
         backed_up = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
@@ -193,19 +193,19 @@ def _addresses(row: Row) -> list[tuple[str, int]]:
 
 
 def _connections(network: Network) -> Iterator[_Connection]:
-    index, qmgrs = network.index, sorted(network.defined)
+    index, qmgrs = network.snapshot, sorted(network.defined)
     anywhere: dict[str, set[str]] = defaultdict(set)
     for channel, status in network.snapshot.distinct(CHANNEL_STATUS.name, (c.CHANNEL, c.STATUS)):
         anywhere[channel].add(status)
-    receivers = {x[c.CHANNEL]: x for x in index.rows(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
+    receivers = {x[c.CHANNEL]: x for x in index.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
     for channel, row in receivers.items():
         yield _Connection(row, "CLUSRCVR", row[c.QMGR], {}, anywhere[channel])
-    for row in index.rows(CLUSTER_SENDERS, c.QMGR, qmgrs):
+    for row in index.lookup(CLUSTER_SENDERS, c.QMGR, qmgrs):
         other = receivers.get(row[c.CHANNEL])
         if other and (_addresses(row), row[c.SSLCIPH]) != (_addresses(other), other[c.SSLCIPH]):
             statuses = {channel_status(network, row[c.QMGR], row[c.CHANNEL]) or ""}
             yield _Connection(row, "CLUSSDR", other[c.QMGR], other, statuses)
-    for row in index.rows(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
+    for row in index.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
         if row[c.CONNAME] and (partner := _partner(network, row)):
             receiver = network.row(MESSAGE_CHANNELS, partner, c.CHANNEL, row[c.CHANNEL])
             statuses = {channel_status(network, row[c.QMGR], row[c.CHANNEL]) or ""}
@@ -216,7 +216,7 @@ def _connections(network: Network) -> Iterator[_Connection]:
 def _owners(network: Network) -> dict[tuple[str, int], set[str]]:
     """Map each address that a CLUSRCVR advertises to its queue managers."""
     owners = defaultdict(set)
-    for row in network.index.rows(CLUSTER_CHANNELS, c.QMGR, sorted(network.defined)):
+    for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, sorted(network.defined)):
         for address in _addresses(row):
             owners[address].add(row[c.QMGR])
     return dict(owners)
@@ -251,7 +251,7 @@ def _loopback(network: Network, one: _Connection) -> Iterator[Finding]:
 
 @per_network
 def _real_hosts(network: Network, column: str, *values: str) -> set[str]:
-    rows = network.index.rows(CLUSTER_CHANNELS, column, values)
+    rows = network.snapshot.lookup(CLUSTER_CHANNELS, column, values)
     return {x for row in rows for x, _ in _addresses(row) if x and not _LOOPBACK.fullmatch(x)}
 
 
@@ -259,7 +259,7 @@ def _port(network: Network, one: _Connection) -> Iterator[Finding]:
     partner, addresses = one.partner, _addresses(one.row)
     listeners = [
         x
-        for x in network.index.rows(LISTENERS, c.QMGR, [partner])
+        for x in network.snapshot.lookup(LISTENERS, c.QMGR, [partner])
         if x[c.PORT] or x[c.STATUS] or not x[c.LISTENER].startswith("SYSTEM.DEFAULT.")
     ]
     # A listener that runmqlsr started has no definition, so having none proves nothing.
@@ -299,12 +299,14 @@ def _receiver(network: Network, one: _Connection) -> Iterator[Finding]:
     partner, channel = one.partner, one.row[c.CHANNEL]
     if one.chltype.startswith("CLUS") or one.receiver.get(c.CHLTYPE) in _RECEIVERS:
         return
-    is_automatic = network.index.qmgr(partner).get(c.CHAD) in (True, "ENABLED")
+    is_automatic = network.snapshot.qmgr(partner).get(c.CHAD) in (True, "ENABLED")
     if not one.receiver and (is_automatic or not network.has_all_channels(partner)):
         return
     summary = f"{one.name} cannot start, because {partner} has no receiver of that name."
     others = (x for y in _RECEIVERS for x in network.rows(MESSAGE_CHANNELS, partner, c.CHLTYPE, y))
-    namesakes = (network.index.rows(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in others)
+    namesakes = (
+        network.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in others
+    )
     unpaired = {x[0][c.CHANNEL].upper(): x[0][c.CHANNEL] for x in namesakes if len(x) == 1}
     if one.receiver:
         summary += f" Its {channel} has CHLTYPE({one.receiver[c.CHLTYPE]}), and must be replaced."
@@ -323,7 +325,7 @@ def _cipher(network: Network, one: _Connection) -> Iterator[Finding]:
 
 def _host(network: Network, one: _Connection) -> Iterator[Finding]:
     """Suspect a retrying sender's address if the partner advertises only others."""
-    rows = network.index.rows(CLUSTER_CHANNELS, c.QMGR, [one.partner])
+    rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [one.partner])
     known = {
         x: row for row in rows for x in _addresses(row) if x[0] and not _LOOPBACK.fullmatch(x[0])
     }

@@ -11,11 +11,11 @@ from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sent
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import FailedStep, QueueType
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.held_snapshot import LEADS_TO
 from clwl_spark.paths.model import Ending, Row
 from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.planned_put import PlannedPut, object_text
 from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
@@ -44,7 +44,9 @@ def dead_end_findings(usage: Usage) -> Iterator[Finding]:
             found = ending_finding(usage.network, usage.flows[put], ending)
             subjects = found.subjects if impact.is_cause else found.subjects[:1]
             yield replace(found, impact=impact, flows=flows, subjects=subjects)
-    for qmgr in usage.network.index.rows(QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)):
+    for qmgr in usage.network.snapshot.lookup(
+        QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)
+    ):
         yield from _dead_letter_queue(usage, qmgr, blocked[qmgr[c.QMGR]])
 
 
@@ -60,7 +62,7 @@ def _impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> I
         # Work and backout queues have no reader most of the time, and so do idle applications.
         if is_private and not (usage.traffic and is_used):
             return None
-        others = network.index.rows(QUEUE_STATUS, c.QUEUE, [ending.object])
+        others = network.snapshot.lookup(QUEUE_STATUS, c.QUEUE, [ending.object])
         is_odd = queue.get(c.QGET) or (queue.get(c.CLUSTER) and any(x[c.IPPROCS] for x in others))
         return Impact.UNREAD if depth or (is_used and is_odd) else None
     if ending.cause == "QUEUE_FULL" and depth:
@@ -74,15 +76,15 @@ def _looks_retired(network: Network, ending: Ending) -> bool:
     """Return whether an alias's target is gone everywhere, rather than misspelled or hidden."""
     if ending.cause != FailedStep.ALIAS_TARGET:
         return False
-    exists = network.index.rows(QUEUES, c.QUEUE, [ending.object], any_case=True)
+    exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
     return not exists and not _similar(network, ending.qmgr, ending.object)
 
 
 @per_network
 def _similar(network: Network, qmgr: str, name: str) -> str:
     """Return the queue or queue manager that a missing name may be a misspelling of."""
-    shared = network.index.rows(QUEUES, c.CLUSTER, network.index.clusters(qmgr))
-    rows = (*network.index.rows(QUEUES, c.QMGR, [qmgr]), *shared)
+    shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
+    rows = (*network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *shared)
     names = {x[c.QUEUE] for x in rows if name not in (x[c.TARGET], x[c.RQMNAME])} | network.defined
     near = [x for x in names if abs(len(x) - len(name)) <= 1]
     return "" if name in names else "".join(get_close_matches(name, near, 1, 0.85))
@@ -95,7 +97,9 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         texts = (sentence(ending.detail), sentence(ending.fix))
         about = (("unknown", owner, ending.cause),)
         return Finding("not-followed", owner, name, *texts, established=False, subjects=about)
-    path = [x for y in flow.path_to(ending) for x in PlannedPut(network.index, y.plan).definitions]
+    path = [
+        x for y in flow.path_to(ending) for x in PlannedPut(network.snapshot, y.plan).definitions
+    ]
     queue = network.queue(owner, name)
     effect = (
         "Messages arrive there, but nothing reads them"
@@ -106,7 +110,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     subjects: list[tuple[str, ...]] = [("queue", owner, name)]
     if ending.reason and not queue:
         # A name that exists nowhere, or that fails alike for many applications, is one cause.
-        if not path or not network.index.rows(QUEUES, c.QUEUE, [name]):
+        if not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [name]):
             subjects.append(("name", name))
         if similar := _similar(network, owner, name):
             summary += f" A similar name is {similar}."
@@ -134,7 +138,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         sentence(ending.fix),
         confirm=f"{commands.display(shown, name or '*', 'ALL')} on {owner}",
         evidence=tuple(evidence)
-        or evidence_in(network.index.qmgr(owner), f"definitions of {owner}"),
+        or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
         held=(status.get(c.CURDEPTH) or 0) if ending.has_arrived else 0,
         depth=Depth.HINT if ending.cause == "NO_READER" else Depth.DEFINITION,
         subjects=tuple(subjects),

@@ -37,7 +37,7 @@ def _sample_puts(network: Network) -> list[Place]:
     network.prefetch(network.defined)
     senders = {x for x in network.defined if network.is_ingested(x)}
     cut_off: dict[str, set[str]] = defaultdict(set)  # By host: senders whose channel to it is down.
-    for x in network.index.rows(CHANNEL_STATUS, c.STATUS, (*DOWN, "REQUESTING", "SWITCHING")):
+    for x in network.snapshot.lookup(CHANNEL_STATUS, c.STATUS, (*DOWN, "REQUESTING", "SWITCHING")):
         ends = (x[c.QMGR], x[c.REMOTE_QMGR])
         sender, host = ends if x[c.CHLTYPE] == "CLUSSDR" else reversed(ends)
         cut_off[host].add(sender)
@@ -57,7 +57,7 @@ def _sample_puts(network: Network) -> list[Place]:
             or not _is_plain(network, owner, qmgr or name)
         }
         affected = {x for host, cluster in definitions if cluster for x in cut_off[host]}
-        chosen |= {x for x in affected if network.index.clusters(x) & clusters}
+        chosen |= {x for x in affected if network.snapshot.clusters(x) & clusters}
         taken = owners | affected
         for alike in (x for cluster in clusters for x in kinds[cluster]):
             chosen.add(next((x for x in alike if x not in taken), alike[0]))
@@ -74,8 +74,10 @@ def _is_plain(network: Network, qmgr: str, name: str) -> bool:
 
 def _kinds_of_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
     """Group each cluster's members by what can make their puts differ."""
-    index = network.index
-    repositories = {x[c.QMGR] for x in index.rows(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])}
+    index = network.snapshot
+    repositories = {
+        x[c.QMGR] for x in index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+    }
     groups: dict[Hashable, list[str]] = defaultdict(list)
     for qmgr in senders:
         clusters = frozenset(index.clusters(qmgr))
@@ -95,6 +97,6 @@ def _kinds_of_senders(network: Network, senders: Iterable[str]) -> dict[str, lis
 
 
 def _broken_xmitqs(network: Network, qmgr: str) -> Iterator[object]:
-    for x in network.index.rows(QUEUES, c.QMGR, [qmgr]):
+    for x in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]):
         if x[c.CLCHNAME] or x[c.QUEUE].startswith(SYSTEM_CLUSTER_TRANSMIT):
             yield x[c.QGET] or not x[c.PUT_ENABLED] or xmitq_rejection(network, qmgr, x[c.QUEUE], 0)

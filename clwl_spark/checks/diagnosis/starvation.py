@@ -137,12 +137,14 @@ def _starving(network: Network, setting: _Setting, lost: str) -> Finding:
 def _unshared(usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]) -> Iterator[Finding]:
     """Yield the queues on cluster members that have a cluster queue's name, but are not shared."""
     network = usage.network
-    rows = network.index.rows(QUEUES, c.QUEUE, [name or ""])
-    shared = [x for x in rows if x[c.CLUSTER] and x[c.CLUSTER] in network.index.clusters(x[c.QMGR])]
+    rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
+    shared = [
+        x for x in rows if x[c.CLUSTER] and x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])
+    ]
     hosts = {x[c.QMGR] for x in shared}
     for row in (x for x in rows if shared and x[c.QMGR] not in hosts):
         qmgr = row[c.QMGR]
-        clusters = network.index.clusters(qmgr)
+        clusters = network.snapshot.clusters(qmgr)
         others = [x for x in shared if x[c.CLUSTER] in clusters]
         is_local = row[c.QTYPE] == QueueType.QLOCAL
         twins = [x for x in others if all(x[y] == row[y] for y in (c.QTYPE, c.TARGET, c.RQMNAME))]

@@ -12,14 +12,13 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.diagnosis.channels import DOWN, status_finding
 from clwl_spark.checks.diagnosis.failures import Failure
 from clwl_spark.checks.findings import Finding
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.evidence.damage import Evidence
 from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.paths.model import Place
 from clwl_spark.routing.intake.by_spark import with_requests
 from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
@@ -30,7 +29,7 @@ _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
 
 
-def puts_in(lake: Lake) -> Counter[Place]:
+def puts_in(lake: TableSource) -> Counter[Place]:
     """Count a lake's messages by put. Lengths within a factor of 16 count as the greatest."""
     puts: Counter[Place] = Counter()
     if lake.exists(MESSAGES.name):
@@ -52,7 +51,7 @@ def puts_in_files(spark: SparkSession, files: Sequence[LoadFile]) -> Counter[Pla
     # Only a load numbers the puts, and their order does not matter here.
     at = rows.column_names.index(c.PUT_SEQ)
     rows = rows.set_column(at, c.PUT_SEQ, rows[c.PUT_SEQ].fill_null(1))
-    return puts_in(MemoryLake(spark, tables={MESSAGES.name: rows}))
+    return puts_in(MemoryTables(spark, tables={MESSAGES.name: rows}))
 
 
 def failed_puts(files: Sequence[LoadFile]) -> Iterator[Failure]:

@@ -25,11 +25,11 @@ from clwl_spark.checks.quality.views import (
     snapshot_views,
     with_derived,
 )
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.network import Network
 from clwl_spark.snapshots.inspection import CONTENT
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
 
@@ -51,7 +51,7 @@ class GateInput:
         paths: a snapshot's flows, which are computed only if a rule names one of their tables.
     """
 
-    lake: Lake
+    lake: TableSource
     arrow: Mapping[str, pa.Table]
     spark: Mapping[str, DataFrame]
     views: Sequence[SqlView]
@@ -91,7 +91,7 @@ class GateInput:
                 getattr(self, name).close()
 
 
-def snapshot_judged(lake: Lake, rows: SnapshotRows) -> GateInput:
+def snapshot_judged(lake: TableSource, rows: SnapshotRows) -> GateInput:
     """A snapshot's rows as rules see them."""
     return GateInput(
         lake,
@@ -134,7 +134,7 @@ def causes_of(
     return tuple(x for x in ranked([*of_paths, *_findings(rules, results)]) if x.impact.is_cause)
 
 
-def risk_findings(snapshot: HeldSnapshot) -> list[Finding]:
+def risk_findings(snapshot: Snapshot) -> list[Finding]:
     """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
     rules = [x for x in load_gates(Scope.TOPOLOGY).rules if x.words.confirm]
     tables = {
@@ -147,15 +147,15 @@ def risk_findings(snapshot: HeldSnapshot) -> list[Finding]:
     return [_located(snapshot, x) for x in _findings(rules, results)]
 
 
-def _located(snapshot: HeldSnapshot, found: Finding) -> Finding:
+def _located(snapshot: Snapshot, found: Finding) -> Finding:
     """Add the rows of the finding's object as evidence."""
-    index = Network(snapshot).index
+    index = Network(snapshot).snapshot
     lookups = (
         (QUEUE_STATUS, c.QUEUE),
         (CLUSTER_SENDERS, c.CHANNEL),
         *((CLUSTER_CHANNELS, x) for x in (c.CHANNEL, c.CONNAME, c.CLUSTER)),
     )
-    rows = (x for table, column in lookups for x in index.rows(table, column, [found.object]))
+    rows = (x for table, column in lookups for x in index.lookup(table, column, [found.object]))
     own = [x for x in rows if found.qmgr in ("", x[c.QMGR])] or [index.qmgr(found.qmgr)]
     return replace(
         found,

@@ -15,9 +15,9 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.functions import pandas_udf
 
 from clwl_spark.checks.quality.count_attribution import RoutedCounts
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
     HOPS,
     MESSAGES,
@@ -57,7 +57,7 @@ class _CountMoments:
         return at.between(self.starts[0], self.starts[-1])
 
 
-def routed_between(lake: Lake, moments: Sequence[int]) -> RoutedCounts:
+def routed_between(lake: TableSource, moments: Sequence[int]) -> RoutedCounts:
     """What routing gave, on later hops too, from the first moment to the last.
 
     Args:
@@ -75,7 +75,7 @@ def routed_between(lake: Lake, moments: Sequence[int]) -> RoutedCounts:
     return RoutedCounts(taken, _ways(lake).toPandas(), opens.toPandas(), _resets(lake).toPandas())
 
 
-def _taken(lake: Lake, bounds: _CountMoments) -> DataFrame:
+def _taken(lake: TableSource, bounds: _CountMoments) -> DataFrame:
     """Messages that were put in these times and routed, on their hops too.
 
     Grain: one row per moment of `bounds`, plan and route.
@@ -104,7 +104,7 @@ def _taken(lake: Lake, bounds: _CountMoments) -> DataFrame:
     )
 
 
-def _ways(lake: Lake) -> DataFrame:
+def _ways(lake: TableSource) -> DataFrame:
     """Grain: one row per route of a plan; a local one has no channel."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.QMGR)
     routes = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
@@ -117,7 +117,7 @@ def _ways(lake: Lake) -> DataFrame:
     )
 
 
-def _opens(lake: Lake, bounds: _CountMoments) -> DataFrame:
+def _opens(lake: TableSource, bounds: _CountMoments) -> DataFrame:
     """Opens and groups of several messages in these times.
 
     Grain: one row per plan and the moments of `bounds` from which they begin and end.
@@ -158,7 +158,7 @@ def _opens(lake: Lake, bounds: _CountMoments) -> DataFrame:
     )
 
 
-def _resets(lake: Lake) -> DataFrame:
+def _resets(lake: TableSource) -> DataFrame:
     """Grain: one row per reset of a queue manager's history."""
     starts = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_AT)

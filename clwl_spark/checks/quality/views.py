@@ -22,7 +22,6 @@ from clwl_spark.checks.quality.path_tables import PathTables
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.held_snapshot import MOST_HELD
 from clwl_spark.paths.network import network_of
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import Ladder
@@ -30,6 +29,7 @@ from clwl_spark.snapshots import applications
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.for_everybody import SHOWS_IT
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.snapshot import MOST_HELD
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import (

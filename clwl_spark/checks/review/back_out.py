@@ -8,13 +8,13 @@ from clwl_spark.checks.review.scripts import applied
 from clwl_spark.checks.review.statements import Statement, statements_in
 from clwl_spark.mq import commands
 from clwl_spark.paths.changes.differences import changed_rows
-from clwl_spark.paths.held_snapshot import HeldSnapshot, among
 from clwl_spark.snapshots.change_script import DEFINING_TABLES, ChangeScript, change_scripts
+from clwl_spark.snapshots.snapshot import Snapshot, among
 from clwl_spark.tables import columns as c
 
 
 def back_out(
-    before: HeldSnapshot, after: HeldSnapshot, edits: Sequence[Edit], changed: Sequence[Statement]
+    before: Snapshot, after: Snapshot, edits: Sequence[Edit], changed: Sequence[Statement]
 ) -> BackOut:
     """Return the back-out of a change, given its edits and its commands."""
     scripts = _scripts(after, before)
@@ -46,7 +46,7 @@ def back_out(
     return BackOut(texts, [*remaining, *limits], not remaining)
 
 
-def _scripts(current: HeldSnapshot, wanted: HeldSnapshot) -> dict[str, ChangeScript]:
+def _scripts(current: Snapshot, wanted: Snapshot) -> dict[str, ChangeScript]:
     qmgrs = {x.versions[0][c.QMGR] for x in changed_rows(wanted, current, DEFINING_TABLES)}
     rows = (
         {

@@ -10,11 +10,11 @@ from typing import Final
 from clwl_spark.checks.review.edits import Edit
 from clwl_spark.checks.review.result import Cause
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.held_snapshot import LEADS_TO
 from clwl_spark.paths.model import Ending, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import topic_string
 from clwl_spark.paths.transfers import Step
+from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 
@@ -92,7 +92,7 @@ class Blame:
     def _at_fault(self, ending: Ending) -> Iterator[Edit]:
         yield from self._named.get((ending.owner, ending.object), ()) if ending.object else ()
         if ending.disposition in (Disposition.BLOCKING, Disposition.DEAD_LETTERED):
-            dead = {x.index.qmgr(ending.qmgr).get(c.DEADQ) or "" for x in self._networks}
+            dead = {x.snapshot.qmgr(ending.qmgr).get(c.DEADQ) or "" for x in self._networks}
             yield from self._of([ending.qmgr], dead, "queue")
             others = self._of([ending.qmgr], {"", ending.channel}, "qmgr", "channel")
             yield from (x for x in others if x.is_altered and {"DEADQ", "USEDLQ"} & {*x.keywords})

@@ -14,10 +14,10 @@ from clwl_spark.paths.changes.differences import ChangedRow
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.scope import scope_of
 from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.held_snapshot import every_row
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.snapshot import every_row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -98,7 +98,7 @@ def _doubts(network: Network, edits: Sequence[Edit]) -> Iterator[Finding]:
         qmgr, name, text = edit.qmgr, edit.name, ""
         check = f"{commands.command('PING', 'CHANNEL', name)} at the sending end"
         if edit.kind == "listener":
-            ports = {str(x[c.PORT]) for x in network.index.rows(LISTENERS, c.QMGR, [qmgr])}
+            ports = {str(x[c.PORT]) for x in network.snapshot.lookup(LISTENERS, c.QMGR, [qmgr])}
             if edit.old and not edit.new and edit.old.get("PORT") not in ports:
                 text = f"cannot confirm that channels still reach {qmgr} without listener {name}"
                 check = f"{commands.display('LSSTATUS', '*', 'PORT')} on {qmgr}"
@@ -119,14 +119,14 @@ def _is_confirmed(network: Network, edit: Edit, keyword: str) -> bool:
     if keyword not in ("CONNAME", "SSLCIPH"):
         return keyword != "TRPTYPE"
     tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS)
-    rows = (y for x in tables for y in network.index.rows(x, c.CHANNEL, [edit.name]))
+    rows = (y for x in tables for y in network.snapshot.lookup(x, c.CHANNEL, [edit.name]))
     partners = {x[c.QMGR] for x in rows} - {edit.qmgr}
     is_own = edit.sides[-1].subtype == "CLUSRCVR"  # Its senders are defined from it.
     if keyword == "SSLCIPH":
         return bool(partners) or is_own
     old, new = (_addresses(x.get(keyword)) for x in edit.sides)
-    advertised = network.index.rows(CLUSTER_CHANNELS, c.QMGR, partners)
-    listeners = network.index.rows(LISTENERS, c.QMGR, [edit.qmgr] if is_own else partners)
+    advertised = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, partners)
+    listeners = network.snapshot.lookup(LISTENERS, c.QMGR, [edit.qmgr] if is_own else partners)
     known = old | {y for x in advertised for y in _addresses(x[c.CONNAME] or "")}
     known |= {f"{x.partition('(')[0]}({y[c.PORT]})" for x in known for y in listeners}
     return not known.isdisjoint(new)
@@ -139,13 +139,13 @@ def _addresses(conname: str) -> set[str]:
 def _ends(network: Network, qmgr: str, name: str) -> list[ChangedRow]:
     """Return a channel's rows, or those of the channels that a listener serves, as if changed."""
     is_listener = not any(
-        network.index.rows(x, c.CHANNEL, [name])
+        network.snapshot.lookup(x, c.CHANNEL, [name])
         for x in (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
     )
     column, value = (c.QMGR, qmgr) if is_listener else (c.CHANNEL, name)
     return [
         ChangedRow(table.name, x, x)
         for table in (MESSAGE_CHANNELS, CLUSTER_CHANNELS)
-        for x in network.index.rows(table, column, [value])
+        for x in network.snapshot.lookup(table, column, [value])
         if not (is_listener and x.get(c.CHLTYPE) == "SDR")
     ]

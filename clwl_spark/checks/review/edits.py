@@ -17,11 +17,11 @@ from clwl_spark.mq.read.initial_values import is_initial
 from clwl_spark.mq.read.mqsc import cook, cook_list
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.paths.changes.differences import changed_rows
-from clwl_spark.paths.held_snapshot import HeldSnapshot, among
 from clwl_spark.paths.model import Row
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.definitions import value_text
+from clwl_spark.snapshots.snapshot import Snapshot, among
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import columns as c
 
@@ -167,8 +167,8 @@ class Edit:
 
 
 def edits_between(
-    before: HeldSnapshot,
-    after: HeldSnapshot,
+    before: Snapshot,
+    after: Snapshot,
     statements: Iterable[Statement] = (),
     *,
     is_scripted: bool = False,
@@ -197,7 +197,7 @@ def edits_between(
     return edits
 
 
-def _states(snapshot: HeldSnapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
+def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
     states: dict[Key, State] = defaultdict(State)
     for table, (kind, column) in _TABLES.items() if qmgrs else ():
         rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs)).to_pylist()

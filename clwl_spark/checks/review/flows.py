@@ -85,7 +85,9 @@ class FlowReview:
         if not change.is_new:
             return False
         network = self.effect.before.network
-        if ending.reason in _DISABLED and not network.index.rows(QUEUES, c.QUEUE, [ending.object]):
+        if ending.reason in _DISABLED and not network.snapshot.lookup(
+            QUEUES, c.QUEUE, [ending.object]
+        ):
             return ending.qmgr == change.put.qmgr
         places = [x.place for x in change.after.path_to(ending)]
         met = [(x.qmgr, y) for x in places for y in (x.object_name, x.object_qmgr) if y]

@@ -115,7 +115,7 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
         for cluster in sorted(edit.sides[0].clusters - (edit.new.clusters if edit.new else set())):
             lost.setdefault(cluster, []).append(edit.cause)
     for cluster, causes in lost.items():
-        members = after.index.rows(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
+        members = after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         left = {x[c.QMGR] for x in members if x[c.QMTYPE] == QmType.REPOS}
         if len(left) == 1:
             text = f"{listed(left)} is now the only full repository of {cluster}"

@@ -15,10 +15,10 @@ from clwl_spark.checks.review.statements import Statement
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.held_snapshot import LEADS_TO
 from clwl_spark.paths.model import Ending, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 

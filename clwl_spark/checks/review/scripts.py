@@ -26,9 +26,9 @@ from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.state import gather
 from clwl_spark.mq.read.texts import FileReading, observer_of
 from clwl_spark.paths.changes.changed_tables import apply_readings
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
 
@@ -58,7 +58,7 @@ class UnknownTargetError(InputError):
 class ScriptRun:
     """The snapshot after some scripts, the commands that ran, and the concerns about the others."""
 
-    snapshot: HeldSnapshot
+    snapshot: Snapshot
     statements: Sequence[Statement]
     concerns: Sequence[Concern]
 
@@ -93,9 +93,7 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
     return ScriptRun(snapshot, ran, concerns)
 
 
-def applied(
-    snapshot: HeldSnapshot, statements: Iterable[Statement]
-) -> tuple[HeldSnapshot, list[Reject]]:
+def applied(snapshot: Snapshot, statements: Iterable[Statement]) -> tuple[Snapshot, list[Reject]]:
     """Return the snapshot after some commands, and those of them that could not be applied."""
     readings = []
     for (file, qmgr), own in groupby(statements, key=lambda x: (x.file, x.qmgr)):
@@ -236,7 +234,7 @@ class _Objects:
 
 
 def _rejections(
-    snapshot: HeldSnapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
+    snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
 ) -> Iterator[Concern]:
     """Report rejected commands. They are harmless if the result is what the script asks for."""
     repeated = [x for x, why in failures.items() if why == _EXISTS]

@@ -27,12 +27,12 @@ from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import Reject, TextState
 from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
 from clwl_spark.paths.changes.repository_updates import tables_with_views, with_current_views
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.snapshots.in_memory import Tables, read_snapshot
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.own_display import TABLES_DISPLAYED
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.row_owners import EVERYBODY, owners_of
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.processes import map_in_processes
 from clwl_spark.tables import columns as c
 
@@ -199,9 +199,7 @@ def _rows_of(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
     return {x: rows.filter(pc.is_in(owners_of(rows), names)) for x, rows in tables.items()}
 
 
-def with_views_of_files(
-    before: HeldSnapshot, after: HeldSnapshot, versions: Sequence[Version]
-) -> HeldSnapshot:
+def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
     """Apply `with_current_views` to the definitions as the files state them, without any view."""
     if not tables_with_views(after):
         return after

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from clwl_spark.cli.commands.explain import ExplainWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import Work, at_work
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.present.text.explain import render
 from clwl_spark.services.explain import FOOTPRINT, ExplainOptions, explain
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_at, moment_text
@@ -31,7 +31,7 @@ def run(common: Common, options: ExplainWords) -> int:
 def _repository_hint(options: ExplainWords, work: Work, explanation: Explanation) -> Iterator[str]:
     """Of a name that the queue manager does not know: what else tells about it."""
     plan = explanation.plan
-    if not explanation.misses_in_cluster or isinstance(work.lake, MemoryLake):
+    if not explanation.misses_in_cluster or isinstance(work.context.source, MemoryTables):
         return
     words = ["--qmgr", options.qmgr]
     if options.at:

@@ -9,7 +9,6 @@ from typing import Any, Final
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.attributes import default_of
@@ -36,7 +35,6 @@ from clwl_spark.paths.changes.message_channels import channel_ends, operated
 from clwl_spark.paths.changes.null_defaults import with_defaults_filled
 from clwl_spark.paths.changes.repository_updates import passed_on, with_current_views
 from clwl_spark.paths.changes.script_channels import channel_states, is_known
-from clwl_spark.paths.held_snapshot import Condition, HeldSnapshot, Row, among, every_row
 from clwl_spark.snapshots.in_memory import read_snapshot
 from clwl_spark.snapshots.input_files import Sources, read_here, sources_of
 from clwl_spark.snapshots.inspection import CONTENT, STATE
@@ -50,6 +48,8 @@ from clwl_spark.snapshots.own_display import (
 )
 from clwl_spark.snapshots.qmgr_update import Neighbours, settle
 from clwl_spark.snapshots.row_owners import owner
+from clwl_spark.snapshots.snapshot import Condition, Row, Snapshot, among, every_row
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, QUEUE_STATUS, TABLES
@@ -80,8 +80,8 @@ class Sides:
         commands: queue manager -> the MQSC that makes the change there, apart from scripts.
     """
 
-    original: HeldSnapshot
-    changed: HeldSnapshot
+    original: Snapshot
+    changed: Snapshot
     commands: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
@@ -101,7 +101,7 @@ class Sides:
 
 
 def changed_by_words(
-    lake: Lake, snapshot_id: str, changes: Sequence[Change], scripts: Sequence[Path] = ()
+    lake: TableSource, snapshot_id: str, changes: Sequence[Change], scripts: Sequence[Path] = ()
 ) -> Sides:
     """Apply scripts and then commands to a snapshot.
 
@@ -116,21 +116,21 @@ def changed_by_words(
         InputError: MQ would reject a command.
         IngestError: a script names no queue manager.
     """
-    original = HeldSnapshot.of(lake, snapshot_id)
+    original = Snapshot.of(lake, snapshot_id)
     readings = read_here(sources_of(scripts), ignore_progress) if scripts else []
     return _checked(_sides(original, readings, changes, _refuse))
 
 
 def apply_readings(
-    snapshot: HeldSnapshot, readings: Sequence[FileReading]
-) -> tuple[HeldSnapshot, list[Reject]]:
+    snapshot: Snapshot, readings: Sequence[FileReading]
+) -> tuple[Snapshot, list[Reject]]:
     """Apply scripts as far as MQ would, and also return the commands that it would reject."""
     rejects: list[Reject] = []
     return _sides(snapshot, readings, (), rejects.extend).changed, rejects
 
 
 def _sides(
-    original: HeldSnapshot,
+    original: Snapshot,
     scripts: Sequence[FileReading],
     changes: Sequence[Change],
     on_rejects: _OnRejects,
@@ -148,7 +148,7 @@ def _sides(
     )
 
 
-def changed_to(lake: Lake, snapshot_id: str, other_id: str) -> Sides:
+def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
     """Take two snapshots as the sides of a change.
 
     Raises:
@@ -159,17 +159,17 @@ def changed_to(lake: Lake, snapshot_id: str, other_id: str) -> Sides:
             f"cannot compare snapshot {snapshot_id} with itself: choose a different baseline with "
             "--snapshot"
         )
-    original = HeldSnapshot.of(lake, snapshot_id)
-    other = HeldSnapshot.of(original.source, other_id)
+    original = Snapshot.of(lake, snapshot_id)
+    other = Snapshot.of(original.source, other_id)
     return _checked(Sides(original, with_current_views(original, other)))
 
 
-def tables_of(lake: Lake, snapshot_id: str) -> Tables:
+def tables_of(lake: TableSource, snapshot_id: str) -> Tables:
     """Return the tables that describe a snapshot's configuration."""
     return {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in STATE}
 
 
-def _with_defaults(snapshot: HeldSnapshot) -> HeldSnapshot:
+def _with_defaults(snapshot: Snapshot) -> Snapshot:
     """Fill in the nulls that applying a change would otherwise give other values."""
 
     def tables() -> dict[str, pa.Table]:
@@ -184,8 +184,8 @@ def _with_defaults(snapshot: HeldSnapshot) -> HeldSnapshot:
 
 
 def _ingested(
-    snapshot: HeldSnapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
-) -> HeldSnapshot:
+    snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
+) -> Snapshot:
     """Apply any files, with all steps of `clwl ingest --base`."""
     qmgrs = {name for x in readings for name in x.qmgrs}
     # What a full repository displays can change the definitions of other queue managers.
@@ -199,7 +199,7 @@ def _ingested(
     return snapshot
 
 
-def _applied(snapshot: HeldSnapshot, texts: ChangeTexts) -> HeldSnapshot:
+def _applied(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
     """Apply commands with ingest's `settle`, which needs no query and takes milliseconds."""
     if not texts.of_qmgr:
         return snapshot
@@ -247,7 +247,7 @@ def _states(sources: Sources) -> dict[str, list[TextState]]:
 
 
 def _needs_repositories(
-    snapshot: HeldSnapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
+    snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
     """Whether a channel is redefined, so that ingest may take its SUSPEND state from a view."""
     is_redefined = any(
@@ -266,9 +266,7 @@ def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
     ]
 
 
-def _with_consumers(
-    snapshot: HeldSnapshot, consumers: Mapping[tuple[str, str], int]
-) -> HeldSnapshot:
+def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]) -> Snapshot:
     """Set IPPROCS of some (queue manager, queue) pairs."""
     if not consumers:
         return snapshot
@@ -303,7 +301,7 @@ def _refuse(rejects: Sequence[Reject]) -> None:
         )
 
 
-def _outline_for(snapshot: HeldSnapshot, changes: Sequence[Change]) -> SnapshotOutline:
+def _outline_for(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Outline the snapshot, including the channels that some of the changes define."""
     outline = _outline(snapshot, changes)
     defining = [x for x in changes if isinstance(x, DefinitionChange)]
@@ -315,7 +313,7 @@ def _outline_for(snapshot: HeldSnapshot, changes: Sequence[Change]) -> SnapshotO
     return outline.with_channels_of(_outline(later, changes))
 
 
-def _outline(snapshot: HeldSnapshot, changes: Sequence[Change]) -> SnapshotOutline:
+def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Outline a snapshot, with the status of only those channels and queues that changes name."""
     outline = snapshot.memo.get("outline", lambda: _objects(snapshot))
     channels = {x.channel for x in changes if isinstance(x, ChannelState)}
@@ -341,7 +339,7 @@ def _outline(snapshot: HeldSnapshot, changes: Sequence[Change]) -> SnapshotOutli
     )
 
 
-def _objects(snapshot: HeldSnapshot) -> SnapshotOutline:
+def _objects(snapshot: Snapshot) -> SnapshotOutline:
     owners: dict[tuple[str, str], set[str]] = defaultdict(set)
     for table, (kind, column) in _NAMED.items():
         for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):
@@ -363,7 +361,7 @@ def _objects(snapshot: HeldSnapshot) -> SnapshotOutline:
     )
 
 
-def _instances(snapshot: HeldSnapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
+def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
     """Return the local queues of these names, by (queue manager, queue)."""
 
     def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -393,7 +391,7 @@ def _checked(sides: Sides) -> Sides:
     )
 
 
-def _is_fluctuation(row: ChangedRow, snapshot: HeldSnapshot) -> bool:
+def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
     """Whether only a queue's depth or writers differ, and it is neither empty nor full."""
     if row.table != QUEUE_STATUS.name or not (row.before and row.after) or c.IPPROCS in row.columns:
         return False

@@ -7,14 +7,14 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import effective
-from clwl_spark.paths.held_snapshot import (
+from clwl_spark.snapshots.comparison import NEW, OLD, Comparison, effective_values
+from clwl_spark.snapshots.snapshot import (
     Condition,
-    HeldSnapshot,
     Row,
+    Snapshot,
     any_of,
     every_row,
 )
-from clwl_spark.snapshots.comparison import NEW, OLD, Comparison, effective_values
 from clwl_spark.snapshots.views import DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import QUEUE_STATUS, TABLES
@@ -55,15 +55,13 @@ class ChangedRow:
         }
 
 
-def _is_derived(snapshot: object, origin: HeldSnapshot) -> bool:
-    while isinstance(snapshot, HeldSnapshot) and snapshot is not origin:
+def _is_derived(snapshot: object, origin: Snapshot) -> bool:
+    while isinstance(snapshot, Snapshot) and snapshot is not origin:
         snapshot = snapshot.source
     return snapshot is origin
 
 
-def changed_rows(
-    before: HeldSnapshot, after: HeldSnapshot, tables: Iterable[str]
-) -> Iterator[ChangedRow]:
+def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> Iterator[ChangedRow]:
     """Compare two snapshots table by table. Of an edited snapshot, compare only the edited rows."""
     is_edited = _is_derived(after, before)
     edits = after.edits()[len(before.edits()) :]
@@ -74,7 +72,7 @@ def changed_rows(
 
 
 def _compare(
-    before: HeldSnapshot, after: HeldSnapshot, table: str, condition: Condition
+    before: Snapshot, after: Snapshot, table: str, condition: Condition
 ) -> Iterator[ChangedRow]:
     comparison = _comparison(table)
     if before.held(table) is None or after.held(table) is None:

@@ -43,7 +43,7 @@ class Effect:
 
     Attributes:
         before: the paths before the change. Share them between changes, to plan them once.
-        changed: the network after it: an edited `HeldSnapshot`, or another snapshot.
+        changed: the network after it: an edited `Snapshot`, or another snapshot.
     """
 
     before: Paths

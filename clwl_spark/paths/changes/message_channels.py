@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
-from clwl_spark.paths.held_snapshot import HeldSnapshot, Row, every_row
 from clwl_spark.paths.network import Network
+from clwl_spark.snapshots.snapshot import Row, Snapshot, every_row
 from clwl_spark.tables import MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
@@ -35,7 +35,7 @@ class Operation(NamedTuple):
     other: str = ""
 
 
-def channel_ends(snapshot: HeldSnapshot) -> ChannelEnds:
+def channel_ends(snapshot: Snapshot) -> ChannelEnds:
     """Return the message channels that the snapshot has a definition or a status of."""
     columns = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.XMITQ)
     return {
@@ -45,7 +45,7 @@ def channel_ends(snapshot: HeldSnapshot) -> ChannelEnds:
     }
 
 
-def operated(snapshot: HeldSnapshot, operations: Sequence[Operation]) -> HeldSnapshot:
+def operated(snapshot: Snapshot, operations: Sequence[Operation]) -> Snapshot:
     """Return the snapshot with the statuses that the operations leave."""
     if not operations or not (ends := channel_ends(snapshot)):
         return snapshot

@@ -13,10 +13,10 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.paths.changes.differences import changed_rows
-from clwl_spark.paths.held_snapshot import HeldSnapshot, Row, among
 from clwl_spark.paths.network import Network
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.for_everybody import SHOWS_IT
+from clwl_spark.snapshots.snapshot import Row, Snapshot, among
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
@@ -34,14 +34,14 @@ _Members = dict[tuple[str, str], bool]
 """(queue manager, cluster) -> whether it is a full repository of the cluster."""
 
 
-def tables_with_views(snapshot: HeldSnapshot) -> list[str]:
+def tables_with_views(snapshot: Snapshot) -> list[str]:
     """Return the tables of cluster objects that have rows from a cluster cache."""
     return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {EVERYBODY}]
 
 
 def with_current_views(
-    before: HeldSnapshot, after: HeldSnapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
-) -> HeldSnapshot:
+    before: Snapshot, after: Snapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
+) -> Snapshot:
     """Let the definitions that differ between two snapshots override the later one's views.
 
     A DISPLAY can be older than the dump next to it. Ingest completes definitions from the views,
@@ -76,7 +76,7 @@ def with_current_views(
     return passed_on(before, after, hosts) if hosts else after
 
 
-def _stated(snapshot: HeldSnapshot, table: str) -> pa.Table:
+def _stated(snapshot: Snapshot, table: str) -> pa.Table:
     """Return the definitions that come from their owners, and not from a full repository."""
     rows = snapshot.select(table, lambda col: col(c.OBSERVER) == EVERYBODY)
     return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
@@ -89,9 +89,7 @@ def _has_all(network: Network, table: str, qmgr: str) -> bool:
     return network.is_scripted(qmgr) or bool(network.captured(qmgr, subject))
 
 
-def passed_on(
-    before: HeldSnapshot, after: HeldSnapshot, hosts: set[str] | None = None
-) -> HeldSnapshot:
+def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) -> Snapshot:
     """Return `after` with the views of other queue managers updated, or only those of `hosts`."""
     tables = [x for x in _VIEWED if _viewers(before, x) or (hosts and _viewers(after, x))]
     if not tables:
@@ -144,7 +142,7 @@ def _followed(
 
 def _news(
     table: str,
-    before: HeldSnapshot,
+    before: Snapshot,
     definitions: tuple[dict[_Key, Row], dict[_Key, Row]],
     members: _Members,
     joined: set[tuple[str, str]],
@@ -182,7 +180,7 @@ def _definitions(table: str, rows: list[Row]) -> dict[_Key, Row]:
     return displayed | {_key(table, x): x for x in rows if x[c.OBSERVER] == EVERYBODY}
 
 
-def _members(snapshot: HeldSnapshot) -> _Members:
+def _members(snapshot: Snapshot) -> _Members:
     members: _Members = {}
     columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
     for qmgr, cluster, qmtype in snapshot.distinct(_CHANNELS, columns, lambda col: ~_is_view(col)):
@@ -191,7 +189,7 @@ def _members(snapshot: HeldSnapshot) -> _Members:
     return members
 
 
-def _viewers(snapshot: HeldSnapshot, table: str) -> set[str]:
+def _viewers(snapshot: Snapshot, table: str) -> set[str]:
     """Return the queue managers that have their own view of other members' objects."""
     key = ("viewers", table)
     return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))

@@ -13,11 +13,11 @@ from typing import Final
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.paths.changes.differences import ChangedRow
-from clwl_spark.paths.held_snapshot import LEADS_TO, among
 from clwl_spark.paths.model import Place, Row
 from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.opens import repository_access
 from clwl_spark.snapshots.row_owners import owner
+from clwl_spark.snapshots.snapshot import LEADS_TO, among
 from clwl_spark.tables import columns as c
 
 _Node = tuple[str, str]

@@ -5,9 +5,9 @@ from typing import Final
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
 from clwl_spark.snapshots.contradictions import consistent_topology
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.studies.shares.expected import SHARE, route_shares, taken_channel
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -16,7 +16,7 @@ EXPECTED: Final = "expected"
 _PAIR: Final = (c.QMGR, c.OBJECT_NAME)
 
 
-def expected_ways(lake: Lake, aggregate: Aggregate) -> DataFrame:
+def expected_ways(lake: TableSource, aggregate: Aggregate) -> DataFrame:
     """The share of each way that its plans give it, each plan by itself.
 
     Where an object has several plans, they are weighed by their outcomes.

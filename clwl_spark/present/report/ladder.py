@@ -6,11 +6,11 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
 from clwl_spark.present.report.data import Edge, Funnel, MapNode
 from clwl_spark.present.report.findings import ChannelStory
 from clwl_spark.rules.recently_used import keep_most_recently_used
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_limit
 from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.materialize import checkpoint
@@ -69,7 +69,7 @@ class LadderTraffic:
     channels: DataFrame
 
 
-def ladder(lake: Lake, aggregate: Aggregate) -> LadderTraffic:
+def ladder(lake: TableSource, aggregate: Aggregate) -> LadderTraffic:
     """Join plans and candidates with the outcomes' counts."""
     weights = aggregate.keep(_weights(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
@@ -135,7 +135,7 @@ def avoided_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:
 
 
 def holding_channels(
-    lake: Lake, aggregate: Aggregate, routing: LadderTraffic
+    lake: TableSource, aggregate: Aggregate, routing: LadderTraffic
 ) -> tuple[tuple[ChannelStory, ...], int]:
     """Channels that were down when messages were put to them, and how many messages wait so."""
     name = F.struct(*_ASKED, c.SNAPSHOT_ID)
@@ -174,7 +174,7 @@ def _stories_of(
     )  # fmt: skip
 
 
-def _weights(lake: Lake, aggregate: Aggregate) -> DataFrame:
+def _weights(lake: TableSource, aggregate: Aggregate) -> DataFrame:
     """Messages per plan: its outcomes, less the further copies of a publication."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, _CHOICES)
     request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_ASKED)
@@ -191,7 +191,7 @@ def _weights(lake: Lake, aggregate: Aggregate) -> DataFrame:
     )
 
 
-def _with_rule_15(lake: Lake, judged: DataFrame) -> DataFrame:
+def _with_rule_15(lake: TableSource, judged: DataFrame) -> DataFrame:
     """The candidates with those cut that the last history leaves no room for."""
     limited = with_limit(judged, lake.read_or_empty(QUEUE_MANAGERS.name))
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))

@@ -6,10 +6,10 @@ from typing import Final
 from pyspark.sql import Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.present.report.aggregate import COUNT, FIRST, OUT_OF_ORDER, Aggregate, moment_of
 from clwl_spark.present.report.data import FlowSeries, MapNode, SnapshotUse
 from clwl_spark.present.report.findings import FailedPuts, Failures
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.tables import CLUSTER_CHANNELS, REJECTED_MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -24,7 +24,7 @@ _ALL: Final = "in_all"
 _VALID: Final = "valid"
 
 
-def snapshots_used(lake: Lake, aggregate: Aggregate) -> tuple[SnapshotUse, ...]:
+def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse, ...]:
     """The snapshots of the outcomes, in order of validity."""
     valid = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_VALID)
@@ -49,7 +49,9 @@ def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
     return outcomes, failed
 
 
-def busiest_nodes(lake: Lake, aggregate: Aggregate, most: int) -> tuple[tuple[MapNode, ...], int]:
+def busiest_nodes(
+    lake: TableSource, aggregate: Aggregate, most: int
+) -> tuple[tuple[MapNode, ...], int]:
     """The queue managers with most messages, and how many queue managers there are.
 
     Those of the snapshots' clusters that have nothing to do with any message come last.
@@ -98,7 +100,7 @@ def timeline(aggregate: Aggregate) -> FlowSeries:
     return FlowSeries(aggregate.width, tuple(busiest), dict(counts))
 
 
-def failures(lake: Lake, aggregate: Aggregate, failed: int) -> Failures:
+def failures(lake: TableSource, aggregate: Aggregate, failed: int) -> Failures:
     """Reasons by request, errors of rejected messages, and who put out of order."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
@@ -122,7 +124,7 @@ def failures(lake: Lake, aggregate: Aggregate, failed: int) -> Failures:
     return Failures(top_failures, others, _rejected(lake), _out_of_order(aggregate))
 
 
-def _rejected(lake: Lake) -> dict[str, int]:
+def _rejected(lake: TableSource) -> dict[str, int]:
     """Rejected messages by error, the most first."""
     errors = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
     counts = (

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from rich.table import Table
 
+from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
 from clwl_spark.present.listing import count_table, listing
-from clwl_spark.snapshots.catalog import SnapshotEntry
 from clwl_spark.snapshots.inspection import WRITABLE
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED
 

@@ -14,7 +14,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.local_frames import AtLeast
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.model import Row
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.put_plans import PutPlan, candidate_order
@@ -33,6 +32,7 @@ from clwl_spark.routing.hops.tickets import (
 )
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.inspection import CONTENT
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import BROADCAST_ROWS
 from clwl_spark.tables import (
@@ -91,7 +91,7 @@ def paths_by_snapshot(lake: Lake, ladder: Ladder) -> PathsOf:
             return network_of(lake, name)
         # A step of a timeline differs only in channel status, so the other tables are read once.
         base, table = paths_of(heads[name]).network, CHANNEL_STATUS.name
-        step = HeldSnapshot.of(lake, name)
+        step = Snapshot.of(lake, name)
         for x in {*CONTENT} - {table}:
             if (rows := base.snapshot.held(x)) is not None:
                 at, ids = rows.column_names.index(c.SNAPSHOT_ID), pa.repeat(name, rows.num_rows)

@@ -23,6 +23,12 @@ from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.pipeline.snapshots.run_snapshots import (
+    hash_of,
+    omissible,
+    omits_start_of,
+    snapshots_of,
+)
 from clwl_spark.routing.ledger.memory_imports import imported_semantics
 from clwl_spark.routing.ledger.run_record import (
     UNKNOWN,
@@ -32,7 +38,6 @@ from clwl_spark.routing.ledger.run_record import (
     first_checkpoint,
 )
 from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
-from clwl_spark.snapshots.run_snapshots import hash_of, omissible, omits_start_of, snapshots_of
 from clwl_spark.snapshots.semantics import semantics_in
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c

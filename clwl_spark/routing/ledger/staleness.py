@@ -15,12 +15,12 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
 from clwl_spark.routing.ledger.changes import recorded
 from clwl_spark.routing.ledger.losses import BATCH
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.ledger.runs import DONE
 from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
-from clwl_spark.snapshots.run_snapshots import known_snapshots
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at, moment_text

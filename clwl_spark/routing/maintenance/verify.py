@@ -12,6 +12,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
 from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.routing.hops.lakes import hop_of, later_hops
 from clwl_spark.routing.ledger.losses import BATCH, losses, surplus_rows
@@ -41,7 +42,6 @@ from clwl_spark.routing.state.saved_states import (
     states_at,
 )
 from clwl_spark.snapshots.history_resets import neighbours
-from clwl_spark.snapshots.run_snapshots import known_snapshots
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c

@@ -31,7 +31,7 @@ from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.history_resets import neighbours, resets
 from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
-from clwl_spark.snapshots.views import VIEWER, Topology, in_clusters, viewers
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, in_clusters, viewers
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
@@ -61,7 +61,7 @@ class PlanMaker:
         self._pins = pins
         self._ladder = ladder
         self._read_snapshots: Written = {}
-        self._read: Topology | None = None
+        self._read: TopologyFrames | None = None
         self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
         self._planned: set[int] = set()
         self.lines = Lines(lake, pins)
@@ -214,7 +214,7 @@ class PlanMaker:
         is_unknown = lake.is_here and not lake.is_embedded and rows_at_hand(frame) is None
         lake.append(table, frame, None, frame.count() if is_unknown else None)
 
-    def topology(self, snapshot_ids: Sequence[str]) -> Topology:
+    def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
         """The topology of these snapshots, read once per run; it is small beside messages.
 
         Raises:

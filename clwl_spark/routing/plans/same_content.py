@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.views import Topology
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -35,7 +35,7 @@ def has_current_plans(lake: Lake, snapshot_id: str) -> bool:
     )
 
 
-def is_same_content(topology: Topology, one: str, other: str) -> bool:
+def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
     """Whether planning sees the same rows in two snapshots. No key may be repeated in either."""
     queries = []
     for frame in (getattr(topology, x.name) for x in fields(topology)):

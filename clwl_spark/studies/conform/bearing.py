@@ -8,9 +8,9 @@ from typing import Any, Final
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.paths.put_plans import candidate_order
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.conform.causes import Hypothesis
 from clwl_spark.studies.conform.model import Disagreement, Document
@@ -34,7 +34,7 @@ _OF_CANDIDATE: Final = (
 )  # fmt: skip
 
 
-def with_events(lake: Lake, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
+def with_events(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
     """Disagreements with the lake's status events that are near them."""
     events = _events(lake, disagreements)
     return [replace(x, status_events=events.get(x.qmgr, ())) for x in disagreements]
@@ -137,7 +137,7 @@ def _counters(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[D
     ]
 
 
-def _events(lake: Lake, disagreements: Sequence[Disagreement]) -> dict[str, list[Document]]:
+def _events(lake: TableSource, disagreements: Sequence[Disagreement]) -> dict[str, list[Document]]:
     """By queue manager, changes of the statuses of its candidates' channels near the put."""
     channels = {(x.qmgr, y[c.CHANNEL]) for x in disagreements for y in x.statuses}
     if not channels or not lake.exists(STATUS_EVENTS.name):

@@ -6,7 +6,7 @@ Source: CONTRACT, `observed_counts`.
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.studies.conform.match import RecordFilter
 from clwl_spark.studies.conform.model import Document
 from clwl_spark.tables import OBSERVED_COUNTS, OUTCOMES
@@ -19,7 +19,7 @@ _CHANNEL = "CHANNEL"
 _INTERVAL = (c.QMGR, c.CHANNEL, _FROM, _TO)
 
 
-def counted(lake: Lake, wanted: RecordFilter) -> list[Document]:
+def counted(lake: TableSource, wanted: RecordFilter) -> list[Document]:
     """Counts of channels' messages, those that differ most first.
 
     Args:

@@ -15,9 +15,9 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -101,7 +101,7 @@ ALL: Final = RecordFilter()
 
 
 def matched(
-    lake: Lake, wanted: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
+    lake: TableSource, wanted: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
 ) -> DataFrame:
     """Records beside the outcomes of their messages.
 
@@ -149,7 +149,7 @@ def tallied(pairs: DataFrame) -> DataFrame:
     )
 
 
-def lost(lake: Lake, pairs: DataFrame) -> int:
+def lost(lake: TableSource, pairs: DataFrame) -> int:
     """How many of the records without outcome have no row of `messages` either."""
     without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
@@ -177,7 +177,7 @@ def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
     return near.drop(UP_TO)
 
 
-def _records(lake: Lake, wanted: RecordFilter) -> DataFrame:
+def _records(lake: TableSource, wanted: RecordFilter) -> DataFrame:
     """The records; a blank name tells nothing."""
     rows = lake.read(OBSERVED_ROUTES.name).where(wanted.condition())
     blank = {x: F.nullif(F.col(x), F.lit("")) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
@@ -211,7 +211,7 @@ def _usable(records: DataFrame) -> DataFrame:
     return records.where(_records_an_end() & F.col(c.QMGR).isNotNull())
 
 
-def _by_seq(lake: Lake, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
+def _by_seq(lake: TableSource, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
     """Those that tell put_seq: a queue's as they are; with any outcome, where one has several."""
     known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull())
     known = known.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
@@ -297,7 +297,7 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     return judged.withColumns(columns).select(*_COLUMNS)
 
 
-def _has_publications(lake: Lake) -> bool:
+def _has_publications(lake: TableSource) -> bool:
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
     return not plans.where(is_topic | F.col(c.TOPICSTR).isNotNull()).isEmpty()

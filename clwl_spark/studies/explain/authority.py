@@ -10,17 +10,17 @@ from collections.abc import Sequence
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SCTQ, ObjectType, PlanKind, QueueType, Via
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.put_authority import PutPermission, put_authority
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import AUTHORITIES, QUEUES
 from clwl_spark.tables import columns as c
 
 
-def authority_note(lake: Lake, put: Request, answer: PutPlan) -> str:
+def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
     """Say which profiles decide; '' where the snapshot has no authorities of the queue manager.
 
     Args:
@@ -40,7 +40,7 @@ def authority_note(lake: Lake, put: Request, answer: PutPlan) -> str:
     return f"put authority is checked on {name}, {why}: {profiles}"
 
 
-def _checked(lake: Lake, put: Request, answer: PutPlan) -> tuple[str, str]:
+def _checked(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
     """The name whose profiles count, and why that."""
     is_named = put.object_qmgr not in ("", put.qmgr)
     if not is_named and _is_defined(lake, put):
@@ -56,7 +56,7 @@ def _checked(lake: Lake, put: Request, answer: PutPlan) -> tuple[str, str]:
     return SCTQ, f"because {put.qmgr} has no local definition of the queue"
 
 
-def _is_defined(lake: Lake, put: Request) -> bool:
+def _is_defined(lake: TableSource, put: Request) -> bool:
     """Whether the queue manager has a queue of that name; an alias of a queue manager is none."""
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
     own = (

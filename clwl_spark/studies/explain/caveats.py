@@ -29,9 +29,9 @@ from clwl_spark.paths.planned_put import (
     topic_string,
 )
 from clwl_spark.paths.repositories import repository_problem
-from clwl_spark.paths.snapshot_index import Row
 from clwl_spark.snapshots.caveats import Caveat as SnapshotCaveat
 from clwl_spark.snapshots.caveats import caveats_for
+from clwl_spark.snapshots.snapshot import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -97,9 +97,9 @@ def _host_repositories(put: PlannedPut) -> Iterator[Caveat]:
         return
     if any(put.index.held(x.name) is None for x in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
         return  # It would take several queries per host.
-    seen = put.index.rows(CLUSTER_CHANNELS, c.QMGR, (x for x, _ in hosts), observer=put.qmgr)
+    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, (x for x, _ in hosts), observer=put.qmgr)
     hosts -= {(x[c.QMGR], x[c.CLUSTER]) for x in seen}
-    put.index.rows(CHANNEL_STATUS, c.QMGR, (x for x, _ in hosts))
+    put.index.lookup(CHANNEL_STATUS, c.QMGR, (x for x, _ in hosts))
     for host, cluster in sorted(hosts):
         problem = repository_problem(put.index, host, cluster)
         if problem is not None and not problem.may_have_joined:
@@ -112,7 +112,7 @@ def _host_repositories(put: PlannedPut) -> Iterator[Caveat]:
 
 def _channel_status(put: PlannedPut) -> Iterator[Caveat]:
     routes = _remote_routes(put)
-    if routes and not put.index.rows(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
+    if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
         yield Caveat(
             f"the status of {put.qmgr}'s channels is unknown and assumed to be INACTIVE; ingest "
             "its DISPLAY CHSTATUS(*) output to check"
@@ -164,21 +164,21 @@ def _similar(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]
     """Yield (kind of object, name, [(owner, name in any case)]) for the names that matter."""
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
         for string in _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else ():
-            topics = put.index.rows(TOPICS, c.TOPICSTR, [string], any_case=True)
+            topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
             yield "topic string", string, [(x[c.QMGR], x[c.TOPICSTR]) for x in topics]
         return
     if put.candidates and not put.is_delivery:
         yield "queue", put.name, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, put.name)]
     failed = put.plan[c.FAILED_OBJECT]
     if failed and put.plan[c.KIND] == PlanKind.TOPIC:
-        topics = put.index.rows(TOPICS, c.TOPIC, [failed], any_case=True)
+        topics = put.index.lookup(TOPICS, c.TOPIC, [failed], any_case=True)
         yield "topic", failed, [(x[c.QMGR], x[c.TOPIC]) for x in topics]
     elif failed:
         yield "queue", failed, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, failed)]
     qmgr = put.named_qmgr
     if qmgr and qmgr != put.qmgr and (put.reason or put.plan[c.KIND] == PlanKind.XMITQ):
-        members = put.index.rows(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
-        members += put.index.rows(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
+        members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
+        members += put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
         yield "queue manager", qmgr, [(x[c.QMGR], x[c.QMGR]) for x in members]
         yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, qmgr)]
 
@@ -225,7 +225,7 @@ def _intra_group_queuing(put: PlannedPut) -> Iterator[Caveat]:
     targets = {x[c.DEST_QMGR] for x in _remote_routes(put)}
     if put.plan[c.KIND] == PlanKind.XMITQ and put.plan[c.XMITQ] != QSG_TRANSMIT_QUEUE:
         targets.add(put.named_qmgr)
-    members = put.index.rows(QUEUE_MANAGERS, c.QMGR, targets)
+    members = put.index.lookup(QUEUE_MANAGERS, c.QMGR, targets)
     peers = [x[c.QMGR] for x in members if x[c.QSGNAME] == own[c.QSGNAME]]
     if peers:
         yield Caveat(
@@ -296,7 +296,7 @@ def _objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
 
 def _topics_above(put: PlannedPut) -> list[Row]:
     """The sender's own and its clusters' topic objects at and above the published string."""
-    topics = put.index.rows(TOPICS, c.TOPICSTR, _topic_levels(put))
+    topics = put.index.lookup(TOPICS, c.TOPICSTR, _topic_levels(put))
     clusters = put.index.clusters(put.qmgr)
     return [x for x in topics if x[c.QMGR] == put.qmgr or x[c.CLUSTER] in clusters]
 
@@ -310,7 +310,7 @@ def _topic_levels(put: PlannedPut) -> list[str]:
 def sender_channels(put: PlannedPut) -> list[str]:
     """Return the sender and server channels that serve the transmission queue of a plan."""
     xmitq = put.plan[c.XMITQ]
-    channels = put.index.rows(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])
+    channels = put.index.lookup(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])
     return [x[c.CHANNEL] for x in channels if x[c.XMITQ] == xmitq]
 
 

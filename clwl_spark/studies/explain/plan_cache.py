@@ -12,22 +12,21 @@ from itertools import chain
 from threading import Lock
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import states_of
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.algorithm.resolve import QmgrView
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.held_snapshot import HeldSnapshot, Memo, among
 from clwl_spark.paths.network import Links, Network, network_of
 from clwl_spark.paths.put_plans import PutPlan, planned
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.first_opens import partly_shown
 from clwl_spark.snapshots.inspection import CONTENT
+from clwl_spark.snapshots.snapshot import Memo, Snapshot, among
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY, observers_of, read_topology
 from clwl_spark.studies.explain.authority import authority_note
 from clwl_spark.studies.explain.ends import (
@@ -86,9 +85,9 @@ class Page:
         lock: held while ends are planned.
     """
 
-    snapshot: HeldSnapshot
+    snapshot: Snapshot
     ladder: Ladder
-    index: SnapshotIndex
+    index: Snapshot
     viewpoints: dict[str, Viewpoint] = field(default_factory=dict)
     plans: dict[tuple[str, End], tuple[Request, PutPlan]] = field(default_factory=dict)
     recent: Memo = field(default_factory=lambda: Memo(_MOST_PUTS))
@@ -104,10 +103,10 @@ class LakeVersion:
     catalog: SnapshotCatalog
     snapshots: Memo = field(default_factory=lambda: Memo(_MOST_SNAPSHOTS))
 
-    def snapshot(self, lake: Lake, name: str | None) -> HeldSnapshot:
+    def snapshot(self, lake: TableSource, name: str | None) -> Snapshot:
         """Return the snapshot of that name, or the latest valid one."""
         snapshot_id = self.catalog.chosen(name)
-        return self.snapshots.get(snapshot_id, lambda: HeldSnapshot.of(lake, snapshot_id))
+        return self.snapshots.get(snapshot_id, lambda: Snapshot.of(lake, snapshot_id))
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +115,7 @@ class PlanCache:
 
     _latest: Memo = field(default_factory=lambda: Memo(1))
 
-    def current(self, lake: Lake) -> LakeVersion | None:
+    def current(self, lake: TableSource) -> LakeVersion | None:
         """Return the cache for the lake as it is now; None if only Spark can read its versions."""
         versions = states_of(lake, _READ)
         if versions is None:
@@ -124,7 +123,7 @@ class PlanCache:
         return self._latest.get(versions, lambda: LakeVersion(snapshot_catalog(lake)))
 
 
-def explain_by(plan_cache: PlanCache, lake: Lake, request: ExplainRequest) -> Explanation:
+def explain_by(plan_cache: PlanCache, lake: TableSource, request: ExplainRequest) -> Explanation:
     """Explain a request as `explain` does, using and filling the cache.
 
     A request with a workload exit is never cached, because an exit may answer differently each
@@ -182,7 +181,7 @@ def _sender(page: Page, catalog: SnapshotCatalog, put: Request, plan: PutPlan) -
     )
 
 
-def page_of(snapshot: HeldSnapshot, semantics: Semantics) -> Page:
+def page_of(snapshot: Snapshot, semantics: Semantics) -> Page:
     """Return a snapshot's page, opening it the first time."""
     key = ("page", semantics)
     return snapshot.memo.get(key, lambda: opened(snapshot, semantics, snapshot.snapshot_id))
@@ -214,11 +213,11 @@ def paths_on(page: Page, links: Links | None = None) -> Paths:
     return paths
 
 
-def opened(lake: Lake, semantics: Semantics, snapshot_id: str) -> Page:
+def opened(lake: TableSource, semantics: Semantics, snapshot_id: str) -> Page:
     """Open a page without plans. In a small snapshot, gather what each queue manager knows."""
-    snapshot = HeldSnapshot.of(lake, snapshot_id)
+    snapshot = Snapshot.of(lake, snapshot_id)
     snapshot.check()
-    page = Page(snapshot, Ladder(semantics), Network(snapshot).index)
+    page = Page(snapshot, Ladder(semantics), Network(snapshot).snapshot)
     tables = ("queue_managers", "cluster_channels", "queues")
     viewers = snapshot.qmgrs().union(*(snapshot.names(x, c.OBSERVER) for x in tables)) - {EVERYBODY}
     rows = sum(snapshot.select(x).num_rows for x in tables)

@@ -12,7 +12,6 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
 from clwl_spark.mq.algorithm.request import Request
@@ -41,7 +40,8 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.first_opens import clusters_held, partly_shown, repositories_asked
 from clwl_spark.snapshots.history_resets import neighbours
 from clwl_spark.snapshots.queue_managers import is_defined
-from clwl_spark.snapshots.views import Topology, observers_of
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import TopologyFrames, observers_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.authority import authority_note
 from clwl_spark.studies.explain.caveats import caveats_of
@@ -175,7 +175,7 @@ class SenderDetails:
     stays: str = ""
 
 
-def explain(lake: Lake, request: ExplainRequest) -> Explanation:
+def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
     """Explain where a request's messages go.
 
     Args:
@@ -215,7 +215,7 @@ def _is_forwarded(put: Request) -> bool:
     return put.object_type == ObjectType.TOPIC and bool(put.object_qmgr)
 
 
-def as_history_stands(lake: Lake, request: ExplainRequest, answer: PutPlan) -> PutPlan:
+def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
     """What the request comes to, with rule 15 as its queue manager's history has it.
 
     Routes and their shares in the long run stay as they are.
@@ -238,7 +238,7 @@ def as_history_stands(lake: Lake, request: ExplainRequest, answer: PutPlan) -> P
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
-def asked_by(answer: PutPlan, topology: Topology) -> list[str]:
+def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
     """The full repositories that tell of what a plan found by a first open; [] = it had none.
 
     A full repository of the clusters that it is found in asks nobody: it is its own.
@@ -263,7 +263,7 @@ def explained(
             only where the plan has a first open.
         paths: of the request's snapshot.
     """
-    index, key = paths.network.index, put_of(request, paths.network.snapshot_id)
+    index, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
     if not _is_forwarded(key):
         paths.plans.setdefault(key, answer)
     flow = paths.flow(Place.of(key, str(request.bind), request.length))
@@ -338,7 +338,7 @@ def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
     )
 
 
-def reset_epoch(lake: Lake, qmgr: str, snapshot_ids: Sequence[str]) -> int:
+def reset_epoch(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
     """Resets of the queue manager's history that routing knows of, within valid snapshots."""
     pairs = neighbours(snapshot_ids)
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(

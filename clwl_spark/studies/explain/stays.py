@@ -16,7 +16,7 @@ from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.scopes import REACH, scopes_with_origin
 from clwl_spark.planning.topic_tree import STRING
 from clwl_spark.planning.topics import matching_topics, published
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
 
@@ -28,7 +28,7 @@ _ASKED: Final = StructType(
 )
 
 
-def stays_note(put: Request, answer: PutPlan, topology: Topology, edition: Edition) -> str:
+def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition: Edition) -> str:
     """Say why a publication stays on its queue manager; '' where it does not, and for queues.
 
     Args:
@@ -53,7 +53,7 @@ def stays_note(put: Request, answer: PutPlan, topology: Topology, edition: Editi
     return _no_way(put, matching_topics(published(publication), known, topology).collect())
 
 
-def _scope(put: Request, publication: DataFrame, known: DataFrame, topology: Topology) -> str:
+def _scope(put: Request, publication: DataFrame, known: DataFrame, topology: TopologyFrames) -> str:
     """Which topic object keeps it; '' = none does."""
     strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
     rows = scopes_with_origin(strings, known, topology, c.PUB_SCOPE).collect()

@@ -28,7 +28,7 @@ from clwl_spark.snapshots.first_opens import (
     with_first_opens,
     without_asking,
 )
-from clwl_spark.snapshots.views import VIEWER, Topology, viewers
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import inline
 from clwl_spark.spark.parallel import run_parallel
@@ -42,7 +42,7 @@ _ASKS: Final = "asks"
 def viewpoints(
     qmgrs: Collection[str],
     snapshot_id: str,
-    topology: Topology,
+    topology: TopologyFrames,
     names: SnapshotNames,
     edition: Edition,
 ) -> dict[str, Viewpoint]:
@@ -80,7 +80,7 @@ def viewpoints(
     }
 
 
-def names_of(topology: Topology, edition: Edition) -> SnapshotNames:
+def names_of(topology: TopologyFrames, edition: Edition) -> SnapshotNames:
     """The names of a snapshot; of the first edition, in which nobody asks for names, its topics."""
     rows = topology.topics.select(*_OBJECTS).distinct().collect()
     topics, strings = (frozenset(row[at] for row in rows) for at in range(len(_OBJECTS)))
@@ -110,7 +110,7 @@ def _by_viewer(frame: DataFrame) -> dict[str, list[Row]]:
     return by_viewer
 
 
-def _patterns(known: DataFrame, topology: Topology, edition: Edition) -> DataFrame:
+def _patterns(known: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
     """(viewer, topicstr, wschema) of the subscriptions that tell who wants publications."""
     proxies = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value)
     proxied = proxies.select(F.col(c.QMGR).alias(VIEWER), c.TOPICSTR, c.WSCHEMA).distinct()

@@ -23,13 +23,13 @@ from clwl_spark.paths.model import Place
 from clwl_spark.paths.planned_put import PlannedPut
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.paths.readers import applications_near, reader_warnings, readers_of
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.dispositions import count_dispositions
 from clwl_spark.routing.hops.followed import paths_by_snapshot
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.wording import reasons_why, verdict_text
 from clwl_spark.studies.incident.flows import assessment, passes, path_fixes, simulate_advice
 from clwl_spark.studies.incident.message_counts import (
@@ -128,7 +128,7 @@ def incident(
     sides = {x: (_plan(old, x), _plan(new, x)) for x in by_request}
     types = disabled_types(topology, after, [x for _, x in sides.values()])
     puts = [
-        _with_readers(_put(x, sides[x], seen, types, ladder), sides[x][1], new.network.index)
+        _with_readers(_put(x, sides[x], seen, types, ladder), sides[x][1], new.network.snapshot)
         for x, seen in by_request.items()
     ]
     lost = {
@@ -157,7 +157,7 @@ def incident(
         bound=bound,
         waiting=stuck,
         advice=[*fixes, *advice(lake.root, puts, bound, stuck, span.until, lake.option)],
-        warnings=[*_reader_warnings(puts, new.network.index), *still_lost],
+        warnings=[*_reader_warnings(puts, new.network.snapshot), *still_lost],
         assessment=assessment(new.network, flows, routed, stuck),
         comparison=flows,
         dispositions=routed,
@@ -166,11 +166,11 @@ def incident(
     )
 
 
-def _with_readers(put: IncidentPut, now: PutPlan, index: SnapshotIndex) -> IncidentPut:
+def _with_readers(put: IncidentPut, now: PutPlan, index: Snapshot) -> IncidentPut:
     return replace(put, readers=readers_of(PlannedPut(index, now.plan, now.candidates, now.routes)))
 
 
-def _reader_warnings(puts: Sequence[IncidentPut], index: SnapshotIndex) -> list[str]:
+def _reader_warnings(puts: Sequence[IncidentPut], index: Snapshot) -> list[str]:
     """Warn of puts that nothing reads, and of applications that may be the reason."""
     unread = [y for x in puts for y in reader_warnings(x.readers, f"the puts on {x.qmgr}")]
     findings = applications_near(index, [y for x in puts for y in x.readers])

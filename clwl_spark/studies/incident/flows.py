@@ -51,7 +51,7 @@ def assessment(
     blind = {x for flow in flows for x in flow.assumed} | {
         x
         for x in {flow.put.qmgr for flow in flows}
-        if not network.has_status(x) and not network.index.rows(QUEUE_STATUS, c.QMGR, [x])
+        if not network.has_status(x) and not network.snapshot.lookup(QUEUE_STATUS, c.QMGR, [x])
     }
     if blind:
         return Assessment(

@@ -12,7 +12,7 @@ from clwl_spark.paths.model import Hop
 from clwl_spark.paths.planned_put import topic_string
 from clwl_spark.planning.topic_strings import PATTERN, matching
 from clwl_spark.snapshots.diff import KEY, TABLE
-from clwl_spark.snapshots.views import Topology
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.incident.model import IncidentPut
 from clwl_spark.tables import SUBSCRIPTIONS
@@ -56,7 +56,7 @@ class WayObjects:
 
 
 def on_the_way(
-    topology: Topology,
+    topology: TopologyFrames,
     object_name: str,
     puts: Sequence[IncidentPut],
     flows: Comparison,
@@ -96,7 +96,9 @@ def _queues(planned: Hop) -> Iterator[str]:
     yield from (x[c.DEST_OBJECT] for x in planned.candidates)
 
 
-def _subscriptions(topology: Topology, strings: Collection[str]) -> frozenset[tuple[str, str]]:
+def _subscriptions(
+    topology: TopologyFrames, strings: Collection[str]
+) -> frozenset[tuple[str, str]]:
     """Subscriptions that match one of the topic strings."""
     if not strings:
         return frozenset()

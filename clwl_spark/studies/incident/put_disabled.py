@@ -9,12 +9,12 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.ladder import PUT_ENABLED
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.paths.put_plans import PutPlan
-from clwl_spark.snapshots.views import Topology
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 
 
 def disabled_types(
-    topology: Topology, snapshot_id: str, planned: Sequence[PutPlan]
+    topology: TopologyFrames, snapshot_id: str, planned: Sequence[PutPlan]
 ) -> dict[tuple[str, str], str]:
     """The types of queues that rule 5 takes away, by queue manager and name."""
     gone = [(x, y) for x in planned for y in x.candidates if y[c.ELIMINATED_BY] == PUT_ENABLED]

@@ -8,11 +8,11 @@ from typing import Any
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.model import Place
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.contradictions import consistent_topology
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import VIEWER, own_rows
 from clwl_spark.studies.new_host.joining import membership
 from clwl_spark.studies.new_host.needs import (
@@ -81,7 +81,13 @@ class NewHost:
 
 
 def new_host(
-    lake: Lake, place: Place, new: str, snapshot_id: str, ladder: Ladder, *, tries: bool = True
+    lake: TableSource,
+    place: Place,
+    new: str,
+    snapshot_id: str,
+    ladder: Ladder,
+    *,
+    tries: bool = True,
 ) -> NewHost:
     """What another host of the queue that a put comes to would need.
 

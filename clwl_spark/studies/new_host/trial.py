@@ -5,12 +5,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.ladder import RECENTLY_USED
 from clwl_spark.paths.changes.changed_tables import changed_by_words
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import network_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.studies.explain.wording import reasons_why
 from clwl_spark.studies.trace.trace import TraceRequest
 from clwl_spark.tables import columns as c
@@ -19,7 +19,7 @@ _NOWHERE: Final = "no queue manager on the route sees it as a host"
 
 
 def tried(
-    lake: Lake, request: TraceRequest, new: str, commands: Sequence[str]
+    lake: TableSource, request: TraceRequest, new: str, commands: Sequence[str]
 ) -> tuple[float, str]:
     """The share of a put's messages that a new host gets after some commands.
 

@@ -9,12 +9,12 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.queue_managers import is_defined
-from clwl_spark.snapshots.views import VIEWER, Topology, in_clusters, read_topology, viewers
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, in_clusters, read_topology, viewers
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import OUTCOMES, REALLOCATIONS
 from clwl_spark.tables import columns as c
@@ -28,7 +28,7 @@ class UnknownEventError(InputError):
     """An event of a queue manager, channel or moment that the lake does not know."""
 
 
-def refuse_unknown(lake: Lake, senders: Sequence[tuple[str, str, str]]) -> None:
+def refuse_unknown(lake: TableSource, senders: Sequence[tuple[str, str, str]]) -> None:
     """Each queue manager and channel must be in its snapshot, or have messages that go by it.
 
     Args:
@@ -52,7 +52,7 @@ def refuse_unknown(lake: Lake, senders: Sequence[tuple[str, str, str]]) -> None:
         raise _unknown(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.CHANNEL], channels, topology)
 
 
-def _used_channels(lake: Lake, senders: DataFrame) -> DataFrame:
+def _used_channels(lake: TableSource, senders: DataFrame) -> DataFrame:
     """(qmgr, channel) of those asked for that messages wait for: they may outlive a channel."""
     pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     outcomes = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
@@ -61,7 +61,7 @@ def _used_channels(lake: Lake, senders: DataFrame) -> DataFrame:
     return used.join(F.broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
 
 
-def _channels(senders: DataFrame, topology: Topology) -> DataFrame:
+def _channels(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The cluster-sender channels of the queue managers asked for: seen, or with a status."""
     looking = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     seen = channels_in_view(viewers(looking, topology), topology).where(
@@ -76,7 +76,7 @@ def _channels(senders: DataFrame, topology: Topology) -> DataFrame:
 
 
 def _unknown(
-    snapshot_id: str, qmgr: str, channel: str, channels: DataFrame, topology: Topology
+    snapshot_id: str, qmgr: str, channel: str, channels: DataFrame, topology: TopologyFrames
 ) -> UnknownEventError:
     """What is missing, and what is there instead."""
     of_qmgr = channels.where((F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.QMGR) == qmgr))

@@ -15,10 +15,10 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.history_resets import neighbours, resets
 from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
-from clwl_spark.snapshots.run_snapshots import known_snapshots
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize

@@ -8,17 +8,17 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.ladder import EXIT, numbers_in_order
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, PlanKind
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 
 _REACHED: Final = "reached"
 
 
-def plans_for_one(lake: Lake, plans: DataFrame, semantics: Semantics) -> DataFrame:
+def plans_for_one(lake: TableSource, plans: DataFrame, semantics: Semantics) -> DataFrame:
     """The plans whose messages are `NAMED_QMGR` for the name of their put: (plan_id).
 
     In the first edition every put that names a queue manager is one.

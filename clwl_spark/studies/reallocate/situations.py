@@ -13,7 +13,6 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.ladder import ORDER, later_than_put_enabled
 from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType
@@ -24,7 +23,8 @@ from clwl_spark.planning.topics import routed_directly
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.marking import CHOICE_KEY
 from clwl_spark.rules.routes import choice_reason
-from clwl_spark.snapshots.views import VIEWER, Topology
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.studies.reallocate.events import LakeEvent
@@ -60,17 +60,17 @@ class SituationPlans:
     candidates: DataFrame
 
 
-def situations(lake: Lake, events: Sequence[LakeEvent]) -> DataFrame:
+def situations(lake: TableSource, events: Sequence[LakeEvent]) -> DataFrame:
     """The distinct situations of events, one row each."""
     rows = {(x.what.qmgr, x.snapshot_id, x.what.channel, x.what.status) for x in events}
     return frame_from_rows(lake.spark, sorted(rows), _SITUATION_TYPES)
 
 
 def judge(
-    lake: Lake,
+    lake: TableSource,
     waiting: DataFrame,
     stops: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     ladder: Ladder,
     keep: Materialize,
 ) -> SituationPlans:
@@ -120,7 +120,7 @@ def judge(
 
 
 def direct_plans(
-    plans: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize
+    plans: DataFrame, topology: TopologyFrames, ladder: Ladder, keep: Materialize
 ) -> DataFrame:
     """The plans that publish, also through an alias, to a topic with CLROUTE(DIRECT): (plan_id).
 
@@ -141,7 +141,7 @@ def direct_plans(
 
 
 def situation_facts(
-    judged: SituationPlans, topology: Topology, ladder: Ladder, keep: Materialize
+    judged: SituationPlans, topology: TopologyFrames, ladder: Ladder, keep: Materialize
 ) -> DataFrame:
     """What routing's choice needs of each queue manager, and which plan is whose.
 
@@ -167,7 +167,11 @@ def situation_facts(
 
 
 def _plans(
-    lake: Lake, requests: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize
+    lake: TableSource,
+    requests: DataFrame,
+    topology: TopologyFrames,
+    ladder: Ladder,
+    keep: Materialize,
 ) -> tuple[DataFrame, DataFrame]:
     """Plans and candidates of requests: the lake's, and new ones where it has none."""
     ids = requests.select(c.PLAN_ID)

@@ -13,10 +13,10 @@ from typing import Final
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, ChannelType
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.snapshots.channels import status_tier
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import CHANNEL_STATUS
 from clwl_spark.tables import columns as c
@@ -109,7 +109,7 @@ def by_status(sender: Sender, upto: Sequence[Pin], seen: Senders) -> WhoWaits:
 
 
 def senders_seen(
-    lake: Lake, senders: Collection[Sender], snapshot_ids: Sequence[str]
+    lake: TableSource, senders: Collection[Sender], snapshot_ids: Sequence[str]
 ) -> dict[tuple[str, Sender], SeenSender]:
     """What the snapshots' status says of the senders.
 

@@ -6,8 +6,8 @@ from typing import Any
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.studies.repository.objects import ATTRIBUTES, NAME, OBJECT, objects
 from clwl_spark.studies.repository.path import where_stopped
@@ -17,7 +17,7 @@ Row = dict[str, Any]
 
 
 def with_paths(
-    lake: Lake, snapshot: str, viewer: str, missing: Sequence[Row], joined: Collection[str]
+    lake: TableSource, snapshot: str, viewer: str, missing: Sequence[Row], joined: Collection[str]
 ) -> list[Row]:
     """Add what each full repository of the object's cluster knows, and where the news stopped.
 
@@ -63,7 +63,7 @@ def _full_repositories(current: DataFrame, clusters: set[str]) -> dict[str, list
 class _FullView:
     """What one full repository's own view has of objects of some names."""
 
-    def __init__(self, lake: Lake, snapshot: str, qmgr: str, names: Sequence[str]) -> None:
+    def __init__(self, lake: TableSource, snapshot: str, qmgr: str, names: Sequence[str]) -> None:
         rows = objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != EVERYBODY)
         self._qmgr = qmgr
         self._kinds = {x[0] for x in rows.select(c.KIND).distinct().collect()}

@@ -11,8 +11,8 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.attributes import default_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     CHANNELS_SEEN_BY,
     CLUSTERS,
@@ -21,7 +21,7 @@ from clwl_spark.snapshots.views import (
     TOPICS_SEEN_BY,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     in_clusters,
     others_rows,
     viewers,
@@ -57,7 +57,7 @@ _SHOWN: Final = {
 """What DISPLAY CLUSQMGR, QCLUSTER and TCLUSTER show of the attributes in the tables."""
 
 
-def objects(lake: Lake, snapshots: Sequence[str], viewer: str) -> DataFrame:
+def objects(lake: TableSource, snapshots: Sequence[str], viewer: str) -> DataFrame:
     """The objects of some snapshots, of everybody's view and of one queue manager's.
 
     Grain: one row per (snapshot_id, observer, object).
@@ -83,7 +83,7 @@ def looking_at(current: DataFrame, snapshot: str, viewer: str) -> DataFrame:
     rows = {kind: current.where(F.col(c.KIND) == kind.value) for _, kind, _, _ in OBJECT_TABLES}
     # Attributes of the queue manager itself decide nothing about what it sees.
     nothing = frame_from_rows(spark, [], QUEUE_MANAGERS.schema)
-    topology = Topology(
+    topology = TopologyFrames(
         queue_managers=nothing,
         cluster_channels=rows[RecordKind.QMGR].withColumnRenamed(NAME, c.CHANNEL),
         channel_status=nothing,
@@ -147,7 +147,9 @@ def differing(shown: Column, defined: Column) -> Column:
     return F.map_keys(F.map_filter(shown, differs))
 
 
-def _visible_rows(lake: Lake, table: str, snapshots: Sequence[str], viewer: str) -> DataFrame:
+def _visible_rows(
+    lake: TableSource, table: str, snapshots: Sequence[str], viewer: str
+) -> DataFrame:
     """A table's rows of everybody's view and the viewer's."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
     return rows.where(F.col(c.OBSERVER).isin(EVERYBODY, viewer))
@@ -166,7 +168,7 @@ def _uniform(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
     )
 
 
-def whole_kinds(lake: Lake, snapshot_id: str, qmgr: str) -> frozenset[str]:
+def whole_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
     """The kinds of objects of which a snapshot has a queue manager's whole view."""
     rows = lake.read_or_empty(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id])
     whole = rows.where((F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)).select(c.TABLE).collect()

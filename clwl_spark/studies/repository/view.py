@@ -11,9 +11,9 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import CLUSTERS, EVERYBODY
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
@@ -118,7 +118,7 @@ class RepositoryView:
 
 
 def repository_view(
-    lake: Lake, qmgr: str, at: datetime | None = None, name: str | None = None
+    lake: TableSource, qmgr: str, at: datetime | None = None, name: str | None = None
 ) -> RepositoryView:
     """What a queue manager sees at a moment, by default when the last valid snapshot begins.
 
@@ -172,7 +172,7 @@ def _text(row: Row, clusters: dict[str, str], whole: Collection[str]) -> str:
     return TEXTS_OF_FULL.get(row["why"], TEXTS[row["why"]])
 
 
-def _times(lake: Lake, times: dict[str, datetime]) -> DataFrame:
+def _times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
     """(snapshot_id, _when), for joins."""
     schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
     return F.broadcast(frame_from_rows(lake.spark, list(times.items()), schema))

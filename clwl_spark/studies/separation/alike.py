@@ -33,7 +33,7 @@ from clwl_spark.snapshots.views import (
     QUEUES_SEEN_BY,
     VIEW_KEY,
     VIEWER,
-    Topology,
+    TopologyFrames,
     viewers,
 )
 from clwl_spark.spark.materialize import checkpoint
@@ -61,7 +61,7 @@ class PlanningScope:
         known: (viewer, queue), distinct: what a viewer asks for itself, or has for itself alone.
     """
 
-    topology: Topology
+    topology: TopologyFrames
     askers: DataFrame
     facts: DataFrame
     requests: DataFrame
@@ -69,7 +69,9 @@ class PlanningScope:
     known: DataFrame
 
 
-def planning_scope(view_keys: DataFrame, topology: Topology, edition: Edition) -> PlanningScope:
+def planning_scope(
+    view_keys: DataFrame, topology: TopologyFrames, edition: Edition
+) -> PlanningScope:
     """What to plan for these queue managers.
 
     Args:
@@ -161,7 +163,7 @@ def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
     )
 
 
-def _with_stand_in_channels(askers: DataFrame, topology: Topology) -> DataFrame:
+def _with_stand_in_channels(askers: DataFrame, topology: TopologyFrames) -> DataFrame:
     """The CLUSRCVRs, and those by which stand-ins are in their clusters."""
     table = topology.cluster_channels
     members = askers.where(is_stand_in(ASKER)).select(
@@ -186,7 +188,7 @@ def _known_to(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
     return of_viewers.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
 
 
-def _of_kinds(with_askers: DataFrame, topology: Topology, edition: Edition) -> DataFrame:
+def _of_kinds(with_askers: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
     """(snapshot_id, who asks, kind) of the kinds that are seen."""
     askers = with_askers.select(c.SNAPSHOT_ID, F.col(ASKER).alias(VIEWER)).distinct()
     known = with_first_opens(viewers(askers, topology), topology, edition)

@@ -10,13 +10,13 @@ from typing import Any
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, near_names
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.queue_managers import check_qmgr, defined_qmgrs, names_defined
-from clwl_spark.snapshots.views import VIEWER, Topology
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames
 from clwl_spark.spark.frames import MOST_ROWS
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.separation.alike import planning_scope
@@ -75,7 +75,7 @@ class Separation:
         return asdict(self)
 
 
-def separation_of(lake: Lake, question: SeparationQuestion, ladder: Ladder) -> Separation:
+def separation_of(lake: TableSource, question: SeparationQuestion, ladder: Ladder) -> Separation:
     """Say which queues share channels and transmission queues.
 
     Raises:
@@ -93,7 +93,7 @@ def separation_of(lake: Lake, question: SeparationQuestion, ladder: Ladder) -> S
 
 
 def separation(
-    topology: Topology, snapshot_id: str, question: SeparationQuestion, ladder: Ladder
+    topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, ladder: Ladder
 ) -> Separation:
     """Say it of a topology of one snapshot."""
     view_keys = checkpoint(_viewers(topology, question.qmgr))
@@ -115,7 +115,7 @@ def separation(
     )
 
 
-def _viewers(topology: Topology, qmgr: str) -> DataFrame:
+def _viewers(topology: TopologyFrames, qmgr: str) -> DataFrame:
     """(snapshot_id, viewer) of those that are looked at."""
     defined = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
     return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined

@@ -2,8 +2,8 @@
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.studies.shared_queue.group import SharingGroupError
 from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
@@ -11,7 +11,7 @@ from clwl_spark.tables import columns as c
 SHARED = "SHARED"
 
 
-def members_of(lake: Lake, group: str, queue: str, snapshot: str | None = None) -> list[str]:
+def members_of(lake: TableSource, group: str, queue: str, snapshot: str | None = None) -> list[str]:
     """The queue managers of a group, in order of name, after a look whether the queue is shared.
 
     Args:
@@ -39,7 +39,7 @@ def members_of(lake: Lake, group: str, queue: str, snapshot: str | None = None) 
     return members
 
 
-def _check_queue(lake: Lake, snapshot: str, members: list[str], queue: str) -> None:
+def _check_queue(lake: TableSource, snapshot: str, members: list[str], queue: str) -> None:
     """Refuse a queue that no member defines as shared, and say how it is defined."""
     defined = (
         lake.read_or_empty(QUEUES.name)

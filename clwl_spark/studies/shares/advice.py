@@ -21,12 +21,12 @@ from clwl_spark.mq.quoting import named
 from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, QueueType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.held_snapshot import Condition, among
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.paths.verdicts import assess
-from clwl_spark.snapshots.views import EVERYBODY, Topology
+from clwl_spark.snapshots.snapshot import Condition, among
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
 from clwl_spark.studies.shares.traffic import PutVolume
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
@@ -234,7 +234,7 @@ def wanted_shares(words: str) -> dict[str, int]:
     return by_qmgr
 
 
-def _puts_to(topology: Topology, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
+def _puts_to(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
     """The puts whose messages may go to the hosts.
 
     To cluster queues and routed topics that one of the hosts has, whichever way the queue manager

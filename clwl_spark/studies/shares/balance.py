@@ -13,7 +13,7 @@ from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.snapshots.views import DEFAULTS, VIEWER, Topology, own_rows
+from clwl_spark.snapshots.views import DEFAULTS, VIEWER, TopologyFrames, own_rows
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume
@@ -52,7 +52,7 @@ class Balance:
 
 
 def balance(
-    puts: Sequence[PutVolume], snapshot_id: str, topology: Topology, ladder: Ladder
+    puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, ladder: Ladder
 ) -> Balance:
     """Work out where puts of one queue manager go, which share its history.
 

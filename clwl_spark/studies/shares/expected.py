@@ -14,7 +14,7 @@ from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.rules.marking import in_play
 from clwl_spark.rules.routes import ROUTE_ORDER
-from clwl_spark.snapshots.views import DEFAULTS, VIEWER, Topology, own_rows
+from clwl_spark.snapshots.views import DEFAULTS, VIEWER, TopologyFrames, own_rows
 from clwl_spark.tables import columns as c
 
 SHARE: Final = "share"
@@ -39,7 +39,7 @@ def taken_channel() -> Column:
 
 
 def route_shares(
-    plans: DataFrame, candidates: DataFrame, topology: Topology, carried: Sequence[str] = ()
+    plans: DataFrame, candidates: DataFrame, topology: TopologyFrames, carried: Sequence[str] = ()
 ) -> DataFrame:
     """Where the messages of plans go in the long run, from an empty history.
 
@@ -94,7 +94,7 @@ def route_shares(
     )
 
 
-def _recently_used(plans: DataFrame, topology: Topology) -> DataFrame:
+def _recently_used(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
     """CLWLMRUC of the senders that have rows, by (snapshot_id, qmgr)."""
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     qmgrs = own_rows(senders, topology.queue_managers, ())

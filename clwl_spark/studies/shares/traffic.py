@@ -7,7 +7,6 @@ from typing import Final
 from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Bind, ObjectType, RejectError, Via
@@ -15,6 +14,7 @@ from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.by_spark import with_requests
 from clwl_spark.routing.intake.duplicates import KEY
 from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
@@ -56,7 +56,7 @@ class PutVolume:
         )
 
 
-def traffic_of_lake(lake: Lake, snapshot_id: str) -> DataFrame:
+def traffic_of_lake(lake: TableSource, snapshot_id: str) -> DataFrame:
     """All messages of the lake as if they were put while a snapshot is in force.
 
     Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def). Messages that
@@ -69,19 +69,19 @@ def traffic_of_lake(lake: Lake, snapshot_id: str) -> DataFrame:
     return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, *sums)
 
 
-def routable_messages(lake: Lake, snapshot_id: str) -> DataFrame:
+def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
     """Return the messages that `traffic_of_lake` counts, each with its request."""
     messages = with_requests(lake.read(MESSAGES.name), [Pin(snapshot_id, _EVER)])
     return _once(lake, messages.where(F.col(c.ERROR).isNull()))
 
 
-def copies_set_aside(lake: Lake) -> DataFrame:
+def copies_set_aside(lake: TableSource) -> DataFrame:
     """The rows of `rejected_messages` that routing has set aside as duplicates."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
     return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
 
 
-def _once(lake: Lake, messages: DataFrame) -> DataFrame:
+def _once(lake: TableSource, messages: DataFrame) -> DataFrame:
     """Messages, with one row of each of which a copy was set aside."""
     again = copies_set_aside(lake)
     if again.isEmpty():

@@ -24,7 +24,7 @@ from clwl_spark.planning.patch import BASE_ID, NEW_STATUS, patched
 from clwl_spark.planning.plans import Ladder, Plans, exit_for, judged_by, unjudged
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.routes import ROUTE_ORDER
-from clwl_spark.snapshots.views import Topology
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
 from clwl_spark.studies.shares.expected import SHARE, route_shares
@@ -60,13 +60,13 @@ class Baseline:
     plans: DataFrame
     candidates: DataFrame
     ends: DataFrame
-    topology: Topology
+    topology: TopologyFrames
     channels: Channels
     ladder: Ladder
 
 
 def base_of(
-    traffic: DataFrame, topology: Topology, ladder: Ladder, keep: Materialize = checkpoint
+    traffic: DataFrame, topology: TopologyFrames, ladder: Ladder, keep: Materialize = checkpoint
 ) -> Baseline:
     """Plan the traffic.
 
@@ -81,7 +81,7 @@ def base_of(
 
 def bases_of(
     traffic: DataFrame,
-    topology: Topology,
+    topology: TopologyFrames,
     ladders: Sequence[Ladder],
     keep: Materialize = checkpoint,
 ) -> list[Baseline]:
@@ -105,7 +105,7 @@ def bases_of(
 
 
 def _with_shares(
-    judged: Plans, traffic: DataFrame, topology: Topology, keep: Materialize
+    judged: Plans, traffic: DataFrame, topology: TopologyFrames, keep: Materialize
 ) -> tuple[DataFrame, DataFrame, DataFrame]:
     """Plans, candidates and ends, as `Baseline` has them."""
     plans = keep(judged.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))

@@ -10,10 +10,10 @@ from typing import Any
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm import transmit as t
 from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError, is_defined
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import in_clusters, read_topology, viewers
 from clwl_spark.studies.switch.beside import MessageChannel, message_channels, naming
 from clwl_spark.studies.switch.causes import (
@@ -119,7 +119,7 @@ class Association:
         }
 
 
-def associations(lake: Lake, qmgr: str, snapshot_id: str) -> list[Association]:
+def associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Association]:
     """The channels of a queue manager's clusters, by name and remote queue manager.
 
     Args:

@@ -10,7 +10,7 @@ from typing import Any
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
@@ -47,7 +47,7 @@ class MessageChannel:
         }
 
 
-def message_channels(lake: Lake, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
+def message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
     """The channels of a queue manager that name a transmission queue, by name."""
     rows = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != "")

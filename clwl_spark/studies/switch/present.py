@@ -6,12 +6,12 @@ Source: SEMANTICS 7, P16; IBM's page on transmission queues.
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.views import VIEWER, Topology, own_rows, read_topology
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, own_rows, read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.switch.causes import CurrentXmitq, is_default
 from clwl_spark.tables import CHANNEL_STATUS
@@ -21,19 +21,19 @@ Pair = tuple[str, str]
 """A cluster-sender channel and the queue manager that it leads to."""
 
 
-def one_viewer(lake: Lake, qmgr: str, snapshot_id: str) -> DataFrame:
+def one_viewer(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame:
     """The queue manager as one that looks: (snapshot_id, viewer), one row."""
     row = [(snapshot_id, qmgr)]
     return frame_from_rows(lake.spark, row, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
 
 
-def queues_of(view_key: DataFrame, topology: Topology) -> TransmissionQueues:
+def queues_of(view_key: DataFrame, topology: TopologyFrames) -> TransmissionQueues:
     """What `one_viewer` has to choose transmission queues from."""
     return transmission_queues(senders(view_key, topology).collect()[0].asDict(recursive=True))
 
 
 def present_queues(
-    lake: Lake, view_key: DataFrame, topology: Topology, queues: TransmissionQueues
+    lake: TableSource, view_key: DataFrame, topology: TopologyFrames, queues: TransmissionQueues
 ) -> dict[Pair, CurrentXmitq]:
     """What is known of the queues that channels have now, by (channel, remote queue manager).
 
@@ -64,12 +64,12 @@ def present_queues(
     }
 
 
-def _is_defined(view_key: DataFrame, topology: Topology) -> bool:
+def _is_defined(view_key: DataFrame, topology: TopologyFrames) -> bool:
     """Whether the snapshot has a cluster-receiver that the queue manager defines."""
     return not own_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
-def _backlogs(lake: Lake, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
+def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
     """Messages that wait for each CLUSSDR of the queue manager, where its status tells."""
     rows = lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
@@ -79,7 +79,7 @@ def _backlogs(lake: Lake, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
     return {(row[0], row[1]): int(row[2]) for row in sums}
 
 
-def _clchnames_before(lake: Lake, snapshot_id: str, qmgr: str) -> dict[str, str]:
+def _clchnames_before(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[str, str]:
     """CLCHNAME of the queue manager's queues in the valid snapshot before; none = there is none."""
     names = [pin.snapshot_id for pin in snapshot_catalog(lake).pins]
     at = names.index(snapshot_id) if snapshot_id in names else 0

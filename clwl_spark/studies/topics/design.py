@@ -17,7 +17,7 @@ from clwl_spark.planning.scopes import REACH
 from clwl_spark.planning.topic_strings import PATTERN
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
-from clwl_spark.snapshots.views import Topology, read_topology
+from clwl_spark.snapshots.views import TopologyFrames, read_topology
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.topics.conflicts import cluster_definitions, conflicts
 from clwl_spark.studies.topics.costs import TopicCost, summed, topic_costs
@@ -147,7 +147,7 @@ def _check(question: TopicQuestion) -> None:
             )
 
 
-def _frames(lake: Lake, snapshot_id: str, topology: Topology) -> dict[str, DataFrame]:
+def _frames(lake: Lake, snapshot_id: str, topology: TopologyFrames) -> dict[str, DataFrame]:
     """The snapshot's rows; of user subscriptions sub_scope is the effective one (P39)."""
     names = (TOPICS.name, CLUSTER_CHANNELS.name)
     frames = {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in names}

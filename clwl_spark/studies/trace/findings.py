@@ -14,9 +14,9 @@ from clwl_spark.paths.readers import (
     reader_warnings,
     readers_at,
 )
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.snapshots.caveats import caveats_for
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.caveats import caveats_of, sender_channels
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
@@ -41,7 +41,7 @@ class Findings:
 
 
 def findings_of(
-    index: SnapshotIndex,
+    index: Snapshot,
     hops: Sequence[Hop],
     subscriptions: Sequence[Subscription],
     ends: Mapping[WayEnd, float],
@@ -49,7 +49,7 @@ def findings_of(
     """Examine the hops of a trace, of which the first is the put that was asked about."""
     # One query for all hops, where the snapshot is too large to hold.
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
-        index.rows(table, c.QMGR, (hop.place.qmgr for hop in hops))
+        index.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
     puts = _puts(index, hops)
     causes: dict[WayEnd, list[Cause]] = {}
     for hop, put in zip(hops, puts, strict=True):
@@ -66,7 +66,7 @@ def findings_of(
     return Findings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
 
 
-def _puts(index: SnapshotIndex, hops: Sequence[Hop]) -> list[PlannedPut]:
+def _puts(index: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
     puts = [PlannedPut(index, hop.plan, hop.candidates, hop.routes) for hop in hops]
     channels: dict[Place, list[str]] = defaultdict(list)
     for hop, put in zip(hops, puts, strict=True):

@@ -10,14 +10,12 @@ from dataclasses import asdict, dataclass, field, replace
 from math import isfinite
 from typing import Any
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import StreamQuality
 from clwl_spark.paths.causes import Cause
 from clwl_spark.paths.chances import ROUNDED, Chances
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, walk
-from clwl_spark.paths.held_snapshot import HeldSnapshot
 from clwl_spark.paths.model import MOST_HOPS, Hop, Place, WayEnd
 from clwl_spark.paths.network import network_of
 from clwl_spark.paths.subscriptions import Subscription
@@ -26,6 +24,8 @@ from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.queue_managers import check_qmgr
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.studies.explain.plan_cache import page_of, paths_on
 from clwl_spark.studies.fixes import FixCheck, simulate_fixes
 from clwl_spark.studies.trace.findings import Findings, findings_of
@@ -182,11 +182,11 @@ class StreamCopy:
         return {**own, "strmqos": self.strmqos, "share": self.share, **self.trace.to_json()}
 
 
-def trace(lake: Lake, request: TraceRequest) -> Trace:
+def trace(lake: TableSource, request: TraceRequest) -> Trace:
     """Follow a put to its final queues.
 
     Args:
-        lake: with topology; routing need not have run. A `HeldSnapshot` keeps the planned hops
+        lake: with topology; routing need not have run. A `Snapshot` keeps the planned hops
             for later traces.
         request: the put.
 
@@ -197,7 +197,7 @@ def trace(lake: Lake, request: TraceRequest) -> Trace:
     """
     if request.most_hops < 1:
         raise UsageError(f"--hops must be at least 1, not {request.most_hops}")
-    if not isinstance(lake, HeldSnapshot):
+    if not isinstance(lake, Snapshot):
         network = network_of(lake, chosen_snapshot(lake, request.snapshot_id), request.links)
         paths = Paths(network, request.ladder)
     elif request.ladder.exit_function:  # It may answer differently each time, so keep no plans.
@@ -225,7 +225,7 @@ def _traced(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
     last = sorted((x for y in arrivals for x in y[1:]), key=lambda x: x.qmgr)
     in_order = [*(x[0] for x in arrivals if x), *last]
     subscriptions = [*dict.fromkeys(x for at in in_order for x in paths.subscribers[at])]
-    findings = findings_of(paths.network.index, hops, subscriptions, ends)
+    findings = findings_of(paths.network.snapshot, hops, subscriptions, ends)
     own = replace(request, place=flow.put)
     return Trace(own, name, hops, [*levels.values()], odds, ends, flow, subscriptions, findings)
 

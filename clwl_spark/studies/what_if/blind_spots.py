@@ -35,7 +35,7 @@ def _risk(effect: Effect, change: ChangedRow) -> str:
         return f"CONNAME of {new[c.CHANNEL]}"
     # Cluster senders take their CipherSpec from the receiver.
     if c.SSLCIPH in change.columns and change.table == MESSAGE_CHANNELS.name:
-        ends = effect.changed.index.rows(MESSAGE_CHANNELS, c.CHANNEL, [new[c.CHANNEL]])
+        ends = effect.changed.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [new[c.CHANNEL]])
         if len(ends) == 1 or len({x[c.SSLCIPH] or "" for x in ends}) > 1:
             return f"SSLCIPH of {new[c.CHANNEL]}"
     return ""

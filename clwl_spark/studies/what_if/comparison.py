@@ -9,12 +9,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.readers import readers_at, unread_share
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.studies.waits import WAY, ways_that_wait
 from clwl_spark.tables import OUTCOMES, ROUTE_PLANS
@@ -100,7 +100,10 @@ def waits_for_sender(flow: Flow) -> bool:
 
 
 def moves(
-    before: Lake, after: Lake, networks: Sequence[Network] = (), flows: Sequence[FlowChange] = ()
+    before: TableSource,
+    after: TableSource,
+    networks: Sequence[Network] = (),
+    flows: Sequence[FlowChange] = (),
 ) -> Moves:
     """Compare the outcomes of two lakes in which the same messages were routed."""
     sides = [_counted(before, BEFORE), _counted(after, AFTER)]
@@ -160,7 +163,7 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
     return ends.set_column(ends.column_names.index(WAITS), WAITS, waits)
 
 
-def _counted(lake: Lake, side: str) -> pa.Table:
+def _counted(lake: TableSource, side: str) -> pa.Table:
     """Count outcomes by request and end. A publication's topic object is not a destination."""
     queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
@@ -242,8 +245,8 @@ def _unread(network: Network, queues: Sequence[tuple[str, str]]) -> set[tuple[st
     idle = network.snapshot.names("queue_status", c.QMGR, lambda col: col(c.IPPROCS) == 0)
     suspects = [x for x in queues if x[0] in idle]
     # One lookup for all queues fills the index's cache.
-    readers_at(network.index, ((*x, 1.0) for x in suspects))
-    return {x for x in suspects if unread_share(readers_at(network.index, [(*x, 1.0)]))}
+    readers_at(network.snapshot, ((*x, 1.0) for x in suspects))
+    return {x for x in suspects if unread_share(readers_at(network.snapshot, [(*x, 1.0)]))}
 
 
 def _busiest(channels: Sequence[Row], side: str) -> Row | None:

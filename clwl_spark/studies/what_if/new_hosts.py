@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.paths.changes.changed_tables import Sides
-from clwl_spark.paths.held_snapshot import HeldSnapshot, among
 from clwl_spark.paths.model import Place
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError
+from clwl_spark.snapshots.snapshot import Snapshot, among
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.studies.new_host.run import NewHost, new_host
 from clwl_spark.studies.what_if.comparison import BEFORE, Row
@@ -21,7 +21,7 @@ MOST_HOSTS: Final = 3
 
 
 def hosts_added(
-    lake: Lake, snapshot_id: str, sides: Sides, by_object: Sequence[Row], ladder: Ladder
+    lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], ladder: Ladder
 ) -> list[NewHost]:
     """What each new instance of a queue that others host needs, for those who put most to it.
 
@@ -46,7 +46,7 @@ def hosts_added(
     return new_hosts
 
 
-def _instances(snapshot: HeldSnapshot, queues: set[str]) -> set[tuple[str, str]]:
+def _instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[str, str]]:
     """Return (queue, qmgr) of the local cluster queues that are defined with these names."""
     rows = snapshot.distinct(
         "queues",

@@ -16,13 +16,13 @@ from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.paths.changes.changed_tables import Sides
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.snapshots.write import Snapshot, snapshot_row, write_topology
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.run import route
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.write import Snapshot, snapshot_row, write_topology
 from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage.places import is_uri

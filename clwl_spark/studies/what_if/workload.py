@@ -9,7 +9,6 @@ from typing import Final
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind
@@ -17,9 +16,10 @@ from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.held_snapshot import HeldSnapshot, Memo
 from clwl_spark.paths.model import ANY_QUEUE, Place
 from clwl_spark.paths.queues import DLH_LENGTH, XQH_LENGTH
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.studies.shares.traffic import routable_messages
 from clwl_spark.tables import columns as c
@@ -71,14 +71,14 @@ class Workload:
         return {**counts}
 
 
-def length_limits(*snapshots: HeldSnapshot) -> tuple[int, ...]:
+def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
     """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
     limits = {x for y in snapshots for table in _LIMITED for (x,) in y.distinct(table, [c.MAXMSGL])}
     headers = (0, DLH_LENGTH, XQH_LENGTH)
     return tuple(sorted({x - header for x in limits - {None} for header in headers}))
 
 
-def lake_puts(lake: Lake, snapshot_id: str, limits: Sequence[int]) -> dict[Place, float]:
+def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Place, float]:
     """Count the lake's messages by put. The longest of each range between limits stands for all."""
     length = F.coalesce(c.MSG_LENGTH, F.lit(0))
     exceeded = F.size(F.filter(F.array(*map(F.lit, (0, *limits))), lambda x: length > x))

@@ -20,11 +20,11 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Edition, PlanKind, Via
 from clwl_spark.paths.causes import causes_of
 from clwl_spark.paths.planned_put import PlannedPut, topic_string
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.routing.hops.followed import paths_by_snapshot
 from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.caveats import OBJECT_CHECKS, caveats_of, sender_channels
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
 from clwl_spark.studies.reallocate.explain import UnknownMessageError
@@ -228,7 +228,7 @@ class _Fates:
     wanted: MessageQuery
     edition: Edition
     waits: dict[tuple[str, str], WhoWaits] = field(default_factory=dict)
-    indexes: dict[str, SnapshotIndex] = field(default_factory=dict)
+    indexes: dict[str, Snapshot] = field(default_factory=dict)
     sent: list[tuple[PlannedPut, str | None]] = field(default_factory=list)
 
     def place(self, hop: int, row: _Row, *, has_come: bool = True) -> MessagePlace:
@@ -254,7 +254,7 @@ class _Fates:
         row = place.row
         place = replace(place, topic=topic_string(plan))
         index = self.indexes.setdefault(
-            plan[c.SNAPSHOT_ID], SnapshotIndex(self.lake, plan[c.SNAPSHOT_ID])
+            plan[c.SNAPSHOT_ID], Snapshot.of(self.lake, plan[c.SNAPSHOT_ID])
         )
         # The snapshot may have been dropped since: its missing rows would suggest false causes.
         if not (index.qmgr(row[c.QMGR]) or index.clusters(row[c.QMGR])):

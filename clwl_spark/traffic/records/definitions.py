@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from clwl_spark.mq.traffic.configuration import CHANNEL, DELETED, QMGR, QUEUE
 from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.pipeline.snapshots.timeline import RowChange
 from clwl_spark.snapshots.comparison import stored_values
-from clwl_spark.snapshots.timeline import RowChange
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, TABLES
 from clwl_spark.tables import columns as c

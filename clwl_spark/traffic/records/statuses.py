@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from clwl_spark.mq.vocabulary import ChannelType
-from clwl_spark.snapshots.timeline import RowChange
+from clwl_spark.pipeline.snapshots.timeline import RowChange
 from clwl_spark.tables import CHANNEL_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.stored_changes import ADDED, CHANGED

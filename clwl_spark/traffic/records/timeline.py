@@ -17,7 +17,13 @@ import pyarrow.compute as pc
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.configuration import CHANNEL
-from clwl_spark.snapshots.timeline import Moment, SnapshotLine, line_of, refuse_taken, write_moments
+from clwl_spark.pipeline.snapshots.timeline import (
+    Moment,
+    SnapshotLine,
+    line_of,
+    refuse_taken,
+    write_moments,
+)
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,

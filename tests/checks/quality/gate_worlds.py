@@ -33,11 +33,11 @@ from clwl_spark.checks.quality.views import (
     SnapshotRows,
     with_derived,
 )
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
 from clwl_spark.planning import put_authority
 from clwl_spark.snapshots import applications
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import QUEUE_STATUS, TABLES, Table
 
@@ -145,7 +145,7 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
         table = declared(name)
         cells = [{column: row.get(column) for column in table.names} for row in rows]
         arrow[name] = pa.Table.from_pylist(cells, table.arrow(table.names))
-    lake = MemoryLake(spark, tables=arrow)
+    lake = MemoryTables(spark, tables=arrow)
     paths = PathTables(spark and (lambda: Paths(network_of(lake, "S1"))))
     return SnapshotRows(with_derived(arrow), {}, paths)
 

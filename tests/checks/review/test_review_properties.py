@@ -8,13 +8,13 @@ from estates import HARMFUL, HARMLESS, Estate, write_scripts
 from seed import SEED
 
 import clwl_spark as cw
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.network import network_of
 from clwl_spark.snapshots.change_script import DEFINING_TABLES
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
 
 CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
 ABOUT_FLOWS = {"stopped", "diverted", "unconfirmed", "no_reader", "shifted", "repaired"}
@@ -38,7 +38,7 @@ def test_it_finds_exactly_the_flows_that_differ_and_backs_out(spark, tmp_path, m
     review = cw.review(folders[0], back_out=tmp_path / "undo", **given).value
 
     start, end = (read_snapshot([x]).tables for x in folders)
-    networks = [network_of(MemoryLake(spark, tables=x), "files") for x in (start, end)]
+    networks = [network_of(MemoryTables(spark, tables=x), "files") for x in (start, end)]
     puts = {x for network in networks for x in entry_points(network)}
     old, new = (Paths(x).flows(puts) for x in networks)
     differing = {

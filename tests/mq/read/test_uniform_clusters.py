@@ -8,9 +8,9 @@ from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import read_states
 from clwl_spark.mq.read.uniform import apply_to_members, parse_members
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.export import export
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 
 INI = """# shared by all members
 Log:

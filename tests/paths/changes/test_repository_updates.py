@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.changes.repository_updates import passed_on
-from clwl_spark.paths.held_snapshot import HeldSnapshot, every_row
+from clwl_spark.snapshots.snapshot import Snapshot, every_row
 
 
 def channel(observer, qmgr, cluster="K", **rest):
@@ -32,7 +32,7 @@ SEEN = [
 
 @pytest.fixture
 def empty(spark, tmp_path):
-    return HeldSnapshot.of(Lake(spark, str(tmp_path)), "S")
+    return Snapshot.of(Lake(spark, str(tmp_path)), "S")
 
 
 def after(snapshot, table, before, rows, members=MEMBERS, joined=()):

@@ -20,9 +20,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
+from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.present.text.explain import headline, render
 from clwl_spark.snapshots.catalog import MissingSnapshotError
-from clwl_spark.snapshots.write import write_topology
 from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
 from clwl_spark.studies.explain.request import ExplainRequest, explain
 from clwl_spark.tables import (

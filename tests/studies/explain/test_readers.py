@@ -16,11 +16,11 @@ from clwl_spark.checks.quality.views import read_rows
 from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.network import network_of
 from clwl_spark.paths.readers import readers_at
-from clwl_spark.paths.snapshot_index import SnapshotIndex
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.snapshots.diff import diff
 from clwl_spark.snapshots.export import export
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
 from clwl_spark.studies.explain.request import ExplainRequest, explain
 from clwl_spark.studies.incident.find import IncidentQuestion, incident
@@ -113,7 +113,7 @@ def test_explain_reports_the_unread_share_and_readers_change_no_route(lake):
     ],
 )
 def test_unknown_triggered_aliased_shared_and_transmission_queues(lake, name, states):
-    readers = readers_at(SnapshotIndex(lake, "S1"), [(x, name, 1 / 3) for x in HOSTS])
+    readers = readers_at(Snapshot.of(lake, "S1"), [(x, name, 1 / 3) for x in HOSTS])
     assert [x.state for x in readers] == states
 
 

@@ -11,11 +11,11 @@ from waiting_worlds import routed_lake
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.delta.memory_lake import MemoryLake
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.studies.shares.advice import NotAdvisableError, advise, wanted_shares
 from clwl_spark.studies.shares.traffic import PutVolume
 from clwl_spark.tables import TABLES
@@ -38,7 +38,7 @@ def world(weights=None):
 
 def paths_of(spark, rows):
     held = {x: pa.Table.from_pylist(y, TABLES[x].arrow(TABLES[x].names)) for x, y in rows.items()}
-    return Paths(network_of(MemoryLake(spark, tables=held), "S1"))
+    return Paths(network_of(MemoryTables(spark, tables=held), "S1"))
 
 
 def advised(spark, **wanted):

@@ -5,8 +5,8 @@ from readings import read_texts
 from studies.trace.way_files import lake_of
 
 from clwl_spark.api.answers import Explained, Traced
-from clwl_spark.paths import snapshot_index
 from clwl_spark.paths.model import Place
+from clwl_spark.snapshots import snapshot
 from clwl_spark.snapshots.channel_links import channel_links
 from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
 from clwl_spark.studies.explain.request import ExplainRequest, explain
@@ -214,7 +214,7 @@ def test_doubts_that_cannot_change_the_answer_are_left_out(ask, put):
 def test_a_snapshot_too_large_to_hold_gives_the_same_answers(lake, ask, monkeypatch):
     puts = [("CUT", "lower"), ("APP", "LOWER"), ("APP", "OUTER")]
     held = [ask(*put) for put in puts]
-    monkeypatch.setattr(snapshot_index, "MOST_IN_MEMORY", 0)
+    monkeypatch.setattr(snapshot, "MOST_HELD", 0)
     assert [explain(lake, ExplainRequest(*put)) for put in puts] == held
 
 

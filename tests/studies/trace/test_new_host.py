@@ -10,8 +10,8 @@ from studies.trace.way_files import definitions, lake_of
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.model import Place
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.studies.new_host.joining import membership
 from clwl_spark.studies.new_host.needs import CurrentWay, copies
 from clwl_spark.studies.new_host.run import new_host

@@ -11,8 +11,8 @@ from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.paths.causes import causes_of
 from clwl_spark.paths.planned_put import PlannedPut
 from clwl_spark.paths.put_plans import planned
-from clwl_spark.paths.snapshot_index import SnapshotIndex
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.studies.explain.caveats import caveats_of
 
@@ -34,7 +34,7 @@ def test_each_reason_code_of_a_put_has_a_cause(spark, tmp_path):
     for name, rows in merged_tables(cases).items():
         put_rows(lake, name, rows)
     requests = {x for case in cases for x in puts_in(case, rng)}
-    index, failures = SnapshotIndex(lake, "S1"), 0
+    index, failures = Snapshot.of(lake, "S1"), 0
     for request, x in planned(requests, read_topology(lake, ["S1"]), Ladder()).items():
         put = PlannedPut(index, x.plan, x.candidates, x.routes, request.via == "CLUSTER")
         causes = causes_of(put)

@@ -17,7 +17,7 @@ from scenario_files import FOLDER as CLUSTERS
 from scenario_files import START, read_scenario
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.write import write_topology
+from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.tables import TABLES
 
 Row = dict[str, Any]

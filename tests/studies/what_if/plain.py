@@ -13,7 +13,7 @@ from worlds import frame
 
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.snapshots import views
-from clwl_spark.snapshots.views import DEFAULTS, Topology
+from clwl_spark.snapshots.views import DEFAULTS, TopologyFrames
 
 Row = dict[str, Any]
 End = tuple[int, int, str | None, str | None, str | None, bool]
@@ -23,7 +23,7 @@ _CYCLES: Final = 10
 _AT_FIRST: Final = 50
 
 
-def topology_of(spark: SparkSession, tables: dict[str, list[Row]]) -> Topology:
+def topology_of(spark: SparkSession, tables: dict[str, list[Row]]) -> TopologyFrames:
     """The tables as `read_topology` would give them."""
     return views.topology_of({x: frame(spark, x, tables.get(x, [])) for x in DEFAULTS})
 

@@ -11,8 +11,8 @@ from topology_frames import frames
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import changed_by_words
+from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.snapshots.write import Snapshot, write_snapshot
 from clwl_spark.studies.what_if.new_hosts import hosts_added
 
 

@@ -18,13 +18,13 @@ from clwl_spark.mq.quoting import named
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.changes.scope import scope_of
-from clwl_spark.paths.held_snapshot import HeldSnapshot, every_row
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import planned, with_statuses
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.services.context import Context
 from clwl_spark.services.what_if import WhatIfOptions, changed_snapshot, what_if
 from clwl_spark.settings import read_settings
+from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.tables import TOPOLOGY_TABLES
 
@@ -125,7 +125,7 @@ def without_ids(plan):
 
 def test_a_request_that_is_not_touched_keeps_its_plan(lake, cases):
     """In each cluster, one row at a time takes the value that it has in another snapshot."""
-    before, other = HeldSnapshot.of(lake, "S1"), HeldSnapshot.of(lake, "S4")
+    before, other = Snapshot.of(lake, "S1"), Snapshot.of(lake, "S4")
     differing = [*changed_rows(before, other, TOPOLOGY_TABLES)]
     requests = {case.prefix: requests_of(case, ["S1"]) for case in cases}
     everything = [x for own in requests.values() for x in own]
@@ -158,7 +158,7 @@ def with_row(snapshot, change):
 
 
 def test_the_rows_selected_for_some_requests_give_the_same_plans(lake, cases):
-    snapshot, rng = HeldSnapshot.of(lake, "S1"), random.Random(SEED)
+    snapshot, rng = Snapshot.of(lake, "S1"), random.Random(SEED)
     requests = [requests_of(x, ["S1"]) for x in cases]
     whole = planned([x for own in requests for x in own], read_topology(lake, ["S1"]), Ladder())
     aliasing = snapshot.names("queues", "qmgr", lambda col: col("targtype") == "TOPIC")
@@ -173,7 +173,7 @@ def test_the_rows_selected_for_some_requests_give_the_same_plans(lake, cases):
 
 
 def test_the_candidate_patch_gives_the_plans_of_a_full_pass(lake, cases):
-    before, rng = HeldSnapshot.of(lake, "S1"), random.Random(SEED)
+    before, rng = Snapshot.of(lake, "S1"), random.Random(SEED)
     rows = before.select("channel_status").to_pylist()
     rows = [x | {"status": rng.choice([*STATUS_TIERS])} for x in rows]
     after = before.replacing("channel_status", every_row, rows)

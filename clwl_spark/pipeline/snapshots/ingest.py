@@ -19,15 +19,16 @@ from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.catalog import is_stale, snapshot_catalog
-from clwl_spark.snapshots.earlier_release import as_repeat
+from clwl_spark.pipeline.snapshots.earlier_release import as_repeat
+from clwl_spark.pipeline.snapshots.listing import is_stale
+from clwl_spark.pipeline.snapshots.unchanged_files import FileDigests
+from clwl_spark.pipeline.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.for_everybody import RepositoryConflict
 from clwl_spark.snapshots.in_memory import ON_DEMAND, SnapshotContent, read_snapshot
 from clwl_spark.snapshots.input_files import Sources, sources_of
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect_parsed
 from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
-from clwl_spark.snapshots.unchanged_files import FileDigests
-from clwl_spark.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
 from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOTS, VIEWS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import EPOCH

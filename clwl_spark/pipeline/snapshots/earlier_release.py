@@ -11,8 +11,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.attributes import Role, columns_of, default_of
+from clwl_spark.pipeline.snapshots.write import first_used
 from clwl_spark.snapshots.inspection import Inspection, inspect
-from clwl_spark.snapshots.write import first_used
 from clwl_spark.tables import (
     APPLICATION_STATUS,
     CAPTURES,

@@ -15,6 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.timeline import refuse_steps
 from clwl_spark.snapshots.inspection import (
     GONE,
     Inspection,
@@ -22,7 +23,6 @@ from clwl_spark.snapshots.inspection import (
     inspect,
     inspect_all,
 )
-from clwl_spark.snapshots.timeline import refuse_steps
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.small_queries import ONE_TASK_ROWS, in_one_task
 from clwl_spark.tables import HOPS, ROUTE_PLANS, SNAPSHOT_RESETS, SNAPSHOTS, TABLES

@@ -6,11 +6,11 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.snapshots.run_snapshots import snapshots_of
+from clwl_spark.pipeline.snapshots.timeline import refuse_followed
+from clwl_spark.pipeline.snapshots.write import DROPPED, first_used, withdraw
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
-from clwl_spark.snapshots.run_snapshots import snapshots_of
-from clwl_spark.snapshots.timeline import refuse_followed
-from clwl_spark.snapshots.write import DROPPED, first_used, withdraw
 from clwl_spark.tables import OUTCOMES, RUNS, SNAPSHOTS, TABLES, TOPIC_CONFLICTS, TOPIC_COSTS
 from clwl_spark.tables import columns as c
 

@@ -1,25 +1,27 @@
-"""One snapshot held in memory, which reads like a lake and can be edited without writing."""
+"""One snapshot of the configuration: its rows, lookups by name, and edits that write nothing."""
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import reduce
+from functools import cached_property, reduce
+from itertools import groupby
 from operator import or_
 from threading import Lock
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, NamedTuple, Self, TypeVar
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
+from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.inspection import CONTENT
-from clwl_spark.snapshots.views import EVERYBODY, Topology, read_topology
+from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
+from clwl_spark.snapshots.views import EVERYBODY, FILLED, TopologyFrames, read_topology
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, TABLES, Table
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
@@ -33,6 +35,9 @@ MOST_HELD: Final = 2_000_000
 
 _MOST_IN_A_FRAME: Final = 100_000
 """The engine reads more rows from the lake, because copying them for each query is slower."""
+
+_MOST_LOOKED_UP: Final = 100_000
+"""Callers can ask for any number of unknown names, so a lookup's cache is emptied at this size."""
 
 LEADS_TO: Final = (c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ, c.STREAMQ)
 """Columns in which a queue definition names another object."""
@@ -85,34 +90,47 @@ class Edit:
     rows: pa.Table
 
 
+class _Lookup(NamedTuple):
+    table: str
+    column: str
+    observer: str | None
+    any_case: bool
+
+
 @dataclass(frozen=True, kw_only=True)
-class HeldSnapshot(Lake):
-    """A read-only lake whose snapshot tables contain only one snapshot, each read once.
+class Snapshot(TableSource):
+    """One snapshot, whose tables are each read once. Other tables are those of its source.
 
     It keeps Arrow tables and no DataFrames, because a large DataFrame of the embedded engine is
     backed by a scratch file that is deleted at the end of the request.
 
     Attributes:
-        source: where unedited rows come from: the real lake, or the snapshot before the edit.
+        source: where unedited rows come from: a lake, files, or the snapshot before the edit.
         snapshot_id: the snapshot.
         edit: how this snapshot differs from `source`.
         ended: the queue managers that a simulated change has ended. No table records this.
         memo: its tables, and anything else that callers derive from them.
     """
 
-    source: Lake
+    spark: SparkSession
+    root: str
+    source: TableSource
     snapshot_id: str
     edit: Edit | None = None
     ended: frozenset[str] = frozenset()
     memo: Memo = field(default_factory=Memo, repr=False, compare=False)
 
     @classmethod
-    def of(cls, lake: Lake, snapshot_id: str) -> Self:
-        """Hold a snapshot of a lake. Each table is read when it is first needed."""
-        if isinstance(lake, cls) and lake.snapshot_id == snapshot_id:
-            return lake
-        place = (lake.spark, lake.root, lake.in_catalog, lake.checkpoints)
-        return cls(*place, source=lake, snapshot_id=snapshot_id)
+    def of(cls, source: TableSource, snapshot_id: str) -> Self:
+        """Open one of a source's snapshots. Each table is read when it is first needed."""
+        if isinstance(source, cls) and source.snapshot_id == snapshot_id:
+            return source
+        return cls(spark=source.spark, root=source.root, source=source, snapshot_id=snapshot_id)
+
+    @property
+    def unedited(self) -> "Snapshot":
+        """The snapshot as it was read."""
+        return self.source.unedited if isinstance(self.source, Snapshot) else self
 
     def replacing(self, table: str, condition: Condition, rows: pa.Table | Iterable[Row]) -> Self:
         """Return a copy in which `rows` replace the rows that meet the condition."""
@@ -131,7 +149,7 @@ class HeldSnapshot(Lake):
 
     def edits(self) -> list[Edit]:
         """Return all edits since the snapshot was read, in order."""
-        earlier = self.source.edits() if isinstance(self.source, HeldSnapshot) else []
+        earlier = self.source.edits() if isinstance(self.source, Snapshot) else []
         return [*earlier, self.edit] if self.edit else earlier
 
     def held(self, table: str) -> pa.Table | None:
@@ -139,12 +157,11 @@ class HeldSnapshot(Lake):
         return self.memo.get(table, lambda: self._read(table))
 
     def _read(self, table: str) -> pa.Table | None:
-        most = MOST_HELD if self.is_here else _MOST_IN_A_FRAME
         source, edit, ids = self.source, self.edit, [self.snapshot_id]
-        if not isinstance(source, HeldSnapshot):
+        if not isinstance(source, Snapshot):
+            most = MOST_HELD if source.is_local else _MOST_IN_A_FRAME
             rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, most)
-            # Only the engine reads a catalog, or a snapshot that is stored as changes.
-            if rows is None and source.dataset(table, c.SNAPSHOT_ID, ids) is None:
+            if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, ids):
                 frame = source.read_or_empty(table, c.SNAPSHOT_ID, ids)
                 rows = to_arrow(frame.select(*TABLES[table].names).limit(most + 1))
             return None if rows is None or rows.num_rows > most else rows.combine_chunks()
@@ -177,14 +194,111 @@ class HeldSnapshot(Lake):
             "qmgrs", lambda: frozenset().union(*(self.names(x, c.QMGR) for x in tables))
         )
 
+    @cached_property
+    def _found(self) -> dict[_Lookup, dict[str, list[Row]]]:
+        return {}
+
+    @cached_property
+    def _groups(self) -> dict[tuple[str, str, str], dict[str, list[Row]]]:
+        return {}
+
+    def lookup(
+        self,
+        table: Table,
+        column: str,
+        values: Iterable[str],
+        *,
+        observer: str | None = None,
+        any_case: bool = False,
+    ) -> list[Row]:
+        """Return the rows that have one of the values, in key order for each value.
+
+        Rows have MQ's defaults in place of nulls.
+
+        Args:
+            table: a table of snapshots.
+            column: a text column.
+            values: fetched together, so ask for many at once where you can.
+            observer: whose view; None = objects as their owners define them.
+            any_case: ignore letter case.
+        """
+        lookup = _Lookup(table.name, column, observer, any_case)
+        fold: Callable[[str], str] = str.upper if any_case else str
+        wanted = dict.fromkeys(map(fold, values))
+        found = self._found.setdefault(lookup, {})
+        missing: dict[str, list[Row]] = {x: [] for x in wanted if x not in found}
+        if missing:
+            for row in _distinct(table, self._fetch(lookup, [*missing]).to_pylist()):
+                missing.setdefault(fold(row[column]), []).append(row)
+            found |= missing
+            if len(found) > _MOST_LOOKED_UP:
+                self._found[lookup] = {}
+        return [row for value in wanted for row in found[value]]
+
+    def grouped(self, table: Table, qmgr: str, column: str) -> dict[str, list[Row]]:
+        """Return one queue manager's own rows by their value in a column."""
+        key = (table.name, qmgr, column)
+        if (groups := self._groups.get(key)) is None:
+            groups = {}
+            for row in self.lookup(table, c.QMGR, [qmgr]):
+                groups.setdefault(row[column], []).append(row)
+            self._groups[key] = groups
+        return groups
+
+    @cached_property
+    def caveats(self) -> dict[str, list[Caveat]]:
+        """Unmodelled attributes and refused DISPLAY commands, by queue manager."""
+        caveats = read_caveats(self, self.snapshot_id)
+        return {qmgr: [*own] for qmgr, own in groupby(caveats, key=lambda x: x.qmgr)}
+
+    def qmgr(self, name: str) -> Row:
+        """Return a queue manager's attributes; empty if the snapshot has none."""
+        return next(iter(self.grouped(QUEUE_MANAGERS, name, c.QMGR).get(name, ())), {})
+
+    def clusters(self, qmgr: str) -> set[str]:
+        """Return the clusters in which a queue manager has a CLUSRCVR."""
+        return {x[c.CLUSTER] for x in self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])} - {""}
+
+    def queue(self, qmgr: str, name: str) -> Row | None:
+        """Return a queue manager's definition of a queue, or its queue-sharing group's (S4)."""
+        if known := self._groups.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
+            return known[0]
+        rows = [
+            x for x in self.lookup(QUEUES, c.QUEUE, [name], any_case=True) if x[c.QUEUE] == name
+        ]
+        own = next((x for x in rows if x[c.QMGR] == qmgr), None)
+        if own is not None or not (group := self.qmgr(qmgr).get(c.QSGNAME)):
+            return own
+        shared = (x for x in rows if x[c.QSGDISP] == SHARED)
+        return next((x for x in shared if self.qmgr(x[c.QMGR]).get(c.QSGNAME) == group), None)
+
+    def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
+        table, column, observer, any_case = lookup
+        held, has_views = self.held(table), c.OBSERVER in TABLES[table].names
+        if held is None:
+            name = F.upper(column) if any_case else F.col(column)
+            frame = self.read_or_empty(table)
+            frame = frame.where(name.isin(*values))
+            if has_views:
+                owners = (F.lit(EVERYBODY), F.col(c.QMGR))
+                frame = frame.where(F.col(c.OBSERVER).isin(*([observer] if observer else owners)))
+            return to_arrow(frame)
+        cells = pc.utf8_upper(held[column]) if any_case else held[column]
+        rows = held.filter(pc.is_in(cells, pa.array(values, cells.type)))
+        if has_views:
+            by = rows[c.OBSERVER]
+            is_owners = pc.or_(pc.equal(by, EVERYBODY), pc.equal(by, rows[c.QMGR]))
+            rows = rows.filter(pc.equal(by, observer) if observer else is_owners)
+        return rows
+
     def check(self) -> None:
         """Raise LakeStateError if a table has the same key twice."""
-        if isinstance(self.source, HeldSnapshot):
+        if isinstance(self.source, Snapshot):
             self.source.check()
         else:
             self.memo.get("checked", lambda: bool(consistent_topology(self, [self.snapshot_id])))
 
-    def topology_for(self, requests: Collection[Request]) -> Topology:
+    def topology_for(self, requests: Collection[Request]) -> TopologyFrames:
         """Return the part of the topology that planning these requests can read.
 
         Planning time grows with the rows that a query plan holds, and planning skips the steps for
@@ -241,34 +355,29 @@ class HeldSnapshot(Lake):
         """Return whether the table exists in the lake, or an edit created it."""
         return (self.edit is not None and self.edit.table == table) or self.source.exists(table)
 
-    def _is_absent(self, table: str) -> bool:
-        return not self.exists(table)
-
     def few_in_memory(
         self,
         table: str,
         column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
+        values: Values = (),
         most: int | None = None,
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Read rows in memory, as `Lake.few_in_memory` does."""
+        """Return rows without a query, edits included."""
         if table not in CONTENT:
             return self.source.few_in_memory(table, column, values, most, names=names)
         rows = self.held(table)
         if rows is None:
             return None
         if column and (column, [*values]) != (c.SNAPSHOT_ID, [self.snapshot_id]):
-            rows = rows.filter(pc.is_in(rows[column], pa.array(values, rows[column].type)))
+            rows = select_rows(rows, column, values)
         if most is not None and rows.num_rows > most:
             return None
-        return rows.select([x for x in rows.column_names if x in names]) if names else rows
+        return select_rows(rows, "", (), names)
 
-    def read_or_empty(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
-    ) -> DataFrame:
-        """Read rows as a DataFrame, as `Lake.read_or_empty` does."""
+    def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
+        """Return rows as a DataFrame, edits included."""
         if table not in CONTENT:
             return self.source.read_or_empty(table, column, values)
         rows = self.few_in_memory(table, column, values, _MOST_IN_A_FRAME)
@@ -281,18 +390,29 @@ class HeldSnapshot(Lake):
             frame = kept.unionByName(frame_from_arrow(self.spark, self.edit.rows))
         return frame.where(F.col(column).isin(*values)) if column else frame
 
-    def read(
-        self,
-        table: str,
-        column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
-        **options: Any,  # noqa: ANN401
-    ) -> DataFrame:
-        """Read rows as a DataFrame, as `Lake.read` does."""
+    def read(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
+        """Return rows of a table that is required."""
         if table in CONTENT and self.exists(table):
             return self.read_or_empty(table, column, values)
-        return self.source.read(table, column, values, **options)
+        return self.source.read(table, column, values)
 
-    def dataset(self, table: str, *args: Any, **options: Any) -> Any:  # noqa: ANN401
-        """Return None for snapshot tables, so that no reader bypasses the edits."""
-        return None if table in CONTENT else self.source.dataset(table, *args, **options)
+    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
+        """Return whether `few_in_memory` fails only when there are too many rows."""
+        return table not in CONTENT and self.source.reads_directly(table, column, values)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether this process can read the source's tables without the engine."""
+        return self.source.is_local
+
+
+def _distinct(table: Table, rows: Iterable[Row]) -> list[Row]:
+    """Keep one row per object: the owner's own view goes before its definition (S2)."""
+    keys = [x for x in table.keys if x != c.OBSERVER]
+    defaults = FILLED.get(table.name, {})
+    by_key = {
+        tuple(row[x] or "" for x in keys): row
+        | {x: y for x, y in defaults.items() if row[x] is None}
+        for row in sorted(rows, key=lambda x: x.get(c.OBSERVER) != EVERYBODY)
+    }
+    return [by_key[key] for key in sorted(by_key)]

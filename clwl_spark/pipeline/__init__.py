@@ -1,0 +1,1 @@
+"""The lake: stored snapshots, new messages, runs, commits, restatement and maintenance."""

@@ -1,0 +1,1 @@
+"""Snapshots in a lake: ingesting, storing, listing and dropping them."""

@@ -1,0 +1,168 @@
+"""Where the rules and the analyses read tables from, whether or not a lake stores them."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any, cast
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
+from clwl_spark.tables import TABLES
+from clwl_spark.tables.arrow import to_arrow_schema
+
+Values = Sequence[str] | Sequence[int]
+
+
+class TableSource(ABC):
+    """Read access to the contract's tables. A lake, tables in memory and a snapshot provide it.
+
+    Each method can select the rows that have one of `values` in `column`.
+
+    Attributes:
+        spark: the caller's session; it is used as it is and never stopped.
+        root: where the tables are, for messages.
+    """
+
+    spark: SparkSession
+    root: str
+
+    @abstractmethod
+    def exists(self, table: str) -> bool:
+        """Return whether the source has the table."""
+
+    @abstractmethod
+    def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
+        """Return rows as a DataFrame. A missing table has no rows."""
+
+    @abstractmethod
+    def few_in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        most: int | None = None,
+        *,
+        names: Sequence[str] = (),
+    ) -> pa.Table | None:
+        """Return rows without a query; None if that is impossible or there are more than `most`.
+
+        `names` selects columns.
+        """
+
+    @abstractmethod
+    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
+        """Return whether `few_in_memory` fails only when there are too many rows."""
+
+    @property
+    def is_embedded(self) -> bool:
+        """Whether the session is the embedded engine's."""
+        return is_embedded(self.spark)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether this process can read the tables without the engine."""
+        return True
+
+    def arrow_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
+        """Return the table's columns, or those in `names`, with Arrow's types."""
+        schema = _arrow_schema(table)
+        return pa.schema([x for x in schema if x.name in names]) if names else schema
+
+    def read(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
+        """Return rows of a table that is required. Only a lake raises an error if it is missing."""
+        return self.read_or_empty(table, column, values)
+
+    def in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        *,
+        names: Sequence[str] = (),
+        or_empty: bool = True,
+    ) -> pa.Table:
+        """Return rows in memory, with a query if necessary. `or_empty=False` reads like `read`."""
+        is_missed = not or_empty and self._is_absent(table)
+        rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
+        if rows is not None:
+            return rows
+        wanted = self.arrow_schema(table, names)
+        read = self.read_or_empty if or_empty else self.read
+        return to_arrow(read(table, column, values).select(*wanted.names)).cast(wanted)
+
+    def rows(self, table: str, column: str = "", values: Values = ()) -> list[dict[str, Any]]:
+        """Return the rows of `read` as dicts. Timestamps are in UTC, and a map is its pairs."""
+        rows = self.in_memory(table, column, values, or_empty=False)
+        return cast("list[dict[str, Any]]", rows.to_pylist())
+
+    def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
+        """Return the `rows` that have the greatest number in a column."""
+        frame = self.read(table)
+        if (rows := rows_at_hand(frame)) is not None:
+            rows = rows.filter(pc.equal(rows[column], pc.max(rows[column])))
+        else:
+            rows = frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
+        return cast("list[dict[str, Any]]", rows.cast(self.arrow_schema(table)).to_pylist())
+
+    def _is_absent(self, table: str) -> bool:
+        return not self.exists(table)
+
+
+@dataclass(frozen=True)
+class MemoryTables(TableSource):
+    """Tables that no lake stores: Arrow tables, or DataFrames if they are too large to hold.
+
+    They have the contract's columns. `arguments` are the command-line arguments that name the
+    files that they were read from.
+    """
+
+    spark: SparkSession
+    tables: Mapping[str, pa.Table | DataFrame] = field(repr=False, compare=False)
+    arguments: Sequence[str] = field(default=(), compare=False)
+    root: str = "memory://files"
+
+    def exists(self, table: str) -> bool:
+        """Return whether the table was supplied."""
+        return table in self.tables
+
+    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:  # noqa: ARG002
+        """Return whether the table is not a DataFrame."""
+        return not isinstance(self.tables.get(table), DataFrame)
+
+    def few_in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        most: int | None = None,  # noqa: ARG002 - they are in memory already
+        *,
+        names: Sequence[str] = (),
+    ) -> pa.Table | None:
+        """Return rows, unless the table is a DataFrame."""
+        rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()
+        return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
+
+    def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
+        """Return rows as a DataFrame."""
+        rows = self.tables.get(table)
+        if isinstance(rows, DataFrame):
+            return rows.where(F.col(column).isin(*values)) if column else rows
+        return frame_from_arrow(self.spark, self.in_memory(table, column, values))
+
+
+def select_rows(rows: pa.Table, column: str, values: Values, names: Sequence[str] = ()) -> pa.Table:
+    """Select the rows that have one of the values in a column, and the columns in `names`."""
+    if column:
+        rows = rows.filter(pc.is_in(rows[column], pa.array(values, rows[column].type)))
+    return rows.select([x for x in rows.column_names if x in names]) if names else rows
+
+
+@cache
+def _arrow_schema(table: str) -> pa.Schema:
+    return to_arrow_schema(TABLES[table].schema)
