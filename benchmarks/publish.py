@@ -26,8 +26,7 @@ IMPORT: Final = "import of PySpark's Connect client"
 IN_CATALOG: Final = "spark, in a catalog"
 BASELINES: Final = {
     "embedded": FLOOR,
-    "spark": "arrow",
-    IN_CATALOG: "arrow",
+    IN_CATALOG: "spark",
     "explain": IMPORT,
     **dict.fromkeys(("validate", "insights", "what-if"), "explain"),
 }

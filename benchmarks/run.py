@@ -74,7 +74,7 @@ def main() -> None:
         ]
         rows += in_turns(programs, options.embedded, checksums)
     if options.spark:
-        programs = [routing(x, work, large) for x in ("arrow", "spark", IN_CATALOG)]
+        programs = [routing(x, work, large) for x in ("spark", IN_CATALOG)]
         rows += in_turns(programs, options.spark, checksums)
     if options.commands:
         rows += in_turns(commands(work), options.commands, checksums)

@@ -52,23 +52,21 @@ def main() -> None:
     parser.add_argument(
         "--busy", type=float, nargs="+", default=[0.0, 0.5], help="share of one queue manager"
     )
-    parser.add_argument("--engines", nargs="+", choices=["spark", "arrow"], default=["spark"])
     parser.add_argument("--work", type=Path, default=lakes.WORK, help="where lakes are kept")
     options = parser.parse_args()
     rows = []
     with spark_session({"spark.master": "local[1]"}) as spark:
-        for engine in options.engines:
-            measure(spark, lakes.generated(options.work, WARM_UP_MESSAGES), engine, 2)
-        cases = product(options.engines, options.messages, options.partitions, options.busy)
-        for engine, messages, partitions, busy in cases:
+        measure(spark, lakes.generated(options.work, WARM_UP_MESSAGES), 2)
+        cases = product(options.messages, options.partitions, options.busy)
+        for messages, partitions, busy in cases:
             lake = lakes.generated(options.work, messages, busy)
-            case = {"engine": engine, "messages": messages, "partitions": partitions, "busy": busy}
-            rows.append(case | measure(spark, lake, engine, partitions))
+            case = {"engine": "spark", "messages": messages, "partitions": partitions, "busy": busy}
+            rows.append(case | measure(spark, lake, partitions))
             print(json.dumps(rows[-1]), file=sys.stderr, flush=True)
     print(json.dumps({"scale_out": rows}, indent=1))
 
 
-def measure(spark: SparkSession, source: Path, engine: str, partitions: int) -> dict[str, Any]:
+def measure(spark: SparkSession, source: Path, partitions: int) -> dict[str, Any]:
     """Route a copy of the lake, and summarise its tasks."""
     lake = Lake(spark, str(lakes.fresh_copy(source)))
     with TemporaryDirectory() as folder:
@@ -80,7 +78,7 @@ def measure(spark: SparkSession, source: Path, engine: str, partitions: int) -> 
             python_workers_cpu() as python_cpu,
             recorded(spark, log),
         ):
-            route(lake, RouteOptions(engine=engine, state_partitions=partitions))
+            route(lake, RouteOptions(engine="spark", state_partitions=partitions))
         return summarise(read_log(log), python_cpu)
 
 

@@ -682,7 +682,7 @@ class OpenLake:
         Raises:
             LakeStateError: The lake was already routed with a different algorithm.
         """
-        uses = route.footprint(self.settings, hops or None)
+        uses = route.footprint(hops or None)
         with self._use("route", uses, exit_function, algorithm, options) as context:
             return route.route(context, hops or None).summary
 
@@ -735,7 +735,7 @@ class OpenLake:
             exit_function: As for `route`.
             options: As for `route`.
         """
-        uses = route.footprint(self.settings, hops or None, follows=True)
+        uses = route.footprint(hops or None, follows=True)
         context = self._configured(exit_function, algorithm, {**options, "poll": poll})
 
         def runs() -> Generator[RunSummary, None, None]:

@@ -72,11 +72,10 @@ class Common:
         str | None,
         _place(
             "--engine",
-            metavar="auto|embedded|arrow|spark",
+            metavar="auto|embedded|spark",
             text="What does the computing. embedded runs inside this process and needs no Java. "
-            "spark uses Apache Spark. arrow also uses Spark, but reads message files "
-            "directly, which is faster. The default, auto, picks one by the location and "
-            "size of the data.",
+            "spark uses Apache Spark (arrow is an alias of it). The default, auto, picks one by "
+            "the location and size of the data.",
         ),
     ] = None
     profile: Annotated[

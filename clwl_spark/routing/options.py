@@ -27,7 +27,7 @@ class RouteOptions:
         worker_memory_mib: what a Python worker may use for one bucket's messages; beyond it they
             wait on local disk.
         state_partitions: parts that queue managers are spread over; fixed by a lake's first run.
-        engine: "embedded", "arrow", "spark" or "auto": see `routing.engines.choose`.
+        engine: "embedded", "spark" (or its alias "arrow") or "auto": see `routing.engines.choose`.
         is_onward: the messages are on their way (`planning.plans.Ladder`).
         operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
     """

@@ -29,7 +29,7 @@ from clwl_spark.routing.engines.batch import (
     end_lost,
     route_batch,
 )
-from clwl_spark.routing.engines.choose import EMBEDDED, Engine, engine_for, routes_here
+from clwl_spark.routing.engines.choose import EMBEDDED, routes_here
 from clwl_spark.routing.engines.embedded import EmbeddedEngine
 from clwl_spark.routing.engines.provide import PlanProvider
 from clwl_spark.routing.engines.spark import SparkEngine
@@ -57,7 +57,7 @@ from clwl_spark.routing.ledger.runs import (
     write_again,
 )
 from clwl_spark.routing.ledger.source_offsets import all_taken, is_checkpoint_lost, taken_before
-from clwl_spark.routing.options import AUTO, RouteOptions
+from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.facts_cache import FactsCache
 from clwl_spark.routing.state.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
@@ -224,7 +224,8 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
 def _route_new(call: _Call, run: Run) -> RunSummary:
     """Route the run's micro-batch, if there is one; else nothing is written."""
     if not run.resumed and run.restates is None and all_taken(call.lake, run):
-        return RunSummary(run.run_id, engine=_engine_of_nothing(call))
+        is_embedded = call.lake.is_embedded or call.options.engine == EMBEDDED
+        return RunSummary(run.run_id, engine=EMBEDDED if is_embedded else SparkEngine.name)
     if run.exit_function not in (None, call.options.exit_function):
         structlog.get_logger().warning(
             "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
@@ -237,13 +238,6 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         engine = EmbeddedEngine(call.workers, call.facts_cache)
         return engine.route(call.lake, run, call.options, ladder, call.on_progress)
     return _route_stream(call, run, ladder)
-
-
-def _engine_of_nothing(call: _Call) -> str:
-    """Whose run found nothing to route: tables are not looked at to tell how Spark would have."""
-    if call.lake.is_embedded:
-        return EMBEDDED
-    return SparkEngine.name if call.options.engine == AUTO else call.options.engine
 
 
 def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
@@ -337,7 +331,7 @@ def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     """Route the run's micro-batch; before it, again, one that the checkpoint does not know."""
     lake, options = call.lake, call.options
     call.on_progress("planning", 0, 1)
-    provider = PlanProvider(lake, run, ladder, _engine_of(call, run), call.facts_cache)
+    provider = PlanProvider(lake, run, ladder, call.facts_cache)
     provider.plan_new_messages()
     call.on_progress("routing", 0, 1)
     try:
@@ -346,14 +340,8 @@ def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
         before = previous(lake, run)
         if call.exit_function is not None:
             before = replace(before, pins=apart(before.pins))
-        route_batch(
-            lake, before, options, PlanProvider(lake, before, ladder, _engine_of(call, before))
-        )
+        route_batch(lake, before, options, PlanProvider(lake, before, ladder))
         return route_batch(lake, run, options, provider)
-
-
-def _engine_of(call: _Call, run: Run) -> Engine:
-    return engine_for(call.lake, call.options.engine, call.options.state_partitions, run)
 
 
 def _added(one: RunSummary, other: RunSummary) -> RunSummary:

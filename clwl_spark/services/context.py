@@ -1,6 +1,6 @@
 """What every service works with: a lake, its settings and a progress callback."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Self, TypeVar
 
@@ -34,8 +34,7 @@ class Footprint:
     Attributes:
         reads: tables whose rows it reads.
         writes: tables that it may write.
-        routes: Spark settings that suit its routing, if a session is started for it. None if it
-            does not route.
+        routes: whether it routes messages.
         is_much: it may handle many rows that no table contains yet, such as those of large files.
         scans_messages: it aggregates all of `messages`, which any engine can do at any size.
         needs: a table without which it has nothing to do. None if it creates what it needs,
@@ -44,7 +43,7 @@ class Footprint:
 
     reads: Collection[str] = TOPOLOGY_TABLES
     writes: Sequence[str] = ()
-    routes: Mapping[str, str] | None = None
+    routes: bool = False
     is_much: bool = False
     scans_messages: bool = False
     needs: str | None = None

@@ -27,7 +27,7 @@ from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 
-FOOTPRINT: Final = Footprint(reads=(), routes={})
+FOOTPRINT: Final = Footprint(reads=(), routes=True)
 PUTTER: Final = "SHOP1"
 QUEUE: Final = "PARCEL.IN"
 NIGHT: Final = "night"

@@ -18,7 +18,7 @@ from clwl_spark.traffic.late_puts import renumber_late
 
 FOOTPRINT: Final = Footprint(
     writes=(*BESIDE_OUTCOMES, HOPS.name, HOP_BATCHES.name, HOP_ENDINGS.name, DATA_CHANGES.name),
-    routes={},
+    routes=True,
     needs=MESSAGES.name,
 )
 

@@ -9,7 +9,6 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import structlog
@@ -17,8 +16,6 @@ import structlog
 from clwl_spark.errors import ClwlError
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing import run
-from clwl_spark.routing.engines.fitness import count_waiting, unfit_here
-from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.hops.dispositions import (
     MOST_EXPECTED,
     DispositionCounts,
@@ -31,13 +28,10 @@ from clwl_spark.routing.ledger.staleness import StaleCause
 from clwl_spark.routing.maintenance.restate import all_stale_causes, finish_restatement
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
-from clwl_spark.services.session import is_on_this_machine
-from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
+from clwl_spark.tables import HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, SNAPSHOTS
 from clwl_spark.tables.moments import moment_text
 
 FIRST_HOP_ONLY: Final = Assessment(
@@ -48,8 +42,6 @@ FIRST_HOP_ONLY: Final = Assessment(
 _QUICK_OUTCOMES: Final = 250_000
 _STALE_CHECK_SECONDS: Final = 60
 """The check reads all of `runs`, which is too much for every small batch."""
-_ROWS_TO_COMPILE_FOR: Final = 70_000_000
-"""Above this many messages, the JVM's C2 compiler pays off even when Arrow does the routing."""
 
 
 class QuarantinedSnapshot(NamedTuple):
@@ -111,7 +103,7 @@ class RouteTotals:
         return {**asdict(self), **FIRST_HOP_ONLY.to_json()}
 
 
-def footprint(settings: Settings, hops: int | None = None, *, follows: bool = False) -> Footprint:
+def footprint(hops: int | None = None, *, follows: bool = False) -> Footprint:
     """Return the tables that `route`, or `follow`, reads and writes."""
     _check(hops)
     return Footprint(
@@ -119,8 +111,7 @@ def footprint(settings: Settings, hops: int | None = None, *, follows: bool = Fa
             *run.BESIDE_OUTCOMES,
             *((HOPS.name, HOP_BATCHES.name, HOP_ENDINGS.name) if hops else ()),
         ),
-        # Spark computes hops row by row, and the C2 compiler saves about a third of that time.
-        routes={} if follows or hops else _session_settings(settings),
+        routes=True,
         is_much=follows,
         needs=MESSAGES.name,
     )
@@ -232,15 +223,3 @@ def quarantined(
 def _check(hops: int | None) -> None:
     if hops is not None:
         check_hops(hops)
-
-
-def _session_settings(settings: Settings) -> Mapping[str, str]:
-    """Return the Spark settings for routing many messages once; {} keeps the defaults."""
-    if settings.engine == SparkEngine.name or not is_on_this_machine(settings.lake):
-        return {}
-    messages, outcomes, runs = (
-        str(Path(settings.lake, x.name)) for x in (MESSAGES, OUTCOMES, RUNS)
-    )
-    if unfit_here(messages, outcomes) or count_waiting(messages, runs) > _ROWS_TO_COMPILE_FOR:
-        return {}
-    return ROWS_BEYOND_JAVA

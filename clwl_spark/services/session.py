@@ -36,7 +36,7 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage import access, places
 from clwl_spark.tables import INGEST_REJECTS, OUTCOMES, ROUTED, SNAPSHOT_CONTENT, SNAPSHOTS
 
-ANY_USE: Final = Footprint(ROUTED, routes={}, needs=SNAPSHOTS.name)
+ANY_USE: Final = Footprint(ROUTED, routes=True, needs=SNAPSHOTS.name)
 """The footprint of a caller that may run any use case on an existing lake."""
 NEW_LAKE: Final = replace(ANY_USE, needs=None)
 """The same for a lake that may not exist yet."""
@@ -89,7 +89,7 @@ def plan_session(settings: Settings, uses: Footprint) -> SessionPlan:
         EngineError: the requested engine cannot do the work.
     """
     check_place(settings, uses.needs)
-    waiting = waiting_messages(settings) if uses.routes is not None else Workload()
+    waiting = waiting_messages(settings) if uses.routes else Workload()
     choice = choose_engine(settings, uses.reads, waiting.only_spark, uses.writes, uses.scans)
     needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers
     return SessionPlan(settings, uses, choice, needs_workers)
@@ -171,7 +171,7 @@ def _with_traffic(choice: EngineChoice, settings: Settings, uses: Footprint) -> 
 
     Routing, maintenance and scans process traffic in parts, so their `reads` omits it.
     """
-    meets_traffic = not uses.reads or uses.routes is not None or uses.scans_messages
+    meets_traffic = not uses.reads or uses.routes or uses.scans_messages
     if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
         return choice
     return replace(choice, rows=rows_in(settings, ROUTED))
@@ -189,4 +189,4 @@ def _session_settings(choice: EngineChoice, uses: Footprint) -> Mapping[str, str
     if queries_outcomes and choice.rows is not None and choice.rows <= _FEW_OUTCOMES:
         return ROWS_BEYOND_JAVA
     is_of_snapshots = uses.needs == SNAPSHOTS.name and uses.reads and {*uses.reads} <= _OF_SNAPSHOTS
-    return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else uses.routes or {}
+    return ROWS_BEYOND_JAVA if choice.rows is None and is_of_snapshots else {}

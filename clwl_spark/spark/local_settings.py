@@ -68,10 +68,9 @@ ROWS_BEYOND_JAVA: Final = {
         "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseParallelGC"
     )
 }
-"""Settings for runs in which Python reads the rows, or reading them is quick.
+"""Settings for work that reads few rows, or reads them quickly.
 
-The JVM then mostly plans queries, which the C2 compiler only delays: the arrow engine routes
-10 million messages about 12% faster without it.
+The JVM then mostly plans queries, which the C2 compiler only delays.
 """
 
 QUIET_LOG: Final = """\

@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from pyspark import inheritable_thread_target
 from pyspark.errors import PySparkAttributeError
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.spark.embedded import is_embedded
@@ -27,13 +27,6 @@ def run_parallel(
     with ThreadPoolExecutor(_AT_A_TIME) as pool:
         futures = [pool.submit(copy_context().run, target, x) for x in many]
         return [x.result() for x in futures]
-
-
-def by_number(frame: DataFrame, column: str, partitions: int) -> DataFrame:
-    """Rows in the partition that a column numbers; Spark 4.0 may put two numbers into one."""
-    if hasattr(DataFrame, "repartitionById"):
-        return frame.repartitionById(partitions, F.col(column))
-    return frame.repartition(partitions, column)
 
 
 def cores(spark: SparkSession) -> int:

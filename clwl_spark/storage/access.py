@@ -6,17 +6,15 @@ the role of the machine, so that no setting, table, log or plan has any.
 """
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import lru_cache
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
 
 from clwl_spark.storage.places import parts_of, store_kind
-
-Made = TypeVar("Made")
 
 _REGIONS: Final = ("AWS_REGION", "AWS_DEFAULT_REGION")
 _ENDPOINTS: Final = {
@@ -86,12 +84,6 @@ def use(storage: Storage) -> None:
         _PROCESS.storage = storage
         arrow_store.cache_clear()
         object_store.cache_clear()
-
-
-def using(storage: Storage, function: Callable[..., Made], *given: object) -> Made:
-    """What a function gives in a process that is told how stores are reached: an executor."""
-    use(storage)
-    return function(*given)
 
 
 def in_use() -> Storage:

@@ -60,6 +60,19 @@ def test_a_lake_of_a_release_opens_whole_and_routing_continues(archive, tmp_path
     assert main(["state", "verify", "--lake", str(lake)]) == 0
 
 
+@pytest.mark.spark
+@pytest.mark.usefixtures("spark")
+def test_a_killed_run_of_the_arrow_engine_resumes_from_its_checkpoint(tmp_path):
+    lake = unpacked(RELEASES / "killed" / "a1068769-arrow.tar.xz", tmp_path)
+    expected = json.loads((tmp_path / "expected.json").read_text())
+    assert main(["route", "--lake", str(lake), "--engine", "arrow"]) == 0
+    assert release_lake.destinations(lake) == expected["outcomes"]
+    runs = release_lake.rows(lake / "runs").sort_by("batch_id").to_pylist()
+    assert [(x["engine"], x["status"]) for x in runs] == [("arrow", "DONE"), ("spark", "DONE")]
+    assert runs[0]["checkpoint"] == runs[1]["checkpoint"]
+    assert main(["state", "verify", "--lake", str(lake)]) == 0
+
+
 @pytest.mark.usefixtures("spark")
 @pytest.mark.parametrize("name", ["state-1", "state-2"])
 def test_a_lake_with_its_state_in_the_checkpoint_is_monitored_without_a_jvm(name, tmp_path, capsys):

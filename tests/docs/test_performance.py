@@ -24,7 +24,7 @@ def test_tables_match_the_measurements():
 
 
 def test_a_new_measurement_replaces_only_its_own_part():
-    rows = [timing("arrow", 4.0), timing("spark", 7.1)]
+    rows = [timing("spark", 4.0), timing(publish.IN_CATALOG, 7.1)]
     measured = publish.updated(MEASURED, {"machine": MACHINE, "timings": rows})
     timings = {"release": __version__, "machine": MACHINE, "rows": rows}
     assert measured == MEASURED | {"timings": timings}
@@ -35,10 +35,10 @@ def test_a_new_measurement_replaces_only_its_own_part():
 
 
 def test_a_partial_run_keeps_the_other_rows_of_the_same_machine():
-    first = {"machine": MACHINE, "timings": [timing("arrow", 4.0), timing("spark", 7.0)]}
+    first = {"machine": MACHINE, "timings": [timing("embedded", 4.0), timing("spark", 7.0)]}
     second = {"machine": MACHINE, "timings": [timing("spark", 6.0)]}
     measured = publish.updated(publish.updated({}, first), second)
-    assert measured["timings"]["rows"] == [timing("arrow", 4.0), timing("spark", 6.0)]
+    assert measured["timings"]["rows"] == [timing("embedded", 4.0), timing("spark", 6.0)]
 
 
 def test_scale_out_counts_the_python_workers_in_each_task():

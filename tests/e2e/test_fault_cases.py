@@ -126,7 +126,7 @@ def begun_by_spark(killed: Killed, tmp_path_factory: pytest.TempPathFactory) -> 
     """A lake that Spark has routed, where more messages wait; its tables once they are routed."""
     folder = tmp_path_factory.mktemp("begun")
     world = killed.planned_copy(folder / "lake")
-    world.route(engine="arrow")
+    world.route(engine="spark")
     world.append("messages", killed.world.batch(2), files=2)
     whole = world_in(killed.spark, shutil.copytree(world.lake.root, folder / "whole"))
     whole.route(engine="embedded")
@@ -165,10 +165,10 @@ def test_case_07_spark_s_offsets_or_commits_are_damaged(
 def _routed_as(killed: Killed, world: World, whole: dict[str, list[tuple[Any, ...]]]) -> None:
     """Right tables at once; or an error, and right tables once the checkpoint is given up."""
     try:
-        world.route(engine="arrow")
+        world.route(engine="spark")
     except Exception:  # noqa: BLE001  (whatever Spark says of its files)
         shutil.rmtree(world.lake.checkpoint_root)
-        world.route(engine="arrow")
+        world.route(engine="spark")
     assert killed.tables(world.lake) == whole
 
 

@@ -37,15 +37,15 @@ def assert_at_home(folder, settings, jars, secret, commands=MORNING):
     return said
 
 
-def test_s3a_by_spark_then_arrow_then_without_java(tmp_path, monkeypatch):
-    commands = (*MORNING, "load ../puts.csv", "route --engine arrow")
+def test_s3a_by_spark_then_without_java(tmp_path, monkeypatch):
+    commands = (*MORNING, "load ../puts.csv", "route --engine spark")
     jars = platform_jars(S3A, S3A_EXCLUDED)
     with s3_server(tmp_path) as server:
         for name, value in server.environment.items():
             monkeypatch.setenv(name, value)
         settings = {"lake": f"s3a://{BUCKET}/lake", "storage.endpoint": server.endpoint}
         said = assert_at_home(tmp_path, settings, jars, SECRET, commands)
-        assert [said[x]["engine"] for x in ("route", commands[-1])] == ["spark", "arrow"]
+        assert [said[x]["engine"] for x in ("route", commands[-1])] == ["spark", "spark"]
         later = OF_THE_NIGHT["puts.csv"].replace("SHOP1", "SHOP2")
         (tmp_path / "later.csv").write_text(later)
         back = ("load ../later.csv", "route", "state verify")

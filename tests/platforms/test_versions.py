@@ -66,5 +66,5 @@ def test_another_python(version, wheel, tmp_path):
 
 @pytest.mark.parametrize("version", ["4.0.5", "4.1.4"])
 def test_another_pyspark(version, tmp_path):
-    faults = works(sys.executable, tmp_path, pyspark_of(version), ("spark", "arrow"))
+    faults = works(sys.executable, tmp_path, pyspark_of(version), ("spark",))
     assert faults == {"lock": f"pyspark {version}, locked ==4.2.0"}

@@ -16,7 +16,7 @@ from worlds import CANDIDATE, World, comparable, random_cases
 from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.routing.plans import plan_maker
 
-ENGINES = ("arrow", "embedded", "spark", "spark", "arrow", "arrow")
+ENGINES = ("spark", "embedded", "spark", "spark")
 """They take turns on one lake, so that one goes on with what another one remembers."""
 CASES = int(os.environ.get("CLWL_CASES", "130"))
 """Of each algorithm, with shared opens and without: 520 of the second edition a run."""
@@ -59,7 +59,7 @@ def test_engines_take_turns_with_shared_opens(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = _world(spark, tmp_path, OF_SPARK, "v9", 2).sharing_null_opens()
-    _compare_all(world, monkeypatch, ENGINES[2:])
+    _compare_all(world, monkeypatch, ENGINES)
 
 
 @pytest.mark.spark
@@ -79,7 +79,7 @@ def test_engines_take_turns(
 ) -> None:
     drawn = random_cases(SEED, OF_SPARK, edition, paths=paths)
     world = World.made(spark, tmp_path, drawn, algorithm, edition)
-    _compare_all(world, monkeypatch, ["embedded", "spark", "arrow", "arrow", "spark"])
+    _compare_all(world, monkeypatch, ["embedded", "spark", "spark", "embedded", "spark"])
     assert {x.engine for x in world.lake.read("runs").collect()} == set(ENGINES)
 
 

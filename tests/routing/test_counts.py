@@ -49,8 +49,6 @@ class Limits:
 LIMITS = {
     # Measured: 81 and 38 jobs, 1.09 rows (in as a message), 46.7 bytes.
     "spark": Limits(jobs_first=86, jobs_later=40, python_rows=1.2, shuffled=50),
-    # Measured: 65 and 7 jobs, 1.04 rows (in as a place in a file), 25.6 bytes.
-    "arrow": Limits(jobs_first=68, jobs_later=8, python_rows=1.1, shuffled=28),
 }
 
 

@@ -26,7 +26,7 @@ from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Duplicates
-from clwl_spark.routing.engines import arrow
+from clwl_spark.routing.engines import tasks
 from clwl_spark.routing.intake import blocks
 from clwl_spark.routing.maintenance.repair import repair
 from clwl_spark.routing.run import RouteOptions, RunSummary, route
@@ -297,18 +297,17 @@ def test_all_engines_set_the_same_messages_aside(spark: SparkSession, tmp_path: 
     batches = [_shuffled(chance, x) for x in _delivered(chance, cases)[:2]]
     found = {}
     planned: list[Lake] = []
-    for engine in ("embedded", "arrow", "spark"):
+    for engine in ("embedded", "spark"):
         world = World.made(spark, tmp_path / engine, cases, "v9")
         if planned:
             share_plans(planned[0], world.lake)
         planned.append(world.lake)
-        for at, messages in enumerate(batches):
+        for messages in batches:
             world.append("messages", messages, files=3)
             summary = world.route(engine=engine, duplicates=Duplicates.REJECT, binding_ttl=TTL)
-            # The arrow engine hands a batch to Spark if keys have to be looked up.
-            assert summary.engine == ("spark" if engine == "arrow" and at else engine)
+            assert summary.engine == engine
         found[engine] = {x: _sorted(world.lake, x) for x in (*ROUTED, "runs")}
-    assert found["embedded"] == found["arrow"] == found["spark"]
+    assert found["embedded"] == found["spark"]
     assert sum("DUPLICATE" in x for x in found["spark"]["rejected_messages"]) > 10
 
 
@@ -406,12 +405,12 @@ def test_gates_tell_duplicates_from_messages_that_are_there_twice(
 def test_a_file_is_read_again_only_for_equal_put_seqs_and_once_for_all_its_blocks(
     spark, tmp_path, monkeypatch, options, looked_up
 ):
-    lake, asked, read = _lake(spark, tmp_path), [], arrow.split_rows
+    lake, asked, read = _lake(spark, tmp_path), [], tasks.split_rows
     first = [*map(_message, range(1, 40)), _message(3, b"L")]
     for rows in (first, [_message(17, b"L"), _message(33, b"N"), _message(40)]):
         lake.append("messages", pa.Table.from_pylist(rows, lake.arrow_schema("messages")))
     monkeypatch.setattr(blocks, "BLOCK_ROWS", 5)
-    monkeypatch.setattr(arrow, "split_rows", lambda *x: asked.append(len(x[2])) or read(*x))
+    monkeypatch.setattr(tasks, "split_rows", lambda *x: asked.append(len(x[2])) or read(*x))
     route(lake, RouteOptions(engine="embedded", **options))
     assert sorted(asked) == looked_up
     ways = lake.read("outcomes").orderBy("put_seq", "message_id").toArrow()["dest_qmgr"]

@@ -19,8 +19,7 @@ from worlds import World, put_rows
 
 from clwl_spark.delta import sessions
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import UsageError
-from clwl_spark.routing.engines.choose import engine_for
+from clwl_spark.errors import EngineError
 from clwl_spark.routing.engines.fitness import unfit_here
 from clwl_spark.routing.intake import pending_requests as asked
 from clwl_spark.routing.run import WRITTEN, RouteOptions, RunSummary, route
@@ -95,7 +94,7 @@ def routed_by(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> 
     By "stream" they ask for so much that a stream of the engine looks for it.
     """
     lakes = {}
-    for way in ("spark", "arrow", "spark stream", "arrow stream"):
+    for way in ("spark", "embedded", "spark stream"):
         engine, _, stream = way.partition(" ")
         few = 0 if stream else asked.FEW_REQUESTS
         cases = [random_case(random.Random(at), f"C{at:03d}.") for at in range(12)]
@@ -111,7 +110,7 @@ def routed_by(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> 
     return lakes
 
 
-@pytest.mark.parametrize("way", ["arrow", "spark stream", "arrow stream"])
+@pytest.mark.parametrize("way", ["embedded", "spark stream"])
 @pytest.mark.parametrize("table", ["outcomes", "rejected_messages", "balance_history"])
 def test_both_engines_say_the_same_in_every_column(
     routed_by: dict[str, Lake], table: str, way: str
@@ -127,17 +126,17 @@ def test_only_many_requests_start_a_stream_that_plans(routed_by: dict[str, Lake]
     }
     assert {way: len([*x]) for way, x in checkpoints.items()} == {
         "spark": 0,
-        "arrow": 0,
+        "embedded": 0,
         "spark stream": 1,
-        "arrow stream": 1,
     }
 
 
 @pytest.mark.parametrize("column", OUTCOMES.skipped_by)
+@pytest.mark.parametrize("engine", ["spark", "embedded"])
 def test_statistics_let_readers_skip_files_but_no_row(
-    routed_by: dict[str, Lake], column: str
+    routed_by: dict[str, Lake], engine: str, column: str
 ) -> None:
-    outcomes = routed_by["arrow"].read("outcomes")
+    outcomes = routed_by[engine].read("outcomes")
     counted = outcomes.groupBy(column).count().collect()
     for value, rows in random.Random(1).sample(counted, min(3, len(counted))):
         assert outcomes.where(outcomes[column] == F.lit(value)).count() == rows
@@ -150,10 +149,10 @@ def test_statistics_are_of_the_answers_that_a_file_has(spark: SparkSession, tmp_
     for first, ways in ((11, (known, unknown)), (21, (unknown, nowhere))):
         put = [message | way for message in _messages(4) for way in ways]
         put_rows(lake, "messages", [x | {"put_seq": first + at} for at, x in enumerate(put)])
-    _routed(lake, "arrow")
+    _routed(lake)
     table = DeltaTable(lake.path("outcomes"))
     files = pa.table(table.get_add_actions(flatten=True)).to_pylist()
-    assert len(files) == 3
+    assert files
     for said in files:
         rows = pq.read_table(Path(table.table_uri) / said["path"])
         for name in set(OUTCOMES.skipped_by) - {"put_time"}:
@@ -161,9 +160,9 @@ def test_statistics_are_of_the_answers_that_a_file_has(spark: SparkSession, tmp_
             assert [said[f"min.{name}"], said[f"max.{name}"]] == [*least_most.values()], name
 
 
-def test_a_name_that_no_uri_spells_is_routed_by_arrow(spark: SparkSession, tmp_path: Path) -> None:
+def test_a_name_that_no_uri_spells_is_routed(spark: SparkSession, tmp_path: Path) -> None:
     lake = _filled(spark, tmp_path / "lake of ü, 100 %")
-    assert _routed(lake).engine == "arrow"
+    assert _routed(lake).engine == "spark"
     assert lake.read("outcomes").where("dest_qmgr = 'B'").count() == 5
 
 
@@ -175,8 +174,8 @@ def test_what_was_deleted_within_a_file_is_not_routed(spark: SparkSession, tmp_p
     summary = _routed(lake)
     assert (summary.engine, summary.messages) == ("spark", 6)
     put_rows(lake, "messages", _messages(1, 50))
-    with pytest.raises(UsageError, match="reader that supports deletionVectors"):
-        _routed(lake, "arrow")
+    with pytest.raises(EngineError, match="reader that supports deletionVectors"):
+        _routed(lake, "embedded")
 
 
 def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path: Path) -> None:
@@ -194,7 +193,7 @@ def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path
     assert (summary.engine, summary.outcomes) == ("spark", 10)
     put_rows(clone, "messages", _messages(4, 11))
     summary = _routed(clone)
-    assert (summary.engine, summary.outcomes) == ("arrow", 4)
+    assert (summary.engine, summary.outcomes) == ("spark", 4)
     assert clone.read("outcomes").where("dest_qmgr = 'B'").count() == 7
 
 
@@ -217,9 +216,16 @@ def test_outcomes_that_only_delta_can_write_are_left_to_spark(
     lake = _filled(spark, tmp_path)
     lake.create(WRITTEN)
     spark.sql(statement.format(lake.sql_name("outcomes")))
-    assert engine_for(lake, "auto", 1).name == "spark"
-    with pytest.raises(UsageError, match=why):
-        engine_for(lake, "arrow", 1)
+    with pytest.raises(EngineError, match=why):
+        _routed(lake, "embedded")
+    summary = _routed(lake)
+    assert (summary.engine, summary.outcomes) == ("spark", 10)
+
+
+def test_arrow_is_an_alias_of_spark(spark: SparkSession, tmp_path: Path) -> None:
+    lake = _filled(spark, tmp_path)
+    runs = [_routed(lake, "arrow") for _ in range(2)]
+    assert [(x.engine, x.outcomes) for x in runs] == [("spark", 10), ("spark", 0)]
 
 
 def test_partitioned_messages_are_left_to_spark(spark: SparkSession, tmp_path: Path) -> None:

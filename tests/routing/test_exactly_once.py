@@ -61,9 +61,9 @@ def test_kills_at_random_moments_lose_and_double_nothing(killed: Killed, tmp_pat
 @pytest.mark.parametrize(
     ("kills", "engine"),
     [
-        ([("embedded", "route_candidates"), ("arrow", "outcomes")], "spark"),
+        ([("embedded", "route_candidates"), ("spark", "outcomes")], "spark"),
         ([("embedded", "route_plans"), ("spark", "outcomes")], "arrow"),
-        ([("arrow", "router_memory")], "embedded"),
+        ([("spark", "router_memory")], "embedded"),
     ],
 )
 def test_another_engine_goes_on_with_what_was_killed(
@@ -82,7 +82,7 @@ def test_another_engine_goes_on_with_what_was_killed(
 def test_a_lost_checkpoint_is_begun_anew(killed: Killed, tmp_path: Path) -> None:
     world = killed.planned_copy(tmp_path / "lake")
     shutil.rmtree(world.lake.checkpoint_root)
-    world.route(engine="arrow")
+    world.route(engine="spark")
     killed.check(world)
 
 
@@ -90,11 +90,11 @@ def test_a_lost_checkpoint_is_begun_anew(killed: Killed, tmp_path: Path) -> None
 def test_a_checkpoint_that_is_ahead_is_refused(killed: Killed, tmp_path: Path) -> None:
     world = killed.planned_copy(tmp_path / "lake")
     shutil.copytree(world.lake.root, tmp_path / "older")
-    world.route(engine="arrow")
+    world.route(engine="spark")
     older = Lake(killed.spark, str(tmp_path / "older"), checkpoints=world.lake.checkpoint_root)
     world.lake = older
     with pytest.raises(LakeStateError, match="checkpoint"):
-        world.route(engine="arrow")
+        world.route(engine="spark")
 
 
 @pytest.mark.fault(24)

@@ -113,13 +113,12 @@ def test_it_is_told_what_the_message_is(spark, tmp_path):
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("engine", ["arrow", "spark"])
 @pytest.mark.parametrize("exit_", ["every_fifth:QM3", "persistent_and_long:QM3"])
-def test_it_is_asked_on_spark_as_well(spark, tmp_path, engine, exit_):
+def test_it_is_asked_on_spark_as_well(spark, tmp_path, exit_):
     spark.sparkContext.addPyFile(message_exits.__file__)
     rows, _ = described()
     here = routed(spark, tmp_path / "here", rows, f"{EXIT}{exit_}", "embedded")
-    assert routed(spark, tmp_path / "there", rows, f"{EXIT}{exit_}", engine) == here
+    assert routed(spark, tmp_path / "there", rows, f"{EXIT}{exit_}", "spark") == here
 
 
 @pytest.mark.parametrize(

@@ -47,7 +47,7 @@ TOPOLOGY = {
         for name in ("B", "C")
     ],
 }
-ENGINES = pytest.mark.parametrize("engine", ["spark", "arrow"])
+ENGINES = pytest.mark.parametrize("engine", ["spark", "embedded"])
 APPEND: Any = {"mode": "append", "schema_mode": "merge"}
 COUNT = 10
 
@@ -127,7 +127,7 @@ WRITERS: dict[str, Callable[[SparkSession, str], None]] = {
 
 @pytest.mark.parametrize(
     ("engine", "made_by"),
-    [("spark", "Polars"), ("arrow", None), ("arrow", "PySpark"), ("arrow", "Polars")],
+    [("spark", "Polars"), ("embedded", None), ("embedded", "PySpark"), ("embedded", "Polars")],
 )
 def test_the_columns_that_must_be_there_are_enough(
     spark: SparkSession, tmp_path: Path, made_by: str | None, engine: str
@@ -182,7 +182,7 @@ ODD = pa.table(
 def odd_lakes(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Lake]:
     """Messages of odd types, routed by each engine."""
     lakes = {}
-    for engine in ("spark", "arrow"):
+    for engine in ("spark", "embedded"):
         lake = lake_in(spark, tmp_path_factory.mktemp(engine))
         write_deltalake(lake.path("messages"), ODD)
         summary = routed(lake, engine)
@@ -193,10 +193,10 @@ def odd_lakes(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> 
 
 def test_odd_types_are_routed_alike(odd_lakes: dict[str, Lake]) -> None:
     for table in ("outcomes", "rejected_messages", "balance_history", "route_plans"):
-        assert rows(odd_lakes["arrow"], table) == rows(odd_lakes["spark"], table)
-    outcomes = {x["put_seq"]: x for x in rows(odd_lakes["arrow"], "outcomes")}
+        assert rows(odd_lakes["embedded"], table) == rows(odd_lakes["spark"], table)
+    outcomes = {x["put_seq"]: x for x in rows(odd_lakes["embedded"], "outcomes")}
     assert outcomes[2]["put_time"] == datetime(2026, 1, 1, 11, 0, 0, 123_456, tzinfo=UTC)
-    rejected = rows(odd_lakes["arrow"], "rejected_messages")
+    rejected = rows(odd_lakes["embedded"], "rejected_messages")
     assert {(x["put_seq"], x["error"]) for x in rejected} == {
         (3, "BAD_PUT_TIME"),
         (4, "NO_PUT_TIME"),
@@ -247,7 +247,7 @@ BAD = pa.table(
 def bad_lakes(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Lake]:
     """Some messages that cannot be represented, among others, routed by each engine."""
     lakes = {}
-    for engine in ("spark", "arrow"):
+    for engine in ("spark", "embedded"):
         lake = lake_in(spark, tmp_path_factory.mktemp(engine))
         lake.create([MESSAGES])
         commit(lake.path("messages"), {"part-1.parquet": BAD})
@@ -262,9 +262,9 @@ def bad_lakes(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> 
 @pytest.mark.fault(8)
 def test_bad_cells_are_set_aside_alike(bad_lakes: dict[str, Lake]) -> None:
     for table in ("outcomes", "rejected_messages", "balance_history", "route_plans"):
-        assert rows(bad_lakes["arrow"], table) == rows(bad_lakes["spark"], table)
+        assert rows(bad_lakes["embedded"], table) == rows(bad_lakes["spark"], table)
     kept = ("put_seq", "error", "put_time", "qmgr", "object_name")
-    rejected = [tuple(x[y] for y in kept) for x in rows(bad_lakes["arrow"], "rejected_messages")]
+    rejected = [tuple(x[y] for y in kept) for x in rows(bad_lakes["embedded"], "rejected_messages")]
     epoch = datetime(1970, 1, 1, tzinfo=UTC)
     assert sorted(rejected) == [
         (4, "BAD_PUT_TIME", None, "A", "Q"),
@@ -274,7 +274,7 @@ def test_bad_cells_are_set_aside_alike(bad_lakes: dict[str, Lake]) -> None:
     ]
 
 
-@pytest.mark.parametrize("engine", ["spark", "arrow"])
+@pytest.mark.parametrize("engine", ["spark", "embedded"])
 def test_moments_are_numbers_of_microseconds_in_every_file(
     bad_lakes: dict[str, Lake], engine: str
 ) -> None:
@@ -297,7 +297,9 @@ NAMES = ["part-1 %20.parquet", "part-#[x]{y}.parquet", "part-ü\u00a0'.parquet"]
 
 @ENGINES
 def test_places_and_files_of_any_name(spark: SparkSession, tmp_path: Path, engine: str) -> None:
-    lake = lake_in(spark, tmp_path.joinpath(*PLACES))
+    # delta-rs misreads brackets, so a lake with them in its path is left to Spark.
+    places = [x for x in PLACES if engine == "spark" or "[" not in x]
+    lake = lake_in(spark, tmp_path.joinpath(*places))
     lake.create([MESSAGES])
     commit(lake.path("messages"), {x: four_columns(COUNT * at) for at, x in enumerate(NAMES)})
     assert routed(lake, engine).outcomes == len(NAMES) * COUNT
@@ -315,7 +317,7 @@ def test_a_place_that_delta_rs_does_not_find_is_left_to_spark(
 
 def test_neither_locale_nor_zone_matters(spark: SparkSession, tmp_path: Path) -> None:
     """A process of its own, whose Java and Python know ASCII only and live elsewhere."""
-    lakes = {x: lake_in(spark, tmp_path / f"lake of ü by {x}") for x in ("spark", "arrow")}
+    lakes = {x: lake_in(spark, tmp_path / f"lake of ü by {x}") for x in ("spark", "embedded")}
     times = pa.array(["2026-01-01 12:00"] * COUNT)
     for lake in lakes.values():
         write_deltalake(lake.path("messages"), four_columns(1).set_column(1, "put_time", times))

@@ -20,21 +20,19 @@ def lake_of_opens(spark, folder):
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("engine", ["arrow", "spark"])
-def test_spark_counts_them_too(spark, tmp_path, engine):
+def test_spark_counts_them_too(spark, tmp_path):
     lake = lake_of_opens(spark, tmp_path / "lake")
     put_rows(lake, "messages", [message("GATE", "Q", n, bind="ON_OPEN") for n in range(4)])
-    assert route(lake, RouteOptions(state_partitions=2, engine=engine)).own_opens == 4
+    assert route(lake, RouteOptions(state_partitions=2, engine="spark")).own_opens == 4
     assert [x["own_opens"] for x in lake.rows("runs")] == [4]
 
 
 @pytest.mark.spark
-@pytest.mark.parametrize("engine", ["arrow", "spark"])
-def test_what_spark_says_of_a_stream_is_in_its_run(spark, tmp_path, engine):
+def test_what_spark_says_of_a_stream_is_in_its_run(spark, tmp_path):
     lake = lake_of_opens(spark, tmp_path / "lake")
     for first in (0, 4):
         put_rows(lake, "messages", [message("GATE", "Q", first + n) for n in range(4)])
-        summary = route(lake, RouteOptions(state_partitions=2, engine=engine))
+        summary = route(lake, RouteOptions(state_partitions=2, engine="spark"))
         assert summary.messages == 4
     runs = lake.rows("runs")
     told = [dict(x["stream"]) for x in runs]

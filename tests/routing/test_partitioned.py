@@ -57,8 +57,8 @@ def test_it_is_routed_without_java_whatever_commit_brings_the_rows(lake):
 
 
 @pytest.mark.spark
-def test_arrow_finds_new_files_in_folders_that_it_has_seen(spark, lake):
-    for upto, engine in ((8, "arrow"), (16, "arrow"), (24, "embedded")):
+def test_spark_finds_new_files_in_folders_that_it_has_seen(spark, lake):
+    for upto, engine in ((8, "spark"), (16, "spark"), (24, "embedded")):
         rows = spark.createDataFrame(puts(upto - 7, upto)).write.format("delta")
         rows.partitionBy("hour").mode("append").save(lake.path("messages"))
         routes_in_turn(lake, upto, engine)

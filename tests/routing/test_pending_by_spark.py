@@ -72,7 +72,7 @@ def test_they_are_routed_once_though_they_come_while_a_run_plans_and_it_is_kille
     killed_after_its_outcomes(world)
     assert world.route().messages == len(second)
     put_rows(world.lake, "messages", third)
-    assert world.route().engine == "arrow"
+    assert world.route().engine == "spark"
     assert "-from-1-by-key-" in newest_run(world.lake)["checkpoint"]
     assert old_checkpoints([world.lake], timedelta(0)) == []
     upsert(world, last)
@@ -111,7 +111,7 @@ def by_spark_alone(lake, folder):
 def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world):
     put_rows(world.lake, "messages", world.parts[1])
     compact_and_vacuum(world.lake, "messages")
-    world.route(engine="arrow")
+    world.route(engine="spark")
     assert is_right(world, 2)
 
 
@@ -134,4 +134,4 @@ def test_a_memory_that_is_null_is_not_taken_for_none(world):
     DeltaTable(world.lake.path("router_memory")).update({"payload": "NULL"})
     put_rows(world.lake, "messages", world.parts[0])
     with pytest.raises(DamagedMemoryError):
-        world.route(engine="arrow")
+        world.route(engine="spark")

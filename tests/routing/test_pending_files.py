@@ -14,7 +14,6 @@ from lakes import lake_with
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
 from clwl_spark.mq.algorithm.semantics import NEWEST
-from clwl_spark.routing.engines import choose
 from clwl_spark.routing.engines.fitness import count_waiting
 from clwl_spark.routing.intake import unrouted
 from clwl_spark.routing.intake.message_files import unreadable_messages
@@ -231,18 +230,6 @@ def test_a_far_time_as_spark_writes_it_stays_what_it_is_among_rewritten_rows(lak
     (split,) = pending_messages(lake, run, Path(lake.root)).splits
     (read,) = read_split(split, MESSAGES.arrow(["put_time"]), 100)
     assert read.to_pylist() == [{"put_time": far}]
-
-
-def test_on_spark_a_batch_of_many_small_files_goes_through_its_rows(lake, run, monkeypatch):
-    monkeypatch.setattr(choose, "_MANY_FILES", 3)
-    monkeypatch.setattr(choose, "_SMALL_FILE", 3)
-    write(lake, "messages", THREE)
-    write(lake, "messages", FOUR)
-    assert [choose.wanted_for(lake, x, "auto") for x in (FIRST_RUN, run)] == ["spark", "auto"]
-    write(lake, "messages", FOUR)
-    assert [choose.wanted_for(lake, run, x) for x in ("auto", "arrow")] == ["spark", "arrow"]
-    write(lake, "messages", *[FOUR] * 20)
-    assert choose.wanted_for(lake, run, "auto") == "auto"
 
 
 @pytest.mark.parametrize("said", [{}, {"stats": None}, {"stats": "{}"}])

@@ -1,6 +1,5 @@
-"""Splits as Spark makes them, read by Arrow."""
+"""Parts of Parquet files, read by Arrow."""
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import numpy as np
@@ -16,15 +15,12 @@ from clwl_spark.errors import SplitError
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.intake.splits import (
     Split,
-    found_splits,
     read_split,
-    split_columns,
     split_rows,
 )
 
 ROWS = 40_000
 SCHEMA = pa.schema([("number", pa.int64()), ("word", pa.string()), ("absent", pa.string())])
-SMALL = {"spark.sql.files.maxPartitionBytes": "60000", "spark.sql.files.openCostInBytes": "0"}
 
 
 @pytest.fixture(scope="module")
@@ -38,33 +34,6 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         table = pa.table({"number": numbers, "word": words})
         pq.write_table(table, folder / f"part-{at}.parquet", row_group_size=2_000)
     return folder
-
-
-@pytest.fixture
-def small_splits(spark: SparkSession) -> Iterator[SparkSession]:
-    before = {name: spark.conf.get(name) for name in SMALL}
-    for name, value in SMALL.items():
-        spark.conf.set(name, value)
-    yield spark
-    for name, value in before.items():
-        spark.conf.set(name, str(value))
-
-
-@pytest.mark.spark
-def test_the_splits_of_all_tasks_have_each_row_once(
-    small_splits: SparkSession, folder: Path
-) -> None:
-    rows = small_splits.read.parquet(str(folder)).select(*split_columns())
-    splits = found_splits(rows.toArrow().to_batches(), str(folder))
-    assert len(splits) > 10
-    numbers = [
-        number
-        for split in splits
-        for batch in read_split(split, SCHEMA, 500)
-        for number in batch["number"].to_pylist()
-    ]
-    assert sorted(numbers) == list(range(2 * ROWS))
-    assert sum(split.rows for split in splits) == 2 * ROWS
 
 
 def test_a_split_is_known_again_by_its_name(folder: Path) -> None:
@@ -92,19 +61,10 @@ def test_rows_are_taken_of_texts_that_are_views(tmp_path: Path) -> None:
     assert found["word"].to_pylist() == ["b"]
 
 
-def test_other_rows_than_spark_counted_are_refused(folder: Path) -> None:
+def test_other_rows_than_the_log_counted_are_refused(folder: Path) -> None:
     split = Split(str(folder / "part-0.parquet"), 0, ROWS - 1)
-    with pytest.raises(SplitError, match=r"has 40000 rows where Spark counted 39999"):
+    with pytest.raises(SplitError, match=r"has 40000 rows instead of 39999"):
         list(read_split(split, SCHEMA, ROWS))
-
-
-@pytest.mark.spark
-def test_a_file_of_another_folder_is_refused(
-    spark: SparkSession, folder: Path, tmp_path: Path
-) -> None:
-    rows = spark.read.parquet(str(folder)).select(*split_columns()).toArrow()
-    with pytest.raises(SplitError, match=r"listed 2 data file.* that are not in"):
-        found_splits(rows.to_batches(), str(tmp_path))
 
 
 @given(st.lists(st.one_of(st.none(), st.text(max_size=80)), min_size=1, max_size=6))

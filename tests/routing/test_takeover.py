@@ -48,7 +48,7 @@ def test_memory_is_taken_over_by_the_next_run(
     world = world_of(spark, tmp_path, version)
     expected = Counter(comparable(row) for at in (0, 1) for row in world.expected(at))
     stored = world.outcomes()
-    world.route(engine="arrow")
+    world.route(engine="spark")
     assert of_the_others(world.outcomes()) == of_the_others(expected)
     memories = {row["qmgr"] for row in world.lake.read("router_memory").collect()}
     assert memories == {row["qmgr"] for row in world.lake.read("outcomes").collect()}

@@ -113,7 +113,7 @@ class SharedLake:
     def __init__(self, spark: SparkSession, folder: Path, seed: object = 0) -> None:
         self.lake = small_lake(spark, folder)
         self.chance = random.Random(str(seed))
-        on_spark = ("embedded", "arrow", "spark", SPARK_ONLY)
+        on_spark = ("embedded", "spark", SPARK_ONLY)
         self.engines = ("embedded",) if self.lake.is_embedded else on_spark
         self.put = 0
         self.routed: dict[int, str] = {}

@@ -1,6 +1,6 @@
 """Kills runs of routing, goes on with another engine, and compares all tables with a quiet run.
 
-Usage: soak.py [--kills 200] [--seed N] [--engines embedded,arrow,spark] [--lake K]
+Usage: soak.py [--kills 200] [--seed N] [--engines embedded,spark] [--lake K]
 
 Copies of one lake, of which a batch waits, are killed one to three times each, at a named step or
 at a random moment: the process, one of its workers, or all of its group. Then some engine goes on.
@@ -24,9 +24,9 @@ from killed_lakes import SCRIPT, STEPS, Killed, environment, world_in
 
 from clwl_spark.spark.embedded import embedded_session
 
-ENGINES = ("embedded", "arrow", "spark")
+ENGINES = ("embedded", "spark")
 VICTIMS = ("group", "parent", "worker")
-MOST_SECONDS = {"embedded": 2.0, "arrow": 12.0, "spark": 12.0}
+MOST_SECONDS = {"embedded": 2.0, "spark": 12.0}
 """In which an engine routes the lake, about."""
 MOST_KILLS = 3
 RUN_SECONDS = 600

@@ -10,7 +10,7 @@ from rich.console import RenderableType
 from clwl_spark.cli.commands.route import RouteWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
-from clwl_spark.cli.work import Work, at_work, settings_of
+from clwl_spark.cli.work import Work, at_work
 from clwl_spark.present.text.dispositions import disposition_lines
 from clwl_spark.present.text.route import hops_table, summary_table
 from clwl_spark.present.text.verdicts import verdict_lines
@@ -44,7 +44,7 @@ def run(common: Common, options: RouteWords) -> int:
         "message_exit": options.message_exit,
         "poll": options.poll,
     }
-    uses = footprint(settings_of(common), options.hops, follows=options.follow)
+    uses = footprint(options.hops, follows=options.follow)
     with at_work("route", common, own, uses=uses) as work:
         (_follow if options.follow else _route_once)(work, options.hops)
     return 0

@@ -1,1 +1,1 @@
-"""What routes a batch: this process and its workers, or Spark by Arrow or by its own rows."""
+"""The two routing engines: the embedded engine with its worker processes, and Spark."""

@@ -13,9 +13,8 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import ClwlError, EngineError, LakeStateError, SplitError
+from clwl_spark.errors import ClwlError, EngineError, LakeStateError
 from clwl_spark.routing.commit import Results, commit_batch
-from clwl_spark.routing.engines.choose import Engine
 from clwl_spark.routing.engines.counts import counted, with_put_times
 from clwl_spark.routing.engines.provide import PlanProvider
 from clwl_spark.routing.engines.spark import SparkEngine
@@ -26,7 +25,7 @@ from clwl_spark.routing.engines.stream import (
     routed_blocks,
     state_settings,
 )
-from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES, SPLIT
+from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, MESSAGES
 from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.new_messages import needs_keys, new_messages, with_new_keys
 from clwl_spark.routing.ledger.run_record import Run, RunSummary
@@ -142,12 +141,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
         except PlansMissingError:
             provider.plan_missing()
         except DuplicatesAskedError:
-            if isinstance(provider.engine, SparkEngine):
-                query.duplicates.look_up()
-            else:  # Only rows that pass through Spark can be joined with the keys.
-                provider.engine = SparkEngine(provider.engine.partitions)
-        except SplitError as error:
-            provider.go_sparks_way(error)
+            query.duplicates.look_up()
         except LaterBatchError:
             return summary_of(lake, run)
         else:
@@ -183,7 +177,7 @@ class _Query:
 
     def start(self) -> dict[str, int]:
         """Route the batch, and write it; what Spark says of the stream (`figures_of`)."""
-        lake, run, engine = self.lake, self.run, self.provider.engine
+        lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
         bounds = BucketOptions(
             binding_rules(self.options, run),
             self.options.worker_memory_mib,
@@ -251,7 +245,7 @@ class _MicroBatch:
 
     lake: Lake
     run: Run
-    engine: Engine
+    engine: SparkEngine
     missing: Note
     suspects: Note
     started: float
@@ -273,7 +267,7 @@ class _MicroBatch:
         with persisted(blocks) as cached:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
-            rows = cached.select(KIND, MESSAGES, FIGURES, SPLIT, data).collect()
+            rows = cached.select(KIND, MESSAGES, FIGURES, data).collect()
             _refuse_stranded(rows)
             missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
             self._refuse_missing([x for ids in missing for x in missing_plan_ids(ids)])
@@ -383,10 +377,9 @@ class _SparkResult:
     def outcomes(self, *, missing_only: bool) -> Results:
         lake, engine, run_id = self.batch.lake, self.batch.engine, self.batch.run.run_id
         routed = self._of_kind(KIND_OUTCOMES)
-        if missing_only and isinstance(engine, SparkEngine):
+        if missing_only:
             return with_new_keys(engine.outcomes(routed, run_id), lake.read(OUTCOMES.name))
-        splits = {x[SPLIT] for x in self.headers if x[KIND] == KIND_OUTCOMES}
-        return engine.write_outcomes(lake, routed, splits, run_id)
+        return engine.write_outcomes(lake, routed, run_id)
 
     def rejected(self, *, missing_only: bool) -> Results:
         rows = self.batch.engine.rejected(self._of_kind(KIND_REJECTS))

@@ -6,7 +6,6 @@ Source: SEMANTICS 2 to 4 (plans), C1 (resets).
 # Spark's code generation costs about 2 s and interpreting about 1 ms per request, so small sets of
 # requests are interpreted.
 
-import logging
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
@@ -16,13 +15,10 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import SplitError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.engines.choose import Engine, unread_by_arrow
-from clwl_spark.routing.engines.spark import SparkEngine
-from clwl_spark.routing.intake.by_spark import distinct_requests
+from clwl_spark.routing.intake.by_spark import distinct_requests, each_once, routable_requests
 from clwl_spark.routing.intake.new_messages import new_messages
 from clwl_spark.routing.intake.pending_requests import few_requests
 from clwl_spark.routing.ledger.run_record import Run
@@ -47,19 +43,16 @@ class PlanProvider:
         lake: Lake,
         run: Run,
         ladder: Ladder,
-        engine: Engine,
         facts_cache: FactsCache | None = None,
     ) -> None:
-        """Plan for `run` into `lake`, and route with `engine` as long as it can.
+        """Plan for `run` into `lake`.
 
         Args:
             lake: the lake.
             run: whose messages are planned for.
             ladder: the rules.
-            engine: which reads the messages.
             facts_cache: holds what the run before this one in the same process has left.
         """
-        self.engine = engine
         self._facts_cache = facts_cache or FactsCache()
         self._kept: DataFrame | None = None
         self._lake = lake
@@ -88,19 +81,10 @@ class PlanProvider:
         if self._run.restates is not None:
             messages = new_messages(self._lake, self._run)
             return _requests_in(distinct_requests(messages, self._run.pins))
-        requests = None if unread_by_arrow(self._lake) else few_requests(self._lake, self._run)
+        requests = few_requests(self._lake, self._run)
         if requests is not None:
             return by_plan_id((spark_hash(x), x) for x in requests)
-        try:
-            return self._of_stream()
-        except SplitError as error:
-            self.go_sparks_way(error)
-            return self._of_stream()
-
-    def go_sparks_way(self, error: SplitError) -> None:
-        """Route with Spark alone from here on: there is a file that Arrow cannot read."""
-        logging.getLogger(__name__).warning("switching to the slower spark engine: %s", error)
-        self.engine = SparkEngine(self.engine.partitions)
+        return self._of_stream()
 
     def _of_stream(self) -> dict[int, Request]:
         """The distinct requests that a stream finds.
@@ -108,8 +92,8 @@ class PlanProvider:
         Where it hands out two batches, as after a kill, those of the first are missing later.
         """
         run = self._run
-        messages = self.engine.asking(new_messages(self._lake, run), run.pins)
-        write = partial(_write_requests, self.engine, run, self._requests)
+        messages = routable_requests(new_messages(self._lake, run), run.pins)
+        write = partial(_write_requests, self._requests)
         checkpoint_of = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
         run_batches(messages, write, checkpoint_of)
         return _requests_in(self._requests.read())
@@ -172,9 +156,9 @@ class PlanProvider:
         return PlanScope(snapshots, used, self._run.semantics.by_factor, self._maker.lines)
 
 
-def _write_requests(engine: Engine, run: Run, note: Note, asking: DataFrame, _: int) -> None:
+def _write_requests(note: Note, asking: DataFrame, _: int) -> None:
     """Leave the distinct requests of a batch."""
-    note.write(engine.requests(asking, run.pins))
+    note.write(each_once(asking))
 
 
 def _requests_in(rows: DataFrame) -> dict[int, Request]:

@@ -9,7 +9,7 @@ import importlib
 import sys
 from collections.abc import Callable
 
-_OF_WORKERS = ("pandas", "pyarrow", "numba", "pyspark.worker", "clwl_spark.routing.engines.arrow")
+_OF_WORKERS = ("pandas", "pyarrow", "numba", "pyspark.worker", "clwl_spark.routing.engines.stream")
 
 
 def _quietly(worker: Callable[..., int]) -> Callable[..., int]:

@@ -2,7 +2,7 @@
 
 import shutil
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -18,15 +18,11 @@ from clwl_spark.routing.intake.blocks import (
     BLOCK_SCHEMA,
     PAYLOAD,
     REJECT,
-    WITH_IDS,
-    BlockForm,
     pack,
 )
 from clwl_spark.routing.intake.by_spark import (
     JSON_OPTIONS,
-    each_once,
     for_blocks,
-    routable_requests,
 )
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.output.outcome_files import NAME, described, write_blocks
@@ -38,7 +34,6 @@ from clwl_spark.routing.output.unpack import (
     group_outcomes,
     unpack_rejects,
 )
-from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -83,20 +78,10 @@ class SparkEngine:
     Attributes:
         partitions: in which outcomes are written.
         name: of the engine, for summaries.
-        form: what its blocks carry beside their keys.
     """
 
     partitions: int
     name: ClassVar[str] = "spark"
-    form: ClassVar[BlockForm] = WITH_IDS
-
-    def asking(self, messages: DataFrame, pins: Sequence[Pin]) -> DataFrame:
-        """Narrow the stream for `requests`. A batch reads all of its stream's columns."""
-        return routable_requests(messages, pins)
-
-    def requests(self, asking: DataFrame, pins: Sequence[Pin]) -> DataFrame:  # noqa: ARG002
-        """The distinct requests of a batch of `asking`: one row per (plan_id, *REQUEST)."""
-        return each_once(asking)
 
     def blocks(
         self,
@@ -120,11 +105,7 @@ class SparkEngine:
         return rows.mapInArrow(packed, BLOCK_SCHEMA)
 
     def write_outcomes(
-        self,
-        lake: Lake,
-        blocks: DataFrame,
-        splits: Iterable[str],  # noqa: ARG002
-        run_id: str,
+        self, lake: Lake, blocks: DataFrame, run_id: str
     ) -> DataFrame | list[DataFile]:
         """Return the outcomes of routed blocks: as uncommitted files, if the table takes those."""
         if lake.backend.takes_files(OUTCOMES.name):

@@ -30,7 +30,7 @@ from pyspark.sql.streaming.stateful_processor import (
 )
 
 from clwl_spark.planning.facts import FACTS
-from clwl_spark.routing.engines.choose import Engine
+from clwl_spark.routing.engines.spark import SparkEngine
 from clwl_spark.routing.intake.blocks import (
     BUCKET,
     KEYS,
@@ -40,8 +40,7 @@ from clwl_spark.routing.intake.blocks import (
     KIND_REJECTS,
     MESSAGES,
     PAYLOAD,
-    SPLIT,
-    BlockForm,
+    WITH_IDS,
     carried_for,
     empty_rows,
     from_ipc,
@@ -63,10 +62,9 @@ FIGURES: Final = "figures"
 KIND_HELD: Final = "HELD"
 """Counts the messages of a side group, and negatively those that a bucket takes from its own."""
 ROUTED_SCHEMA: Final = (
-    "kind string, messages bigint, data binary, answers binary, payload binary, figures string, "
-    "split string"
+    "kind string, messages bigint, data binary, answers binary, payload binary, figures string"
 )
-_ROUTED_COLUMNS: Final = (KIND, MESSAGES, DATA, ANSWERS, PAYLOAD, FIGURES, SPLIT)
+_ROUTED_COLUMNS: Final = (KIND, MESSAGES, DATA, ANSWERS, PAYLOAD, FIGURES)
 _STATE: Final = "memories"
 _STATE_STORE: Final = "spark.sql.streaming.stateStore.providerClass"
 _ROCKSDB: Final = "org.apache.spark.sql.execution.streaming.state.RocksDBStateStoreProvider"
@@ -104,7 +102,7 @@ def routed_blocks(
     facts: DataFrame,
     run: Run,
     bounds: BucketOptions,
-    engine: Engine,
+    engine: SparkEngine,
     set_aside: DataFrame | None = None,
 ) -> DataFrame:
     """Route a stream of messages.
@@ -130,9 +128,9 @@ def routed_blocks(
     blocks = engine.blocks(messages, run, taken, set_aside, carried)
     with_facts = blocks.join(F.broadcast(facts), c.QMGR, "left")
     dedup = [TOLD] if bounds.rejects_duplicates else []
-    columns = (BUCKET, c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, SPLIT, FACTS, MEMORY, *dedup)
+    columns = (BUCKET, c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, FACTS, MEMORY, *dedup)
     rows = with_facts.select(*columns)
-    function = route_bucket(run.pins, bounds, engine.form, sent)
+    function = route_bucket(run.pins, bounds, sent)
     if run.restates is None:
         routed = _with_state(rows.groupBy(BUCKET), function, run.operator)
     else:
@@ -223,7 +221,7 @@ class _GroupState:
 
 
 def route_bucket(
-    pins: Sequence[Pin], bounds: BucketOptions, form: BlockForm, rows_per_byte: float = 0.0
+    pins: Sequence[Pin], bounds: BucketOptions, rows_per_byte: float = 0.0
 ) -> StateFunction:
     """Make the state function of one run; its state is the memories of a bucket.
 
@@ -241,10 +239,10 @@ def route_bucket(
             return
         memories = from_state(key[0], *state.get) if state.exists else {}
         bucket = Bucket(
-            memories, pins, bounds.binding, bounds.memory_mib, form, bounds.message_exit
+            memories, pins, bounds.binding, bounds.memory_mib, WITH_IDS, bounds.message_exit
         )
-        for messages, keys, payload, split in held.release(key[0]):
-            bucket.add(to_ipc(from_ipc(keys)), payload, split)
+        for messages, keys, payload in held.release(key[0]):
+            bucket.add(to_ipc(from_ipc(keys)), payload)
             yield from outbox.add(RoutedBlock(KIND_HELD, -messages))
         known = _BucketInput(memories, earlier_keys={} if bounds.rejects_duplicates else None)
         for row in _rows_of(frames):
@@ -253,7 +251,7 @@ def route_bucket(
                 yield from outbox.add(rejected)
             elif row.kind == KIND_MESSAGES:
                 # Keys are read once per window, so they are decompressed here.
-                bucket.add(to_ipc(from_ipc(row.keys)), row.payload, row.split)
+                bucket.add(to_ipc(from_ipc(row.keys)), row.payload)
             elif row.kind == KIND_FACTS and row.facts:
                 known.take(row)
         for block in bucket.route(known.facts, known.earlier_keys):
@@ -272,7 +270,7 @@ class _HeldBlocks:
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
-        self._places: dict[str, list[tuple[int, int, int, int, str]]] = {}
+        self._places: dict[str, list[tuple[int, int, int, int]]] = {}
 
     def take_group(
         self, bucket: str, frames: Iterable[pd.DataFrame], outbox: "_OutputBuffer"
@@ -289,16 +287,16 @@ class _HeldBlocks:
             return RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
         file = self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
         place = (file.seek(0, os.SEEK_END), file.write(row.keys), file.write(row.payload))
-        self._places.setdefault(bucket, []).append((*place, row.messages, row.split))
+        self._places.setdefault(bucket, []).append((*place, row.messages))
         return RoutedBlock(KIND_HELD, row.messages)
 
-    def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes, str]]:
-        """Yield the messages, keys, payload and split of each of a bucket's blocks."""
+    def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes]]:
+        """Yield the messages, keys and payload of each of a bucket's blocks."""
         if (file := self._file) is None:
             return
-        for start, keys, payload, messages, split in self._places.pop(bucket, ()):
+        for start, keys, payload, messages in self._places.pop(bucket, ()):
             file.seek(start)
-            yield messages, file.read(keys), file.read(payload), split
+            yield messages, file.read(keys), file.read(payload)
         if not self._places:
             file.close()
             self._file = None
@@ -353,7 +351,6 @@ class _OutputBuffer:
             block.answers,
             block.payload,
             block.figures,
-            block.split,
         )
         size = len(block.data) + len(block.answers) + len(block.payload)
         self._rows += [row, *[(None,) * len(row)] * empty_rows(size, self._rows_per_byte)]

@@ -1,7 +1,7 @@
 """What worker processes of engine embedded do: pack messages, route buckets, write outcomes.
 
 Between the steps blocks wait in files of the run's temporary folder; what goes from process to
-process says where. The blocks, the choice and the writer are those of the other engines.
+process says where. The blocks, the choice and the writer are shared with the Spark engine.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -9,17 +9,17 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from io import BufferedWriter
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from clwl_spark import tables
 from clwl_spark.delta.commits import DataFile
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.routing.engines.arrow import BY_SPLIT
 from clwl_spark.routing.intake.blocks import (
     BUCKET,
     KEYS,
@@ -30,6 +30,7 @@ from clwl_spark.routing.intake.blocks import (
     PAYLOAD,
     REJECT,
     SPLIT,
+    BlockForm,
     apart,
     from_ipc,
     gathered,
@@ -39,13 +40,15 @@ from clwl_spark.routing.intake.blocks import (
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW, keys_of, rejected_rows
 from clwl_spark.routing.intake.duplicates import RoutedKeys, SpilledKeys
 from clwl_spark.routing.intake.requests import NO_ERROR, Requests
-from clwl_spark.routing.intake.splits import Split
+from clwl_spark.routing.intake.splits import Split, split_rows
 from clwl_spark.routing.output.block_results import (
+    ANSWER,
     KIND_ASKED,
     KIND_HISTORY,
     KIND_MISSING,
     KIND_OUTCOMES,
     KIND_SAVED,
+    ROW,
     RoutedBlock,
 )
 from clwl_spark.routing.output.outcome_files import answered, write_file
@@ -55,6 +58,23 @@ from clwl_spark.routing.state.bucket import Bucket
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import columns as c
+
+
+def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
+    """Return columns of some messages of a split, from their blocks or else from the file."""
+    if {*names} <= {*payload.column_names}:
+        return payload.select([*names])
+    rows = payload[SPLIT_ROW].to_numpy()
+    return split_rows(Split.named(split), tables.MESSAGES.arrow(names), rows)
+
+
+def _rejected_positions(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
+    """Return the `split_row` of some messages of a block."""
+    return from_ipc(payload).select([SPLIT_ROW]).take(pa.array(rows))
+
+
+BY_SPLIT: Final = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed_columns, _rejected_positions)
+"""Blocks that refer to their messages by position in a split."""
 
 
 @dataclass(frozen=True, slots=True)

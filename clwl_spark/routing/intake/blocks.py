@@ -66,8 +66,7 @@ _SIDE_GROUPS: Final = 4096
 """Larger blocks are spread over so many side groups of their bucket."""
 
 BLOCK_SCHEMA: Final = (
-    "bucket string, qmgr string, kind string, messages bigint, keys binary, payload binary, "
-    "split string"
+    "bucket string, qmgr string, kind string, messages bigint, keys binary, payload binary"
 )
 _BLOCK_ARROW: Final = pa.schema(
     [
@@ -77,7 +76,6 @@ _BLOCK_ARROW: Final = pa.schema(
         (MESSAGES, pa.int64()),
         (KEYS, pa.binary()),
         (PAYLOAD, pa.binary()),
-        (SPLIT, pa.string()),
     ]
 )
 _KEY_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.PLAN_ID, c.BIND, c.OPEN_ID, c.GROUP_ID)

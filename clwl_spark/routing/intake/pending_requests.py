@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Final
 
+from clwl_spark.delta.commits import unreadable
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.local_tables import new_files
 from clwl_spark.errors import SplitError
@@ -31,14 +32,15 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
     """The distinct requests of the messages that no batch before the run's has taken.
 
     Args:
-        lake: whose messages Arrow can read.
+        lake: the lake.
         run: a run that has begun.
 
     Returns:
         The requests in order; None where there are many, or messages for more cores than this
         process has, or only a stream can tell.
     """
-    if run.resumed or run.is_by_key:
+    is_plain = lake.backend.shows_files and not (run.resumed or run.is_by_key or lake.left_out)
+    if not is_plain or unreadable(lake.path(MESSAGES.name), MESSAGES):
         return None
     before, upto = taken_before(lake, run), newest(lake)
     if before is None or upto is None or before.table_id not in ("", upto.table_id):

@@ -1,44 +1,22 @@
-"""Splits of Parquet files as Spark hands them out, read by Arrow instead of Spark.
+"""Read parts of the Parquet files of `messages` with Arrow.
 
-Spark decides which files belong to a micro-batch and how they are split over its tasks; of the
-rows themselves only their file's name, as a hash, and their split's start enter Java. Each task
-then reads its splits itself. A split is read only if it has exactly the rows that Spark counted:
-where rows were deleted within a file, or a file is not what it seems, routing goes Spark's way.
+A split is read only if it has exactly the number of rows that the Delta log or the footer gave.
 """
 
-import re
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
-from pathlib import Path
 from typing import Any, Final
-from urllib.parse import quote
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 from numpy.typing import NDArray
-from pyspark.sql import Column, DataFrame
-from pyspark.sql import functions as F
 
-from clwl_spark.delta.creation import LOG
-from clwl_spark.delta.local_tables import active_files, newest_version
 from clwl_spark.errors import SplitError
-from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.storage.files import parquet_file, parquet_source
-from clwl_spark.storage.places import is_store
 from clwl_spark.tables.cells import in_type
 
-FILE: Final = "file"
-START: Final = "start"
-ROWS: Final = "rows"
 _BATCH_ROWS: Final = 200_000
-_OUT_OF_PLACE: Final = re.compile(
-    r"[^A-Za-z0-9_/;:@&=+$,!.~'()*\u00a1-\U0010ffff-]|[\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"
-)
-"""What Java escapes in the path of a URI; beyond ASCII that is only spaces."""
-_SCHEMES: Final = ("file:", "file://")
 Judged = Mapping[str, NDArray[np.bool_]]
 """For each column that has such: (rows,) which cells cannot be read."""
 
@@ -50,7 +28,7 @@ class Split:
     Attributes:
         path: of the file.
         start: byte at which the split starts; its row groups are those whose middle is in it.
-        rows: how many it has, as Spark counted them.
+        rows: how many it has.
     """
 
     path: str
@@ -70,50 +48,6 @@ class Split:
         return cls(path, int(start), int(rows))
 
 
-def split_columns() -> list[Column]:
-    """What Spark says of each row: (file, start), the hash of its file's name and its split."""
-    file = F.xxhash64(F.input_file_name())
-    return [file.alias(FILE), F.input_file_block_start().alias(START)]
-
-
-def counted_splits(rows: DataFrame) -> DataFrame:
-    """The splits of rows of `split_columns`: one row per split, (file, start, rows)."""
-    return rows.groupBy(FILE, START).agg(F.count(F.lit(1)).alias(ROWS))
-
-
-def found_splits(batches: Iterable[pa.RecordBatch], folder: str) -> list[Split]:
-    """The splits that a task was given.
-
-    Args:
-        batches: rows of `split_columns` or of `counted_splits`.
-        folder: of the table that the files belong to.
-
-    Raises:
-        SplitError: a file is not in the folder.
-    """
-    counted: Counter[tuple[int, int]] = Counter()
-    for batch in batches:
-        table = pa.Table.from_batches([batch])
-        if ROWS not in table.column_names:
-            table = table.group_by([FILE, START]).aggregate([([], "count_all")])
-        for file, start, rows in zip(*table.to_pydict().values(), strict=True):
-            counted[file, start] += rows
-    if not counted:
-        return []
-    if is_store(folder):
-        paths = _in_store(folder, newest_version(folder) or 0)
-    else:
-        changed = (x.stat().st_mtime_ns for x in (Path(folder), Path(folder, LOG)) if x.exists())
-        paths = _paths_by_hash(folder, *changed)
-    unknown = sum(file not in paths for file, _ in counted)
-    if unknown:
-        raise SplitError(
-            f"Spark listed {unknown} data file(s) of the messages table that are not in {folder}, "
-            "so they cannot be read directly. No action is needed"
-        )
-    return [Split(paths[file], start, rows) for (file, start), rows in counted.items()]
-
-
 def read_split(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
@@ -126,7 +60,7 @@ def read_split(
         dictionaries: string columns that are read as dictionaries of their words.
 
     Raises:
-        SplitError: it has not the rows that Spark counted, or a column of another kind.
+        SplitError: it has another number of rows, or a column of another kind.
     """
     for batch, _ in read_judged(split, schema, batch_rows, dictionaries):
         yield batch
@@ -169,29 +103,6 @@ def without_views(schema: pa.Schema) -> pa.Schema:
     return pa.schema([x.with_type(plain.get(x.type, x.type)) for x in schema])
 
 
-@lru_cache(maxsize=2)
-def _paths_by_hash(folder: str, *_changed: int) -> dict[int, str]:
-    """The Parquet files of a table's folder by the hash of the name that Spark gives them.
-
-    Held by a worker until the folder or its log changes: it may have many files, and a worker many
-    tasks. What is escaped comes before what is not: a file may be called as another one is spelled.
-    """
-    paths = [str(path) for path in Path(folder).absolute().rglob("*.parquet")]
-    escaped = [_OUT_OF_PLACE.sub(lambda match: quote(match.group()), path) for path in paths]
-    return {
-        spark_hash([f"{scheme}{name}"]): path
-        for names in (paths, escaped)
-        for name, path in zip(names, paths, strict=True)
-        for scheme in _SCHEMES
-    }
-
-
-@lru_cache(maxsize=2)
-def _in_store(folder: str, version: int) -> dict[int, str]:
-    """As `_paths_by_hash`, of a version of the table: its log has them, and no folder is listed."""
-    return {spark_hash([path]): path for path, _ in active_files(folder, version) or ()}
-
-
 def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not exported)
     """The row groups of a split: from the first whose middle is in it, as many as make its rows."""
     taken: list[int] = []
@@ -204,7 +115,7 @@ def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not
     if rows != split.rows:
         raise SplitError(
             f"the message file {split.name} cannot be read directly, because it has {rows} rows "
-            f"where Spark counted {split.rows}. No action is needed"
+            f"instead of {split.rows}"
         )
     return taken
 

@@ -4,7 +4,6 @@ What an outcome says beyond its message repeats a lot, so it is written as dicti
 answers' words, and only message_id, put_seq and put_time are read again.
 """
 
-import json
 import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ import pyarrow.parquet as pq
 from numpy.typing import NDArray
 
 from clwl_spark.delta.commits import DataFile
-from clwl_spark.routing.intake.blocks import GATHERED_ROWS, PAYLOAD, SPLIT, from_ipc
+from clwl_spark.routing.intake.blocks import GATHERED_ROWS, PAYLOAD, from_ipc
 from clwl_spark.routing.intake.by_arrow import SPLIT_ROW
 from clwl_spark.routing.intake.splits import Split, read_split
 from clwl_spark.routing.output.block_results import ANSWER, ROW
@@ -33,10 +32,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_text
 
 NAME: Final = "name"
-SIZE: Final = "size"
-STATISTICS: Final = "statistics"
-FILE_SCHEMA: Final = f"{NAME} string, {SIZE} bigint, {STATISTICS} string"
-_FILE_ARROW: Final = pa.schema([(NAME, pa.string()), (SIZE, pa.int64()), (STATISTICS, pa.string())])
 ROW_GROUP: Final = 1_000_000
 _OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME))
 _SKIPPED_BY: Final = [x for x in OUTCOMES.skipped_by if x in ANSWER_SCHEMA.names]
@@ -70,30 +65,6 @@ class SplitAnswers:
     late: NDArray[np.bool_]
     answers: pa.Table
     snapshot: pa.Array | None = None
-
-
-def write_files(
-    folder: str, run_id: str, batches: Iterator[pa.RecordBatch]
-) -> Iterator[pa.RecordBatch]:
-    """Write the outcomes of a task's splits; runs in `mapInArrow`.
-
-    Args:
-        batches: rows (split, data, answers, payload), all blocks of the task's splits.
-        folder: of the table; the files are no part of it until they are committed.
-        run_id: the run that routed them.
-
-    Grain: one row per block in, one row per file out (FILE_SCHEMA).
-    """
-    blocks: dict[str, list[dict[str, Any]]] = {}
-    for batch in batches:
-        for block in batch.to_pylist():
-            blocks.setdefault(block[SPLIT], []).append(block)
-    for name in sorted(blocks):
-        split = Split.named(name)
-        answers = answered(split, blocks.pop(name))
-        file = write_file([(split, answers)], folder, f"part-{uuid.uuid4()}.snappy.parquet", run_id)
-        row = {NAME: file.name, SIZE: file.size, STATISTICS: json.dumps(file.statistics)}
-        yield pa.RecordBatch.from_pylist([row], schema=_FILE_ARROW)
 
 
 def write_blocks(

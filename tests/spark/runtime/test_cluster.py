@@ -77,7 +77,7 @@ def test_two_workers_write_the_tables_that_one_process_writes(
     alone = tmp_path / "alone"
     shutil.copytree(unrouted, alone)
     route(Lake(spark, str(alone)), RouteOptions(engine="embedded"))
-    wide = {engine: tmp_path / engine for engine in ("spark", "arrow")}
+    wide = {"spark": tmp_path / "spark"}
     for lake in wide.values():
         shutil.copytree(unrouted, lake)
     asked = [f"{engine}={lake}" for engine, lake in wide.items()]
