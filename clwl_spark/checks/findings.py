@@ -8,12 +8,20 @@ from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.evidence.damage import Evidence
+from clwl_spark.paths.model import Place
 from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.tables import columns as c
 
 MOST_LISTED: Final = 20
 """Evidence and flows that a finding's JSON lists. Its counts cover all of them."""
 
+_UNITS: Final = {
+    "recorded_messages": ("recorded message", "recorded messages"),
+    "undelivered_messages": ("message seen undelivered", "messages seen undelivered"),
+    "flows": ("flow", "flows"),
+    "log_entries": ("log entry", "log entries"),
+}
 _WORDS: Final = frozenset(
     "a advertise change channel check correct define find ingest leave look make no "  # noqa: SIM905
     "open raise restore set share start the transmission use".split()
@@ -30,13 +38,20 @@ class Impact(IntEnum):
     RISK = auto()  # Messages arrive, until something else happens.
     UNCLEAR = auto()  # The input does not show whether it matters.
     RECOVERED = auto()
-    NOISE = auto()  # Clients that disconnect.
+    NOISE = auto()  # Worth knowing but harmless, such as clients that disconnect.
     UNUSED = auto()  # A broken object that no known put uses.
 
     @property
     def is_cause(self) -> bool:
         """Whether a diagnosis lists such findings, rather than only counting them."""
         return self <= Impact.RISK
+
+    @property
+    def verdict(self) -> Verdict:
+        """The verdict that such a finding calls for, in every command."""
+        if self in (Impact.SUSPECTED, Impact.UNCLEAR):
+            return Verdict.UNKNOWN
+        return Verdict.HARM if self == Impact.HARM else Verdict.OK
 
 
 class Depth(IntEnum):
@@ -59,6 +74,49 @@ class AffectedFlow(NamedTuple):
     object_type: str
     share: float
     messages: float
+
+    @property
+    def put(self) -> Place:
+        """The put, without its options and length."""
+        return Place(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
+
+
+def affected_flows(puts: Iterable[tuple[Place, float, float]]) -> tuple[AffectedFlow, ...]:
+    """Combine (put, share, recorded messages of the put) by the names in the put."""
+    shares: dict[Place, float] = defaultdict(float)
+    recorded = {}
+    for put, share, messages in puts:
+        shares[put], recorded[put] = shares[put] + share, messages
+    flows: dict[tuple[str, str, str, str], tuple[float, float]] = {}
+    for put, share in shares.items():
+        names = (put.qmgr, put.object_name, put.object_qmgr, put.object_type)
+        largest, messages = flows.get(names, (0.0, 0.0))
+        flows[names] = (max(largest, share), messages + share * recorded[put])
+    return tuple(AffectedFlow(*names, *sizes) for names, sizes in flows.items())
+
+
+class Cause(NamedTuple):
+    """A command, or a difference between two versions written as one.
+
+    `removed` means that the file and line are those of the earlier version.
+    """
+
+    qmgr: str
+    command: str
+    file: str = ""
+    line: int = 0
+    removed: bool = False
+
+    @property
+    def origin(self) -> "Cause":
+        """The same for every queue manager that runs this line of a shared script."""
+        return self._replace(qmgr="") if self.line else self
+
+    @property
+    def location(self) -> str:
+        """The file and line, as far as they are known."""
+        place = f"{self.file}:{self.line}" if self.line else self.file
+        return f"{place} (removed)" if place and self.removed else place
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +143,11 @@ class Finding:
             subject, the deepest absorbs the shallower ones and those of its own kind.
         explains: further subjects whose findings it absorbs, without being absorbed through them.
         also_on: the queue managers of the findings of its own kind that it has absorbed.
+        recorded: routed messages that it affects, where they are not counted by flow.
+        causes: the commands of a change that are responsible.
+        path: the hops of the first flow, in words.
+        safe_order: a script's commands, in an order in which no message fails.
+        accepted: the user has declared it intended, so it does not count in the verdict.
     """
 
     kind: str
@@ -105,6 +168,21 @@ class Finding:
     subjects: tuple[tuple[str, ...], ...] = field(default=(), repr=False)
     explains: tuple[tuple[str, ...], ...] = field(default=(), repr=False)
     also_on: frozenset[str] = field(default=frozenset(), repr=False)
+    recorded: int = 0
+    causes: tuple[Cause, ...] = ()
+    path: tuple[str, ...] = ()
+    safe_order: tuple[Cause, ...] = ()
+    accepted: bool = False
+
+    @property
+    def verdict(self) -> Verdict:
+        """The verdict that it calls for; `ok` if it is only information."""
+        return Verdict.OK if self.accepted else self.impact.verdict
+
+    @property
+    def senders(self) -> list[str]:
+        """The queue managers on which the affected puts are made."""
+        return sorted({x.qmgr for x in self.flows})
 
     @property
     def name(self) -> str:
@@ -112,9 +190,21 @@ class Finding:
         return " on ".join(filter(None, (self.object, self.qmgr))) or self.kind
 
     @property
+    def counts(self) -> dict[str, int]:
+        """Its size in each unit. The units can count the same messages, so do not add them."""
+        recorded = self.recorded or round(sum(x.messages for x in self.flows))
+        sizes = (recorded, self.held, len(self.flows), self.entries)
+        return dict(zip(_UNITS, sizes, strict=True))
+
+    @property
+    def sizes(self) -> list[str]:
+        """The counts that are not zero, each with its unit."""
+        return [f"{n:,} {_UNITS[unit][n != 1]}" for unit, n in self.counts.items() if n]
+
+    @property
     def messages(self) -> int:
-        """The messages affected. Held ones may be among the traffic, so they are not added."""
-        return max(self.held, round(sum(x.messages for x in self.flows)))
+        """The larger of the two counts of messages."""
+        return max(self.held, self.counts["recorded_messages"])
 
     def to_json(self) -> dict[str, Any]:
         """Return one item of `causes`."""
@@ -131,6 +221,7 @@ class Finding:
             "retry": self.retry,
             "messages": self.messages,
             "flow_count": len(self.flows),
+            "counts": self.counts,
             "flows": [x._asdict() for x in self.flows[:MOST_LISTED]],
             "evidence": [x._asdict() for x in self.evidence[:MOST_LISTED]],
         }
@@ -138,8 +229,13 @@ class Finding:
 
 def rank(x: Finding) -> tuple[Any, ...]:
     """Return the sort key: impact, then the messages and flows affected, then certainty."""
-    size = (-x.messages, -len(x.flows))
-    return x.impact, size, -x.depth, not x.established, -x.entries, x.qmgr, x.object, x.kind
+    size, names = (-x.messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
+    return x.accepted, x.impact, size, -x.depth, not x.established, -x.entries, names
+
+
+def worst_verdict(findings: Iterable[Finding]) -> Verdict:
+    """Return the verdict that the worst of some findings calls for."""
+    return min((x.verdict for x in findings), key=[*Verdict].index, default=Verdict.OK)
 
 
 def ranked(findings: Iterable[Finding]) -> list[Finding]:

@@ -3,14 +3,14 @@
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from itertools import groupby
 from typing import Final
 from xml.etree import ElementTree as ET
 
 from rich.text import Text
 
+from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.acceptance import ACCEPT_FILE, opened_name
-from clwl_spark.checks.review.result import Cause, Concern, Kind, Review
+from clwl_spark.checks.review.result import Kind, Review
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.present.printable import printable
@@ -19,7 +19,7 @@ from clwl_spark.present.text.verdicts import verdict_lines
 LIMIT: Final = 3
 """Findings that each section describes in full by default."""
 
-_HEADINGS: Final = {
+_HEADINGS: Final[dict[str, str]] = {
     Kind.STOPPED: "Messages that stop arriving",
     Kind.DIVERTED: "Messages that end on a different queue",
     Kind.CHANNEL: "Channels that may not start",
@@ -85,7 +85,7 @@ def review_junit(review: Review) -> str:
             suite,
             review,
             x.verdict,
-            (x.kind.value, x.text),
+            (str(x.kind), x.summary),
             [*_details(x, len(x.causes) + len(x.safe_order))],
         )
         if x.causes and x.causes[0].line:
@@ -133,10 +133,10 @@ def _sections(
 ) -> Iterator[tuple[str, list[str]]]:
     named: set[Cause] = set()
     sections: dict[str, list[str]] = {}
-    for heading, group in groupby(
-        review.concerns, lambda x: "Accepted" if x.accepted else _HEADINGS[x.kind]
-    ):
-        concerns = [*group]
+    groups: dict[str, list[Finding]] = {}
+    for x in sorted(review.concerns, key=lambda x: x.verdict == Verdict.OK):
+        groups.setdefault("Accepted" if x.accepted else _HEADINGS[x.kind], []).append(x)
+    for heading, concerns in groups.items():
         if is_crowded:
             opening = [] if sections else [*_details(concerns.pop(0), limit)]
             briefs = _one_line_each(concerns, named)
@@ -145,7 +145,7 @@ def _sections(
         # Leave most of the screen to the findings that fail the review.
         is_aside = review.failed and concerns[0].verdict == Verdict.OK
         full = max(limit // LIMIT, 1) if is_aside else limit
-        brief = [" and ".join(_cause_lines(x.causes)[:2]) or x.text for x in concerns[full:]]
+        brief = [" and ".join(_cause_lines(x.causes)[:2]) or x.summary for x in concerns[full:]]
         sections[heading] = [
             *(line for x in concerns[:full] for line in _details(x, limit)),
             *_first([f"also {x}" for x in brief], full * _BRIEF_PER_FULL),
@@ -161,39 +161,38 @@ def _sections(
         head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
         sections["Back-out"] = [head, *_first(undo.limits, limit * _BRIEF_PER_FULL)]
     failing = (x for x in review.concerns if review.fails(x.verdict) and x.kind != Kind.CHANNEL)
-    names = dict.fromkeys(opened_name(put) for x in failing if not x.safe_order for put in x.flows)
+    names = dict.fromkeys(opened_name(y.put) for x in failing if not x.safe_order for y in x.flows)
     if 0 < len(names) <= limit:
         options = shlex.join(word for x in names for word in ("--accept", x))
         sections["If this is intended"] = [f"Add {options}, or list each name in {ACCEPT_FILE}."]
     yield from sections.items()
 
 
-def _one_line_each(concerns: Sequence[Concern], named: set[Cause]) -> list[str]:
+def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
     """Name each finding by a command that is not in `named` yet, and add its commands to that."""
     lines, repeats = [], []
     for x in concerns:
         new = [y for y in x.causes if y not in named]
         named.update(new)
         if x.causes and not new and x.verdict == Verdict.OK:
-            repeats.append(x.text)
+            repeats.append(x.summary)
         elif x.flows and x.causes:
             first, *others = _cause_lines(new or x.causes)
             more = f" and {len(others):,} more" if others else ""
             count = f"{len(x.flows):,} flow{'s' if len(x.flows) > 1 else ''}"
             lines.append(f"{first.partition(', was ')[0]}{more} ({count})")
         else:
-            lines.append(": ".join([*(y.location for y in x.causes[:1] if y.file), x.text]))
+            lines.append(": ".join([*(y.location for y in x.causes[:1] if y.file), x.summary]))
     more = f" (and {len(repeats) - 1:,} more)" if repeats[1:] else ""
     return [*lines, *(x + more for x in repeats[:1])]
 
 
-def _details(concern: Concern, limit: int) -> Iterator[str]:
-    yield concern.text
+def _details(concern: Finding, limit: int) -> Iterator[str]:
+    yield concern.summary
     yield from (f"  {x}" for x in _first(_cause_lines(concern.causes), limit))
     if concern.verdict != Verdict.OK and concern.flows:
-        messages = f"; {concern.messages:,} recorded messages" if concern.messages else ""
-        names = listed(map(opened_name, concern.flows))
-        yield f"  affects: puts on {listed(concern.senders)} to {names}{messages}"
+        names, sizes = listed(opened_name(x.put) for x in concern.flows), ", ".join(concern.sizes)
+        yield f"  affects: puts on {listed(concern.senders)} to {names} ({sizes})"
         if concern.path[1:]:
             yield f"  path: {' > '.join(concern.path)}"
     if concern.fix and not concern.accepted:

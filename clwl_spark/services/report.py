@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from clwl_spark.checks.diagnosis.traffic import puts_in
+from clwl_spark.checks.findings import Finding
 from clwl_spark.present.report.data import ReportData
-from clwl_spark.present.report.surprises import Surprise
+from clwl_spark.present.report.surprises import surprise_json
 from clwl_spark.present.report.writing import refuse_file, write_report
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
@@ -44,7 +45,7 @@ class ReportResult:
 
     file: Path
     data: ReportData
-    surprises: list[Surprise]
+    surprises: list[Finding]
     seconds: float
 
     def to_json(self) -> dict[str, Any]:
@@ -56,7 +57,7 @@ class ReportResult:
             "causes": [x.to_json() for x in self.data.causes],
             "report": str(self.file),
             "outcomes": self.data.head.outcomes,
-            "surprises": [x.to_json() for x in self.surprises],
+            "surprises": [*map(surprise_json, self.surprises)],
             "conformity": None if found is None else {x: getattr(found, x) for x in counts},
             "seconds": self.seconds,
         }

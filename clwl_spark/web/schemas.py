@@ -96,12 +96,14 @@ _DIAGRAM: _Shape = {
     ],
 }
 _LINE: _Shape = {"file": str, "line": int}
+_COUNTS = _all(int, "recorded_messages undelivered_messages flows log_entries")
 _CAUSE: _Shape = {
     **_all(str, "kind qmgr object summary fix confirm retry?"),
     "impact": {x.name.lower() for x in Impact},
     "certainty": {"established", "likely"},
     "may_be_deliberate": bool,
     **_all(int, "messages flow_count"),
+    "counts": _COUNTS,
     "flows": [_PUT | _all(float, "share messages")],
     "evidence": [_LINE | {"text": str}],
 }
@@ -114,7 +116,8 @@ _REVIEW: _Shape = {
             "kind": {*Kind},
             "verdict": {*Verdict},
             "accepted": bool,
-            **_all(str, "text fix"),
+            **_all(str, "text fix qmgr object confirm"),
+            "counts": _COUNTS,
             **_all([_COMMAND], "causes safe_order"),
             **_all([str], "senders path"),
             "messages": int,

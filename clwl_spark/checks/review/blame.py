@@ -7,8 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from clwl_spark.checks.findings import Cause
 from clwl_spark.checks.review.edits import Edit
-from clwl_spark.checks.review.result import Cause
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.model import Ending, Place
 from clwl_spark.paths.network import Network

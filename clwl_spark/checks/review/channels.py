@@ -5,10 +5,10 @@ from typing import Final
 
 from clwl_spark.checks.diagnosis.channels import channel_findings
 from clwl_spark.checks.diagnosis.usage import Usage
-from clwl_spark.checks.findings import Finding
+from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.checks.review.acceptance import Acceptance
 from clwl_spark.checks.review.edits import Edit
-from clwl_spark.checks.review.result import Concern, Kind
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.mq import commands
 from clwl_spark.paths.changes.differences import ChangedRow
 from clwl_spark.paths.changes.effect import Effect
@@ -36,7 +36,7 @@ _DOUBT: Final = "doubt"
 
 def channel_concerns(
     effect: Effect, edits: Sequence[Edit], traffic: Mapping[Place, float], acceptance: Acceptance
-) -> Iterator[Concern]:
+) -> Iterator[Finding]:
     """Yield the new faults in channel definitions, and the new addresses that nothing confirms."""
     edits = [x for x in edits if x.kind in ("channel", "listener")]
     edits = [x for x in edits if not x.is_altered or _CONNECTING.intersection(x.keywords)]
@@ -74,12 +74,13 @@ def channel_concerns(
         causes = [
             x for x in edits if x.name == name or (x.kind == "listener" and x.qmgr in partners)
         ]
-        yield Concern(
+        yield concern(
             Kind.CHANNEL,
-            Verdict.OK if accepted else verdict,
+            verdict,
             one.summary.removesuffix("."),
             [x.cause for x in causes],
-            flows,
+            affected_flows((put, 1.0, messages) for put, messages in flows.items()),
+            about=(qmgr, name),
             fix=f"{one.fix} If it does connect, use --accept {name}",
             accepted=accepted,
         )

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from clwl_spark.checks.findings import evidence_in
-from clwl_spark.checks.review.result import Cause, Concern, Kind
+from clwl_spark.checks.findings import Cause, Finding, evidence_in
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
@@ -245,7 +245,7 @@ def _share(state: State, keyword: str, cluster: str | None) -> None:
         state.values[keyword] = ",".join(map(spelled, sorted(state.clusters)))
 
 
-def unchecked_edits(edits: Iterable[Edit]) -> Iterator[Concern]:
+def unchecked_edits(edits: Iterable[Edit]) -> Iterator[Finding]:
     """Report the changed attributes and objects whose effect the flows do not show."""
     groups: dict[str, list[Cause]] = defaultdict(list)
     for edit in edits:
@@ -256,7 +256,7 @@ def unchecked_edits(edits: Iterable[Edit]) -> Iterator[Concern]:
             groups[f"the deleted {edit.sides[0].subtype} may still be needed"].append(edit.cause)
         elif keywords := [x for x in edit.keywords if _is_unchecked(edit, x)]:
             groups[f"the effect of {listed(keywords)} was not checked"].append(edit.cause)
-    return (Concern(Kind.NOT_CHECKED, Verdict.OK, *x) for x in groups.items())
+    return (concern(Kind.NOT_CHECKED, Verdict.OK, *x) for x in groups.items())
 
 
 def _is_unchecked(edit: Edit, keyword: str) -> bool:

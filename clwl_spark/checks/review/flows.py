@@ -5,9 +5,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from clwl_spark.checks.findings import Cause, Finding, affected_flows
 from clwl_spark.checks.review.acceptance import Acceptance, opened_name
 from clwl_spark.checks.review.blame import Blame, alternatives
-from clwl_spark.checks.review.result import Cause, Concern, Kind
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.mq.vocabulary import Reason
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.outage_flows import single_points_of_failure
@@ -42,7 +43,7 @@ class FlowReview:
     blame: Blame
     acceptance: Acceptance
 
-    def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Concern]:
+    def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
         """Yield one concern for each kind of difference and set of causes."""
         found = [y for x in changes if x.is_touched for y in self._differences(x)]
         failing = {x.change.put for x in found if x.verdict != Verdict.OK}
@@ -182,7 +183,7 @@ def _merged(
     return merged
 
 
-def _concern(group: Sequence[_Difference], *, accepted: bool) -> Concern:
+def _concern(group: Sequence[_Difference], *, accepted: bool) -> Finding:
     def interest(x: _Difference) -> tuple[object, ...]:
         """Prefer traffic, then a named queue, then the sender furthest from the change."""
         hops = max(len(y.steps) for y in (x.change.before, x.change.after))
@@ -194,22 +195,21 @@ def _concern(group: Sequence[_Difference], *, accepted: bool) -> Concern:
         )
 
     ordered = sorted(group, key=interest)
-    flows: dict[Place, float] = defaultdict(float)
-    for x in ordered:
-        flows[x.change.put] += x.change.messages * x.share
     first = ordered[0]
     share = sum(x.share for x in ordered if x.change is first.change and _is_alike(x, first))
     ending = first.ending if first.kind != Kind.REPAIRED else None
     # The usual advice for an unknown name does not suit one that was just removed.
     has_fix = ending and first.kind != Kind.DIVERTED and not _is_missing(first.change.put, ending)
-    return Concern(
+    return concern(
         first.kind,
-        Verdict.OK if accepted else first.verdict,
+        first.verdict,
         _text(first._replace(share=share)),
         sorted({y for x in group for y in x.causes}),
-        {**flows},
-        path_text(first.change.after, ending) if ending else (),
-        ending.fix if ending and has_fix else "",
+        affected_flows((x.change.put, x.share, x.change.messages) for x in ordered),
+        about=(ending.owner, ending.object) if ending else ("", ""),
+        path=path_text(first.change.after, ending) if ending else (),
+        fix=ending.fix if ending and has_fix else "",
+        confirm=ending.fix if ending and ending.is_unknown else "",
         accepted=accepted,
     )
 

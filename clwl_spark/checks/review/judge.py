@@ -8,6 +8,7 @@ from clwl_spark.checks.assertions.answering import SnapshotAnswers
 from clwl_spark.checks.assertions.judge import judge
 from clwl_spark.checks.assertions.model import Assertion
 from clwl_spark.checks.assertions.results import AssertionVerdict
+from clwl_spark.checks.findings import Cause, Finding, rank
 from clwl_spark.checks.review.acceptance import Acceptance
 from clwl_spark.checks.review.back_out import back_out
 from clwl_spark.checks.review.blame import Blame
@@ -15,7 +16,7 @@ from clwl_spark.checks.review.channels import channel_concerns
 from clwl_spark.checks.review.edits import Edit, edits_between, unchecked_edits
 from clwl_spark.checks.review.flows import FlowReview
 from clwl_spark.checks.review.order import StepCheck
-from clwl_spark.checks.review.result import Cause, Concern, Kind, Review
+from clwl_spark.checks.review.result import Kind, Review, concern
 from clwl_spark.checks.review.scripts import resets
 from clwl_spark.checks.review.statements import Statement, unmodelled
 from clwl_spark.mq.vocabulary import QmType
@@ -55,7 +56,7 @@ class Change:
     before: Network
     after: Network
     statements: Sequence[Statement] = ()
-    concerns: Sequence[Concern] = ()
+    concerns: Sequence[Finding] = ()
     is_scripted: bool = False
     notes: Sequence[str] = ()
 
@@ -97,7 +98,7 @@ def review_change(change: Change, criteria: Criteria) -> Review:
         concerns += [*resets(edits), *steps.concerns(edits)]
     assumption = assumption_of(x.after for x in comparison.changes if x.is_changed)
     return Review(
-        sorted(concerns, key=lambda x: x.rank),
+        sorted(concerns, key=rank),
         [*dict.fromkeys(x.cause for x in edits if not x.is_status or x.statements)],
         comparison.changes,
         len({(x.ending.owner, x.ending.object) for x in comparison.old_problems}),
@@ -108,7 +109,7 @@ def review_change(change: Change, criteria: Criteria) -> Review:
     )
 
 
-def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concern]:
+def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Finding]:
     """Report clusters left with fewer than two. Cached names hide that from flows for weeks."""
     lost: dict[str, list[Cause]] = {}
     for edit in (x for x in edits if x.kind == "qmgr" and x.old):
@@ -119,13 +120,13 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
         left = {x[c.QMGR] for x in members if x[c.QMTYPE] == QmType.REPOS}
         if len(left) == 1:
             text = f"{listed(left)} is now the only full repository of {cluster}"
-            yield Concern(Kind.SINGLE_POINT, Verdict.OK, text, causes)
+            yield concern(Kind.SINGLE_POINT, Verdict.OK, text, causes)
         elif members and not left:
             text = f"no full repository of {cluster} remains, so only cached names can be opened"
-            yield Concern(Kind.UNCONFIRMED, Verdict.UNKNOWN, text, causes)
+            yield concern(Kind.UNCONFIRMED, Verdict.UNKNOWN, text, causes)
 
 
-def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Concern]:
+def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]:
     if not criteria.assertions:
         return
     results = judge(criteria.assertions, SnapshotAnswers(change.after, criteria.ladder)).results
@@ -139,12 +140,12 @@ def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Concern]
             verdict, state = Verdict.OK, "already failed before the change"
         rule = new.assertion
         cause = Cause("", rule.name, rule.file, rule.line)
-        yield Concern(
+        yield concern(
             Kind.ASSERTION, verdict, f"assertion {rule.name} {state}: {new.said}", [cause]
         )
 
 
-def _not_checked(change: Change, edits: Sequence[Edit]) -> Iterator[Concern]:
+def _not_checked(change: Change, edits: Sequence[Edit]) -> Iterator[Finding]:
     yield from unchecked_edits(edits)
     reported = {y for x in change.concerns for y in x.causes}
     operated = {y.key for x in edits for y in x.statements if y.operates_channel}
@@ -160,7 +161,7 @@ def _not_checked(change: Change, edits: Sequence[Edit]) -> Iterator[Concern]:
         x.qmgr for x in others if x.key[1] == "AUTHREC"
     }
     if qmgrs:
-        yield Concern(Kind.NOT_CHECKED, Verdict.OK, f"authority records differ on {listed(qmgrs)}")
+        yield concern(Kind.NOT_CHECKED, Verdict.OK, f"authority records differ on {listed(qmgrs)}")
 
 
 def _ends_started(statement: Statement, statements: Sequence[Statement]) -> bool:

@@ -2,14 +2,15 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.checks.review.acceptance import Acceptance
 from clwl_spark.checks.review.edits import Edit, edits_between
 from clwl_spark.checks.review.flows import path_text
-from clwl_spark.checks.review.result import Concern, Kind
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.scripts import applied
 from clwl_spark.checks.review.statements import Statement
 from clwl_spark.paths.changes.effect import Effect
@@ -51,7 +52,7 @@ class StepCheck:
     acceptance: Acceptance
     _states: dict[frozenset[Statement], _State] = field(default_factory=dict)
 
-    def concerns(self, edits: Sequence[Edit]) -> Iterator[Concern]:
+    def concerns(self, edits: Sequence[Edit]) -> Iterator[Finding]:
         """Yield the unsafe steps among the commands that can affect a flow."""
         steps = self._steps(edits)
         self._states[frozenset(steps)] = _State(self.effect.after, {})
@@ -63,7 +64,7 @@ class StepCheck:
                 unsafe[step] = failing
         if rest := steps[MOST_STATES:]:
             text = f"only the end state of the last {len(rest):,} commands was checked"
-            yield Concern(Kind.NOT_CHECKED, Verdict.OK, text, [rest[0].cause])
+            yield concern(Kind.NOT_CHECKED, Verdict.OK, text, [rest[0].cause])
         if not unsafe:
             return
         verdict, fix, order = self._remedy(steps)
@@ -75,10 +76,17 @@ class StepCheck:
                 f"after {step.cause.location}, messages from {put.qmgr} to {put.target} are "
                 f"{ending.phrase}, until a later command has run"
             )
-            path, safe = path_text(change.after, ending), [x.cause for x in order]
-            found = Concern(Kind.ORDER, verdict, text, [step.cause], flows, path, fix, safe)
-            accepted = not order and all(map(self.acceptance.covers, flows))
-            yield replace(found, verdict=Verdict.OK, accepted=True) if accepted else found
+            yield concern(
+                Kind.ORDER,
+                verdict,
+                text,
+                [step.cause],
+                affected_flows((x, 1.0, messages) for x, messages in flows.items()),
+                path=path_text(change.after, ending),
+                fix=fix,
+                safe_order=(x.cause for x in order),
+                accepted=not order and all(map(self.acceptance.covers, flows)),
+            )
 
     def _steps(self, edits: Sequence[Edit]) -> list[Statement]:
         """Select the commands whose object ends up routing differently, or changes repeatedly."""

@@ -1,17 +1,18 @@
-"""The result of a review: its concerns, and the verdict that follows from them."""
+"""The result of a review: its findings, and the verdict that follows from them."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Final
 
+from clwl_spark.checks.findings import AffectedFlow, Cause, Finding, Impact, worst_verdict
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.model import Place, Row
+from clwl_spark.paths.model import Row
 from clwl_spark.paths.verdicts import Assessment, Verdict
 
 
 class Kind(StrEnum):
-    """What a concern is about, in the order of the report."""
+    """What a finding of a review is about."""
 
     STOPPED = "stopped"
     DIVERTED = "diverted"
@@ -41,87 +42,65 @@ _RESERVATIONS: Final = {
 """What the sentence of an `ok` must mention."""
 
 
-class Cause(NamedTuple):
-    """A command, or a difference between the two versions written as one.
-
-    `removed` means that the file and line are those of the earlier version.
-    """
-
-    qmgr: str
-    command: str
-    file: str = ""
-    line: int = 0
-    removed: bool = False
-
-    @property
-    def origin(self) -> "Cause":
-        """The same for every queue manager that runs this line of a shared script."""
-        return self._replace(qmgr="") if self.line else self
-
-    @property
-    def location(self) -> str:
-        """The file and line, as far as they are known."""
-        place = f"{self.file}:{self.line}" if self.line else self.file
-        return f"{place} (removed)" if place and self.removed else place
+_IMPACTS: Final = {Verdict.HARM: Impact.HARM, Verdict.UNKNOWN: Impact.SUSPECTED}
+_INFORMATION: Final = {
+    Kind.NO_READER: Impact.UNREAD,
+    Kind.DIVERTED: Impact.DIVERTED,
+    Kind.SHIFTED: Impact.DIVERTED,
+    Kind.REPAIRED: Impact.RECOVERED,
+}
 
 
-@dataclass(frozen=True, slots=True)
-class Concern:
-    """One thing that a reviewer should know.
+def concern(  # noqa: PLR0913  (the fields of a finding)
+    kind: Kind,
+    verdict: Verdict,
+    text: str,
+    causes: Iterable[Cause] = (),
+    flows: Iterable[AffectedFlow] = (),
+    *,
+    about: tuple[str, str] = ("", ""),
+    path: Iterable[str] = (),
+    fix: str = "",
+    confirm: str = "",
+    safe_order: Iterable[Cause] = (),
+    accepted: bool = False,
+) -> Finding:
+    """Build a finding about a change. `text` is a clause, and `about` is (qmgr, object)."""
+    return Finding(
+        kind,
+        *about,
+        text,
+        fix,
+        _IMPACTS.get(verdict) or _INFORMATION.get(kind, Impact.RISK),
+        established=verdict != Verdict.UNKNOWN,
+        confirm=confirm,
+        flows=tuple(flows),
+        causes=tuple(causes),
+        path=tuple(path),
+        safe_order=tuple(safe_order),
+        accepted=accepted,
+    )
 
-    Attributes:
-        kind: what it is about.
-        verdict: the verdict that it calls for; `ok` if it is only information.
-        text: what happens, as a clause.
-        causes: the commands that are responsible.
-        flows: the affected puts, each with its recorded messages that are affected.
-        path: the hops of the first flow, in words.
-        fix: what to do.
-        safe_order: the script's commands, in an order in which no message fails.
-        accepted: the user has declared it intended.
-    """
 
-    kind: Kind
-    verdict: Verdict
-    text: str
-    causes: Sequence[Cause] = ()
-    flows: Mapping[Place, float] = field(default_factory=dict)
-    path: Sequence[str] = ()
-    fix: str = ""
-    safe_order: Sequence[Cause] = ()
-    accepted: bool = False
-
-    @property
-    def messages(self) -> int:
-        """The recorded messages that are affected."""
-        return round(sum(self.flows.values()))
-
-    @property
-    def senders(self) -> list[str]:
-        """The queue managers on which the affected puts are made."""
-        return sorted({x.qmgr for x in self.flows})
-
-    @property
-    def rank(self) -> tuple[object, ...]:
-        """The sort key: kind, verdict, traffic and number of flows."""
-        order = ([*Kind].index(self.kind), [*Verdict].index(self.verdict))
-        return self.accepted, order, -self.messages, -len(self.flows)
-
-    def to_json(self) -> Row:
-        """Return an element of `findings`."""
-        return {
-            "kind": self.kind.value,
-            "verdict": self.verdict.value,
-            "accepted": self.accepted,
-            "text": self.text,
-            "causes": [x._asdict() for x in self.causes],
-            "senders": self.senders,
-            "messages": self.messages,
-            "path": [*self.path],
-            "fix": self.fix,
-            "safe_order": [x._asdict() for x in self.safe_order],
-            "flows": [x.to_json() for x in self.flows],
-        }
+def concern_json(finding: Finding) -> Row:
+    """Return an element of `findings`."""
+    return {
+        "kind": str(finding.kind),
+        "verdict": finding.verdict.value,
+        "accepted": finding.accepted,
+        "text": finding.summary,
+        "qmgr": finding.qmgr,
+        "object": finding.object,
+        "causes": [x._asdict() for x in finding.causes],
+        "senders": finding.senders,
+        "messages": finding.messages,
+        "counts": finding.counts,
+        "path": [*finding.path],
+        "fix": finding.fix,
+        "confirm": finding.confirm,
+        "safe_order": [x._asdict() for x in finding.safe_order],
+        "flows": [x.put.to_json() for x in finding.flows],
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +127,7 @@ class Review:
     """What a change does.
 
     Attributes:
-        concerns: in the order of the report.
+        concerns: its findings, the most important first.
         changes: the definitions that differ.
         flows: each flow that was compared, before and after.
         old_problems: the number of faults that exist both before and after.
@@ -158,7 +137,7 @@ class Review:
         allow_unknown: the verdict `unknown` does not fail the review.
     """
 
-    concerns: Sequence[Concern]
+    concerns: Sequence[Finding]
     changes: Sequence[Cause]
     flows: Sequence[FlowChange] = field(repr=False)
     old_problems: int
@@ -172,9 +151,9 @@ class Review:
         """The verdict and its sentence."""
         problems = [x for x in self.concerns if x.verdict != Verdict.OK]
         if problems:
-            worst = min(problems, key=lambda x: x.verdict != Verdict.HARM)
+            worst = next(x for x in problems if x.verdict == worst_verdict(problems))
             more = f" (1 of {len(problems):,} problems)" if problems[1:] else ""
-            return Assessment(worst.verdict, f"{worst.text}{more}.")
+            return Assessment(worst.verdict, f"{worst.summary}{more}.")
         text = "no messages stop arriving"
         if any(x.accepted for x in self.concerns):
             text = "apart from the accepted flows, no messages stop arriving"
@@ -199,7 +178,7 @@ class Review:
             "verdict": self.assessment.verdict.value,
             "verdict_text": self.assessment.summary,
             "failed": self.failed,
-            "findings": [x.to_json() for x in self.concerns],
+            "findings": [*map(concern_json, self.concerns)],
             "changes": [x._asdict() for x in self.changes],
             "flows_compared": len(self.flows),
             "flows_changed": sum(x.is_changed for x in self.flows),

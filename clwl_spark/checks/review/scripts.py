@@ -7,8 +7,9 @@ from itertools import groupby
 from pathlib import PurePath
 from typing import Final
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.review.edits import Edit, edits_between
-from clwl_spark.checks.review.result import Concern, Kind
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.statements import (
     UNNAMED,
     Key,
@@ -60,7 +61,7 @@ class ScriptRun:
 
     snapshot: Snapshot
     statements: Sequence[Statement]
-    concerns: Sequence[Concern]
+    concerns: Sequence[Finding]
 
 
 def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
@@ -149,7 +150,7 @@ class _Objects:
     types: dict[Key, str | None] = field(default_factory=dict)
     emptied: set[Key] = field(default_factory=set)
     local_queues: dict[Key, Mapping[str, str]] = field(default_factory=dict)
-    warnings: list[Concern] = field(default_factory=list)
+    warnings: list[Finding] = field(default_factory=list)
 
     def run(self, statement: Statement) -> str:
         """Return why MQ would reject a command. If it would not, record the command's effect."""
@@ -230,12 +231,12 @@ class _Objects:
             columns = (c.IPPROCS, c.OPPROCS, *(() if is_emptied else (c.CURDEPTH,)))
             if shown := " ".join(f"{x.upper()}({status[x]})" for x in columns if status.get(x)):
                 text = f"MQ rejects the DELETE of {command.name} while it still has {shown}"
-                self.warnings.append(Concern(Kind.REJECTED, Verdict.OK, text, [statement.cause]))
+                self.warnings.append(concern(Kind.REJECTED, Verdict.OK, text, [statement.cause]))
 
 
 def _rejections(
     snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
-) -> Iterator[Concern]:
+) -> Iterator[Finding]:
     """Report rejected commands. They are harmless if the result is what the script asks for."""
     repeated = [x for x, why in failures.items() if why == _EXISTS]
     forced, _ = applied(
@@ -249,10 +250,10 @@ def _rejections(
         if why in (_MISSING, _EXISTS) and re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", x.text):
             continue
         text = f"MQ would reject {x.action}({x.key[2]}) on {x.qmgr}: {why}"
-        yield Concern(Kind.REJECTED, Verdict.OK if is_redundant else Verdict.HARM, text, [x.cause])
+        yield concern(Kind.REJECTED, Verdict.OK if is_redundant else Verdict.HARM, text, [x.cause])
 
 
-def resets(edits: Iterable[Edit]) -> Iterator[Concern]:
+def resets(edits: Iterable[Edit]) -> Iterator[Finding]:
     """Report the attributes that change only because a new DEFINE does not repeat them."""
     for edit in edits:
         own = [x for x in edit.statements if x.key[1] == edit.kind]
@@ -264,4 +265,4 @@ def resets(edits: Iterable[Edit]) -> Iterator[Concern]:
         if lost := " ".join(edit.old.text(x) for x in edit.keywords if x not in stated):
             text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
             fix = "use ALTER, or repeat these attributes"
-            yield Concern(Kind.RESET, Verdict.OK, text, [own[defines[-1]].cause], fix=fix)
+            yield concern(Kind.RESET, Verdict.OK, text, [own[defines[-1]].cause], fix=fix)

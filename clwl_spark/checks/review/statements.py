@@ -8,7 +8,8 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.checks.review.result import Cause, Concern, Kind
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.mq import commands
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
@@ -152,10 +153,10 @@ def statements_in(text: str, file: str) -> tuple[list[Statement], list[Reject]]:
     return found, rejects
 
 
-def unreadable(statement: Statement, reason: str) -> Concern:
+def unreadable(statement: Statement, reason: str) -> Finding:
     """Report a changed line whose effect is not known."""
     text = f"{statement.cause.location} could not be read: {reason}"
-    return Concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
+    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
 
 
 def rejected_line(reject: Reject) -> Statement:
@@ -163,7 +164,7 @@ def rejected_line(reject: Reject) -> Statement:
     return Statement("", reject.text, reject.file, reject.line)
 
 
-def unmodelled(statements: Iterable[Statement]) -> Iterator[Concern]:
+def unmodelled(statements: Iterable[Statement]) -> Iterator[Finding]:
     """Report the valid commands that have no effect on a snapshot's flows, such as SET CHLAUTH."""
     groups: dict[str, list[Statement]] = {}
     for x in (y for y in statements if y.action not in _ROUTINE or y.is_removed):
@@ -181,4 +182,4 @@ def unmodelled(statements: Iterable[Statement]) -> Iterator[Concern]:
         is_open = cuts_off and not all(x.is_removed for x in group)
         text = f"the effect of {action} is not modelled" + (risk and f"; {risk}")
         verdict = Verdict.UNKNOWN if is_open else Verdict.OK
-        yield Concern(Kind.NOT_CHECKED, verdict, text, [x.cause for x in group])
+        yield concern(Kind.NOT_CHECKED, verdict, text, [x.cause for x in group])

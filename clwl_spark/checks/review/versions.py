@@ -13,7 +13,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.checks.review.result import Concern
+from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.review.statements import (
     UNNAMED,
     Statement,
@@ -230,7 +230,7 @@ def _lacking(statements: Sequence[Statement], others: Sequence[Statement]) -> It
 
 def unreadable_changes(
     old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[Statement]
-) -> list[Concern]:
+) -> list[Finding]:
     """Report the changed lines that could not be read, given each version's rejected records."""
     reasons = {(x.file, x.line, side is old): x.reason for side in (old, new) for x in side}
     added = [x.text for x in changed if not x.is_removed]

@@ -19,7 +19,7 @@ def run(common: Common, words: ReportWords) -> int:
         result = report(work.context, options)
         work.screen.document(result.to_json())
         data = result.data
-        texts = [x.summary for x in data.causes] or [x.sentence for x in result.surprises]
+        texts = [x.summary for x in data.causes or result.surprises]
         work.screen.show(
             *verdict_lines(data.assessment),
             sentence(data, result.surprises),

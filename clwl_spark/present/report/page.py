@@ -6,6 +6,7 @@ from typing import Final
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.paths.model import HARMFUL
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.present.conformity import parts as parts_seen
@@ -18,7 +19,7 @@ from clwl_spark.present.report.figures.publishing import publication_figures
 from clwl_spark.present.report.figures.rules import funnel_figure
 from clwl_spark.present.report.figures.shares import share_figures
 from clwl_spark.present.report.publications import Publication
-from clwl_spark.present.report.surprises import MOST, Surprise, surprises
+from clwl_spark.present.report.surprises import MOST, surprises
 from clwl_spark.present.report.words import count, counted, joined, moment, named, percent
 from clwl_spark.routing.hops.dispositions import EXPECTED_NOTE, DispositionCounts, amount
 from clwl_spark.routing.ledger.own_opens import own_opens_notes
@@ -81,7 +82,7 @@ def page(data: ReportData) -> str:
     )
 
 
-def sentence(data: ReportData, findings: list[Surprise]) -> str:
+def sentence(data: ReportData, findings: list[Finding]) -> str:
     """Summarize the report in a few sentences."""
     head = data.head
     totals = data.dispositions.totals
@@ -97,7 +98,7 @@ def sentence(data: ReportData, findings: list[Surprise]) -> str:
     if findings:
         most = findings[0]
         parts.append(
-            f"The largest finding is about {most.about} ({counted(most.messages, 'message')})."
+            f"The largest finding is about {most.object} ({counted(most.messages, 'message')})."
         )
     else:
         parts.append("Nothing unusual was found.")
@@ -151,7 +152,7 @@ def _facts(head: Head) -> list[tuple[str, str]]:
     ]
 
 
-def _more(rest: list[Surprise]) -> str:
+def _more(rest: list[Finding]) -> str:
     """What is left out of the list."""
     if not rest:
         return ""

@@ -1,11 +1,12 @@
 """What a reader may not expect, each in a sentence with its figures, most messages first."""
 
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from shlex import quote
 from typing import Any, Final, TypeVar
 
+from clwl_spark.checks.findings import Finding, Impact, rank
 from clwl_spark.mq.algorithm.ladder import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, RejectError
 from clwl_spark.present.report.data import ReportData
@@ -31,37 +32,27 @@ class SurpriseKind(StrEnum):
 _Found = TypeVar("_Found", ChannelStory, FailedPuts)
 
 
-@dataclass(frozen=True, slots=True)
-class Surprise:
-    """One surprise.
-
-    Attributes:
-        kind: what sort it is.
-        about: the object, channel or queue manager that it is about.
-        messages: how many messages it concerns.
-        sentence: what was found, with figures.
-        ask: a command that says more; blank = none does.
-    """
-
-    kind: SurpriseKind
-    about: str
-    messages: int
-    sentence: str
-    ask: str = ""
-
-    def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl report --json`."""
-        return asdict(self)
+def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str = "") -> Finding:
+    """Build a finding about routed messages. The verdict comes from the dispositions, not these."""
+    return Finding(kind, "", about, text, "", Impact.RISK, confirm=ask, recorded=messages)
 
 
-def surprises(data: ReportData) -> list[Surprise]:
-    """All of them, those first that concern most messages."""
-    ranked = sorted(_all(data), key=lambda x: (-x.messages, x.kind, x.about, x.sentence))
+def surprise_json(finding: Finding) -> dict[str, Any]:
+    """Return an element of `surprises` in the document of `clwl report --json`."""
+    values = (finding.kind, finding.object, finding.messages, finding.summary, finding.confirm)
+    return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
+
+
+def surprises(data: ReportData) -> list[Finding]:
+    """Return the findings at the first hop, those with the most messages first."""
+    ranked = sorted(_all(data), key=lambda x: (rank(x), x.summary))
     place = data.head.place
-    return [replace(x, ask=f"{x.ask} {place}") if x.ask and place else x for x in ranked]
+    return [
+        replace(x, confirm=f"{x.confirm} {place}") if x.confirm and place else x for x in ranked
+    ]
 
 
-def _all(data: ReportData) -> Iterator[Surprise]:
+def _all(data: ReportData) -> Iterator[Finding]:
     newest = data.head.newest
     yield from (_failing(_looked_up(x, newest)) for x in data.failures.rows)
     yield from (_rejected(error, n) for error, n in data.failures.rejected.items())
@@ -78,7 +69,7 @@ def _looked_up(finding: _Found, newest: str) -> _Found:
     return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
-def _failing(failure: FailedPuts) -> Surprise:
+def _failing(failure: FailedPuts) -> Finding:
     name = request(failure.object_name, failure.object_qmgr)
     which = (
         f"All {counted(failure.messages, 'message')}"
@@ -87,7 +78,7 @@ def _failing(failure: FailedPuts) -> Surprise:
         if failure.asked == 1
         else f"{count(failure.messages)} of {counted(failure.asked, 'message')}"
     )
-    return Surprise(
+    return _surprise(
         SurpriseKind.FAILS,
         name,
         failure.messages,
@@ -117,11 +108,11 @@ def why_rejected(error: str) -> str:
     return _REJECTED[RejectError(error)] if error in list(RejectError) else ""
 
 
-def _rejected(error: str, messages: int) -> Surprise:
+def _rejected(error: str, messages: int) -> Finding:
     why = why_rejected(error)
     verb = "was" if messages == 1 else "were"
     sentence = f"{counted(messages, 'message')} {verb} rejected with {named(error)}"
-    return Surprise(
+    return _surprise(
         SurpriseKind.REJECTED,
         named(error),
         messages,
@@ -129,8 +120,8 @@ def _rejected(error: str, messages: int) -> Surprise:
     )
 
 
-def _late(qmgr: str, messages: int) -> Surprise:
-    return Surprise(
+def _late(qmgr: str, messages: int) -> Finding:
+    return _surprise(
         SurpriseKind.LATE,
         named(qmgr),
         messages,
@@ -139,9 +130,9 @@ def _late(qmgr: str, messages: int) -> Surprise:
     )
 
 
-def _deviating(deviation: Deviation) -> Surprise:
+def _deviating(deviation: Deviation) -> Finding:
     name = named(deviation.object_name)
-    return Surprise(
+    return _surprise(
         SurpriseKind.DEVIATES,
         name,
         deviation.misplaced,
@@ -153,9 +144,9 @@ def _deviating(deviation: Deviation) -> Surprise:
     )
 
 
-def _moved(move: TrafficShift) -> Surprise:
+def _moved(move: TrafficShift) -> Finding:
     name = named(move.object_name)
-    return Surprise(
+    return _surprise(
         SurpriseKind.MOVED,
         name,
         move.moved,
@@ -167,9 +158,9 @@ def _moved(move: TrafficShift) -> Surprise:
     )
 
 
-def _waiting(story: ChannelStory) -> Surprise:
+def _waiting(story: ChannelStory) -> Finding:
     channel = named(story.channel)
-    return Surprise(
+    return _surprise(
         SurpriseKind.HELD,
         channel,
         story.messages,
@@ -180,7 +171,7 @@ def _waiting(story: ChannelStory) -> Surprise:
     )
 
 
-def _kept_from(story: ChannelStory) -> Surprise:
+def _kept_from(story: ChannelStory) -> Finding:
     channel, dest = named(story.channel), named(story.dest_qmgr)
     because = {
         PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
@@ -189,7 +180,7 @@ def _kept_from(story: ChannelStory) -> Surprise:
         story.rule or 0,
         f"it is {named(story.status)} and another channel has a better status (rule {story.rule})",
     )
-    return Surprise(
+    return _surprise(
         SurpriseKind.AVOIDED,
         channel,
         story.messages,
@@ -199,8 +190,8 @@ def _kept_from(story: ChannelStory) -> Surprise:
     )
 
 
-def _idle(story: ChannelStory) -> Surprise:
-    return Surprise(
+def _idle(story: ChannelStory) -> Finding:
+    return _surprise(
         SurpriseKind.IDLE,
         named(story.channel),
         story.messages,

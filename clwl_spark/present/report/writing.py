@@ -3,19 +3,20 @@
 from dataclasses import replace
 from pathlib import Path
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
 from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.page import page
 from clwl_spark.present.report.reading import Diagnose, read_report
-from clwl_spark.present.report.surprises import Surprise, surprises
+from clwl_spark.present.report.surprises import surprises
 from clwl_spark.routing.options import RouteOptions
 
 
 def write_report(
     lake: Lake, out: Path, how: RouteOptions, diagnose: Diagnose | None = None, warning: str = ""
-) -> tuple[Path, ReportData, list[Surprise]]:
+) -> tuple[Path, ReportData, list[Finding]]:
     """Write the page into a folder; the file, what is on it, and the surprises.
 
     Raises:

@@ -46,9 +46,7 @@ def cause_lines(causes: Sequence[Finding], limit: int) -> Iterator[Text]:
     """Yield the first causes, each with its fix and evidence. A limit of 0 shows all."""
     shown = causes[: limit or None]
     for number, x in enumerate(shown, 1):
-        sizes = ((x.messages, "message"), (len(x.flows), "flow"))
-        notes = ["established" if x.established else "likely"]
-        notes += [f"{count:,} {noun}{'s' * (count > 1)}" for count, noun in sizes if count]
+        notes = ["established" if x.established else "likely", *x.sizes]
         title = (f"{number}. {x.name}: {_LABELS[x.impact]}", "bold")
         yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {x.summary}")

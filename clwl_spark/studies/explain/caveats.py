@@ -6,8 +6,9 @@ put, and `trace` on every hop.
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate
-from typing import Final, NamedTuple
+from typing import Final
 
+from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.mq.quoting import named
 from clwl_spark.mq.vocabulary import (
     QSG_TRANSMIT_QUEUE,
@@ -29,8 +30,7 @@ from clwl_spark.paths.planned_put import (
     topic_string,
 )
 from clwl_spark.paths.repositories import repository_problem
-from clwl_spark.snapshots.caveats import Caveat as SnapshotCaveat
-from clwl_spark.snapshots.caveats import caveats_for
+from clwl_spark.snapshots.caveats import Caveat, caveats_for
 from clwl_spark.snapshots.snapshot import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -45,27 +45,28 @@ _MOST_HOSTS: Final = 20
 """With more destinations, their own repository channels are left to `clwl lint`."""
 
 
-class Caveat(NamedTuple):
-    """One sentence about a put.
-
-    Attributes:
-        text: names its queue manager, so that it can stand alone in a trace.
-        is_warning: MQ may well behave differently from the answer; otherwise it is a note.
-    """
-
-    text: str
-    is_warning: bool = False
-
-
-Check = Callable[[PlannedPut], Iterator[Caveat]]
+Check = Callable[[PlannedPut], Iterator[Finding]]
 
 
 def caveats_of(
     puts: Iterable[PlannedPut], checks: Sequence[Check] | None = None
 ) -> tuple[list[str], list[str]]:
     """Return the distinct notes and warnings about some puts; by default from all checks."""
-    found = dict.fromkeys(x for put in puts for check in checks or _CHECKS for x in check(put))
-    return [x.text for x in found if not x.is_warning], [x.text for x in found if x.is_warning]
+    found = [x for put in puts for check in checks or _CHECKS for x in check(put)]
+    notes, warnings = (
+        [*dict.fromkeys(x.summary for x in found if x.impact == impact)]
+        for impact in (Impact.NOISE, Impact.RISK)
+    )
+    return notes, warnings
+
+
+def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
+    """Build a note, or a warning that MQ may well behave differently from the answer.
+
+    The text names its queue manager, so that it can stand alone in a trace.
+    """
+    impact = Impact.RISK if is_warning else Impact.NOISE
+    return Finding("caveat", put.qmgr, put.name, text, "", impact)
 
 
 def _remote_routes(put: PlannedPut) -> list[Row]:
@@ -76,14 +77,15 @@ def _remote_routes(put: PlannedPut) -> list[Row]:
     ]
 
 
-def _sender_repositories(put: PlannedPut) -> Iterator[Caveat]:
+def _sender_repositories(put: PlannedPut) -> Iterator[Finding]:
     clusters = {x[c.CHANNEL_CLUSTER] for x in put.candidates if not x[c.IS_LOCAL]}
     if put.is_delivery or not (clusters or put.misses_in_cluster):
         return
     for cluster in sorted(clusters or put.index.clusters(put.qmgr)):
         problem = repository_problem(put.index, put.qmgr, cluster)
         if problem is not None:
-            yield Caveat(
+            yield _caveat(
+                put,
                 f"{put.qmgr} has no working channel to a full repository of {cluster}: "
                 f"{problem.evidence}. Opening a name that it has not cached fails with 2189 or "
                 "2085. Check the name, CONNAME and CLUSTER of its CLUSSDR, and the listener",
@@ -91,7 +93,7 @@ def _sender_repositories(put: PlannedPut) -> Iterator[Caveat]:
             )
 
 
-def _host_repositories(put: PlannedPut) -> Iterator[Caveat]:
+def _host_repositories(put: PlannedPut) -> Iterator[Finding]:
     hosts = {(x[c.DEST_QMGR], x[c.CHANNEL_CLUSTER]) for x in _remote_routes(put)}
     if not 0 < len(hosts) <= _MOST_HOSTS:
         return
@@ -103,39 +105,42 @@ def _host_repositories(put: PlannedPut) -> Iterator[Caveat]:
     for host, cluster in sorted(hosts):
         problem = repository_problem(put.index, host, cluster)
         if problem is not None and not problem.may_have_joined:
-            yield Caveat(
+            yield _caveat(
+                put,
                 f"{host} may never have reached a full repository of {cluster}: "
                 f"{problem.evidence}. In that case {put.qmgr} does not know its objects",
                 is_warning=True,
             )
 
 
-def _channel_status(put: PlannedPut) -> Iterator[Caveat]:
+def _channel_status(put: PlannedPut) -> Iterator[Finding]:
     routes = _remote_routes(put)
     if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
-        yield Caveat(
+        yield _caveat(
+            put,
             f"the status of {put.qmgr}'s channels is unknown and assumed to be INACTIVE; ingest "
-            "its DISPLAY CHSTATUS(*) output to check"
+            "its DISPLAY CHSTATUS(*) output to check",
         )
     down = [x for x in routes if STATUS_TIERS[x[c.STATUS]] >= TIER_OF_WAITING]
     if down:
         statuses = listed(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in down)
-        yield Caveat(
-            f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
+        yield _caveat(
+            put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
         )
 
 
-def _suspended(put: PlannedPut) -> Iterator[Caveat]:
+def _suspended(put: PlannedPut) -> Iterator[Finding]:
     hosts = {x[c.DEST_QMGR] for x in _remote_routes(put) if x[c.SUSPENDED]}
     if hosts:
-        yield Caveat(
+        yield _caveat(
+            put,
             f"{put.qmgr} sends to suspended {listed(hosts)}, because no other destination is "
             "left. SUSPEND QMGR only diverts messages that can go elsewhere",
             is_warning=True,
         )
 
 
-def _not_candidates(put: PlannedPut) -> Iterator[Caveat]:
+def _not_candidates(put: PlannedPut) -> Iterator[Finding]:
     if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAMES:
         return
     is_choice = put.plan[c.KIND] == PlanKind.QUEUE and bool(put.candidates)
@@ -144,19 +149,21 @@ def _not_candidates(put: PlannedPut) -> Iterator[Caveat]:
         shared = {x[c.QMGR] for x in instances(put, name) if x[c.CLUSTER] and x[c.QUEUE] == name}
         for hosts, why, *_ in exclusions(put, name):
             if (is_choice and name == put.name) or shared.intersection(hosts):
-                yield Caveat(
-                    f"{name} on {listed(hosts)} is not a candidate for {put.qmgr}, because {why}"
+                yield _caveat(
+                    put,
+                    f"{name} on {listed(hosts)} is not a candidate for {put.qmgr}, because {why}",
                 )
 
 
-def _other_case(put: PlannedPut) -> Iterator[Caveat]:
+def _other_case(put: PlannedPut) -> Iterator[Finding]:
     for kind, name, rows in _similar(put):
         for other in sorted({x[1] for x in rows} - {name}):
             hosts = listed(x[0] for x in rows if x[1] == other and x[0] != other)
-            yield Caveat(
+            yield _caveat(
+                put,
                 f"{kind} {named(other)}{' on ' + hosts if hosts else ''} differs from "
                 f"{named(name)} only in letter case. Names are case-sensitive, and runmqsc folds "
-                "unquoted names to upper case"
+                "unquoted names to upper case",
             )
 
 
@@ -183,24 +190,26 @@ def _similar(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]
         yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, qmgr)]
 
 
-def _blocked_wildcards(put: PlannedPut) -> Iterator[Caveat]:
+def _blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
     for topic in () if put.reason else _topics_above(put):
         if topic[c.WILDCARD] == WildcardOperation.BLOCK and topic[c.TOPICSTR]:
-            yield Caveat(
+            yield _caveat(
+                put,
                 f"TOPIC({named(topic[c.TOPIC])}) on {topic[c.QMGR]} has WILDCARD(BLOCK): where it "
-                f"applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get nothing"
+                f"applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get nothing",
             )
 
 
-def _all_put_disabled(put: PlannedPut) -> Iterator[Caveat]:
+def _all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
     if put.reason == Reason.CLUSTER_PUT_INHIBITED and not put.is_publication:
-        yield Caveat(
+        yield _caveat(
+            put,
             "an application with a local instance of the queue, or without a fixed binding, may "
-            "open the queue and get 2051 MQRC_PUT_INHIBITED from MQPUT instead of 2268"
+            "open the queue and get 2051 MQRC_PUT_INHIBITED from MQPUT instead of 2268",
         )
 
 
-def _incomplete_queues(put: PlannedPut) -> Iterator[Caveat]:
+def _incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
     is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
     partial = (
         f"the snapshot may not have all queues of {put.qmgr}"
@@ -209,16 +218,17 @@ def _incomplete_queues(put: PlannedPut) -> Iterator[Caveat]:
     )
     xmitq = None if put.reason or is_complete else put.plan[c.XMITQ]
     if put.reason in UNKNOWN_NAMES and is_complete is False:
-        yield Caveat(f"{partial}, so it may define the missing name", is_warning=True)
+        yield _caveat(put, f"{partial}, so it may define the missing name", is_warning=True)
     elif xmitq and not xmitq.startswith("SYSTEM.") and put.own(xmitq) is None:
-        yield Caveat(
+        yield _caveat(
+            put,
             f"{partial}, so transmission queue {xmitq} is assumed to exist. If it does not, "
             "MQOPEN fails with 2196 (XMITQ) or 2197 (DEFXMITQ)",
             is_warning=True,
         )
 
 
-def _intra_group_queuing(put: PlannedPut) -> Iterator[Caveat]:
+def _intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
     own = put.index.qmgr(put.qmgr)
     if put.reason or not (own.get(c.IGQ) and own[c.QSGNAME]):
         return
@@ -228,7 +238,8 @@ def _intra_group_queuing(put: PlannedPut) -> Iterator[Caveat]:
     members = put.index.lookup(QUEUE_MANAGERS, c.QMGR, targets)
     peers = [x[c.QMGR] for x in members if x[c.QSGNAME] == own[c.QSGNAME]]
     if peers:
-        yield Caveat(
+        yield _caveat(
+            put,
             f"{put.qmgr} has IGQ(ENABLED): messages for {listed(peers)} in queue-sharing group "
             f"{own[c.QSGNAME]} go through {QSG_TRANSMIT_QUEUE} if they fit on it, and only "
             "otherwise over a channel",
@@ -236,23 +247,24 @@ def _intra_group_queuing(put: PlannedPut) -> Iterator[Caveat]:
         )
 
 
-def _local_queue(put: PlannedPut) -> Iterator[Caveat]:
+def _local_queue(put: PlannedPut) -> Iterator[Finding]:
     is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(x[c.IS_LOCAL] for x in put.routes)
     queue = put.own(put.name) if is_local and not (put.reason or put.is_publication) else None
     if queue is None:
         return
     if queue[c.QTYPE] == QueueType.QMODEL:
-        yield Caveat(f"opening {object_text(queue)} on {put.qmgr} creates a dynamic queue")
+        yield _caveat(put, f"opening {object_text(queue)} on {put.qmgr} creates a dynamic queue")
     if queue[c.STREAMQ]:
         is_strict = queue[c.STRMQOS] == StreamQuality.MUSTDUP
         effect = "the put fails if the copy does" if is_strict else "a failed copy is dropped"
-        yield Caveat(
+        yield _caveat(
+            put,
             f"{object_text(queue)} on {put.qmgr} streams a copy of each message to "
-            f"{queue[c.STREAMQ]}; {effect}"
+            f"{queue[c.STREAMQ]}; {effect}",
         )
 
 
-def _unmodelled(put: PlannedPut) -> Iterator[Caveat]:
+def _unmodelled(put: PlannedPut) -> Iterator[Finding]:
     """Attributes that routing does not model, of the objects on the path."""
     if not put.index.caveats:
         return
@@ -265,10 +277,10 @@ def _unmodelled(put: PlannedPut) -> Iterator[Caveat]:
     ]
     kind = ObjectType.TOPIC if put.is_publication else ObjectType.QUEUE
     for text in caveats_for(caveats, objects, kind):
-        yield Caveat(text.removesuffix("."), is_warning=True)
+        yield _caveat(put, text.removesuffix("."), is_warning=True)
 
 
-def _is_relevant(put: PlannedPut, caveat: SnapshotCaveat) -> bool:
+def _is_relevant(put: PlannedPut, caveat: Caveat) -> bool:
     if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
         return True
     # The other attributes of a queue manager act on the choices that it makes itself.

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.readers import InstanceReaders
@@ -130,7 +131,7 @@ class Incident:
         assessment: whether the object's messages arrive.
         comparison: the whole flows of the puts, in `before` and in `after`.
         dispositions: how the messages of the period end.
-        causes: ranked, of type `checks.findings.Finding`, which is in a higher layer.
+        causes: the findings, most important first.
         fix_check: the result of simulating the MQSC in `advice`.
     """
 
@@ -150,7 +151,7 @@ class Incident:
     assessment: Assessment = field(default=Assessment(Verdict.UNKNOWN, "no paths were followed."))
     comparison: Comparison = field(default=Comparison(()), compare=False, repr=False)
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
-    causes: Sequence[Any] = ()
+    causes: Sequence[Finding] = ()
     fix_check: FixCheck | None = None
 
     def to_json(self) -> dict[str, Any]:

@@ -117,7 +117,7 @@ def test_replace_resets_attributes_and_the_back_out_restores_them():
     scripts = {"SRV.mqsc": "DEFINE QLOCAL(ORDERS.V1) MAXDEPTH(99999) REPLACE\nCLEAR QLOCAL(OLD)"}
     with without_lake(read_settings(None, [], {}), "test") as empty:
         review = review_text(with_files(empty, Files([Path("mq")]))[0], scripts)
-    (reset,) = (x.text for x in review.concerns if x.kind == "reset")
+    (reset,) = (x.summary for x in review.concerns if x.kind == "reset")
     assert [x in reset for x in ("DEFPSIST(YES)", "MAXDEPTH", "DEFPRTY")] == [True, False, False]
     for attribute in ("DEFPSIST(YES)", "MAXDEPTH(9000)", "DESCR('It''s ours')"):
         assert attribute in review.back_out.scripts["SRV"]

@@ -50,12 +50,12 @@ def test_it_finds_exactly_the_flows_that_differ_and_backs_out(spark, tmp_path, m
     assert {x.put for x in review.flows if x.is_changed} == differing, SEED
     # A new name that works, and a flow that only fails differently, need no finding.
     moved = {x for x in puts if arrivals(old[x]) and arrivals(old[x]) != arrivals(new[x])}
-    reported = {x for y in review.concerns if y.kind in ABOUT_FLOWS for x in y.flows}
+    reported = {x.put for y in review.concerns if y.kind in ABOUT_FLOWS for x in y.flows}
     assert moved <= reported <= differing, SEED
     lost = {
         x for x in puts if sum(arrivals(new[x]).values()) < sum(arrivals(old[x]).values()) - 1e-6
     }
-    assert lost <= {x for y in review.concerns if y.verdict == "harm" for x in y.flows}, SEED
+    assert lost <= {x.put for y in review.concerns if y.verdict == "harm" for x in y.flows}, SEED
 
     assert review.back_out.verified, SEED
     restored = read_snapshot([tmp_path / "undo"], base=end).tables if review.changes else end

@@ -117,16 +117,16 @@ def test_surprises_come_by_messages_and_say_what_to_ask():
     assert [x.messages for x in found] == [1_700, 450, 300, 220, 25, 20, 12, 5, 2, 1]
     assert all(x >= y for x, y in pairwise([x.messages for x in found]))
     told = {x.messages: x for x in found}
-    assert told[1_700].about == "FREIGHT.DEPOT1.SAT"
-    assert re.search(r"FREIGHT\.DEPOT1\.SAT .* is RETRYING .*\(rule 8\)", told[1_700].sentence)
-    assert told[450].ask == "clwl explain --from SHOP1 --object PARCEL.IN --snapshot noon"
-    assert re.search(r"50\.0% was expected.* 300 of 1,400 messages", told[300].sentence)
-    assert told[25].sentence.startswith("All 25 messages put on SHOP2 to PARCEL.BOOK failed with")
-    assert "2085 MQRC_UNKNOWN_OBJECT_NAME" in told[25].sentence
-    assert told[20].sentence.startswith("20 of 400 messages")
-    assert told[20].ask.endswith("--object-qmgr DEPOT9")
-    assert told[1].ask == "clwl explain --from SHOP1 --object 'fleet/van 7' --object-type TOPIC"
-    assert told[1].sentence.startswith("The only message put on SHOP1")
+    assert told[1_700].object == "FREIGHT.DEPOT1.SAT"
+    assert re.search(r"FREIGHT\.DEPOT1\.SAT .* is RETRYING .*\(rule 8\)", told[1_700].summary)
+    assert told[450].confirm == "clwl explain --from SHOP1 --object PARCEL.IN --snapshot noon"
+    assert re.search(r"50\.0% was expected.* 300 of 1,400 messages", told[300].summary)
+    assert told[25].summary.startswith("All 25 messages put on SHOP2 to PARCEL.BOOK failed with")
+    assert "2085 MQRC_UNKNOWN_OBJECT_NAME" in told[25].summary
+    assert told[20].summary.startswith("20 of 400 messages")
+    assert told[20].confirm.endswith("--object-qmgr DEPOT9")
+    assert told[1].confirm == "clwl explain --from SHOP1 --object 'fleet/van 7' --object-type TOPIC"
+    assert told[1].summary.startswith("The only message put on SHOP1")
 
 
 def test_more_surprises_than_a_reader_wants_are_counted():

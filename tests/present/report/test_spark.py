@@ -139,20 +139,20 @@ def test_surprises_of_a_lake(routed, monkeypatch):
     monkeypatch.setattr(reading, "expected_ways", lambda *_: told)
     found = {x.kind: x for x in surprises(read_report(routed[0]))}
     assert found[SurpriseKind.AVOIDED].messages == 60
-    assert "SLOW.QM1 to QM1 because it is RETRYING" in found[SurpriseKind.AVOIDED].sentence
+    assert "SLOW.QM1 to QM1 because it is RETRYING" in found[SurpriseKind.AVOIDED].summary
     # Most of them were put under the earlier snapshot; the failures under the one that is asked.
-    assert "--object Q --snapshot S1 --lake" in found[SurpriseKind.AVOIDED].ask
-    assert "--object NOWHERE --lake" in found[SurpriseKind.FAILS].ask
+    assert "--object Q --snapshot S1 --lake" in found[SurpriseKind.AVOIDED].confirm
+    assert "--object NOWHERE --lake" in found[SurpriseKind.FAILS].confirm
     assert SurpriseKind.HELD not in found
     assert (
         "All 7 messages put on GATE to NOWHERE failed with 2085"
-        in found[SurpriseKind.FAILS].sentence
+        in found[SurpriseKind.FAILS].summary
     )
-    assert "TO.QM1 went from 50.0% to 100.0%" in found[SurpriseKind.MOVED].sentence
+    assert "TO.QM1 went from 50.0% to 100.0%" in found[SurpriseKind.MOVED].summary
     assert found[SurpriseKind.MOVED].messages == 10
     assert found[SurpriseKind.DEVIATES].messages == 10
-    assert "QM1 over TO.QM1 received 66.7%" in found[SurpriseKind.DEVIATES].sentence
-    assert "no valid snapshot" in found[SurpriseKind.REJECTED].sentence
+    assert "QM1 over TO.QM1 received 66.7%" in found[SurpriseKind.DEVIATES].summary
+    assert "no valid snapshot" in found[SurpriseKind.REJECTED].summary
     assert SurpriseKind.IDLE not in found
     assert SurpriseKind.LATE not in found
 
@@ -187,7 +187,7 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
     lake = Lake(routed[0].spark, str(tmp_path / "lake"))
     lake.delete("snapshots", "snapshot_id", "S1", "S2")
     found = {x.kind: x for x in surprises(read_report(lake))}
-    assert "--object NOWHERE --snapshot S2 --lake" in found[SurpriseKind.FAILS].ask
+    assert "--object NOWHERE --snapshot S2 --lake" in found[SurpriseKind.FAILS].confirm
     shutil.rmtree(tmp_path / "lake" / "snapshots")
     assert read_report(lake).head.newest == ""
 
@@ -238,7 +238,7 @@ def test_what_waits_is_one_number(spark, tmp_path, capsys):
     data = read_report(lake)
     assert data.head.waiting == expected
     assert sum(x.messages for x in surprises(data) if x.kind == SurpriseKind.HELD) == expected
-    assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in surprises(data)[0].ask
+    assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in surprises(data)[0].confirm
     assert {x.qmgr for x in data.cluster.nodes} == {"GATE", "QM1", "QM2", "QM3"}
     words = ["--lake", lake.root, "--json"]
     capsys.readouterr()
