@@ -29,7 +29,7 @@ from clwl_spark.delta.creation import (
     renewal_statements,
     spark_one_of,
 )
-from clwl_spark.delta.local_frames import AtLeast, frame_of, frame_of_files, with_one_of
+from clwl_spark.delta.local_frames import AtLeast, frame_of, frame_of_files
 from clwl_spark.delta.local_writes import (
     add_columns,
     append_rows,
@@ -76,7 +76,13 @@ from clwl_spark.delta.stored_changes import StoredChange, steps_among, with_step
 from clwl_spark.errors import EngineError, LakeStateError, MissingLakeError, UsageError
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.files import delete_folder, keeps_files_here
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import (
+    frame_from_arrow,
+    frame_from_rows,
+    rows_at_hand,
+    to_arrow,
+    with_one_of,
+)
 from clwl_spark.spark.materialize import ROWS_HERE, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.storage.places import is_store, is_uri

@@ -12,7 +12,6 @@ from functools import reduce
 from typing import Final
 
 import pyarrow as pa
-import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
@@ -33,7 +32,7 @@ from clwl_spark.delta.protocol import (
 from clwl_spark.delta.table_usage import note_read
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.storage import access
 from clwl_spark.storage.files import parquet_source
 from clwl_spark.storage.places import is_store, joined
@@ -43,8 +42,6 @@ from clwl_spark.tables.cells import with_readable_texts
 
 INLINE_ROWS: Final = 20_000
 """Up to so many rows are held by the frame's plan; there is no file to open then."""
-_NAMED: Final = 1_000
-"""Values that a query names; more are joined with."""
 
 AtLeast = Mapping[str, int]
 """By column, the least whole number, or moment in microseconds, that wanted rows have."""
@@ -138,19 +135,6 @@ def frame_of_files(
         names = [x.removeprefix(f"{folder.rstrip('/')}/") for x, _ in files]
         return _by_sail(spark, folder, names, nullable)
     return spark.read.schema(nullable).parquet(*(without_patterns(x) for x, _ in files))
-
-
-def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
-    """The rows that have one of the values in a column; all rows where none is named."""
-    if not column:
-        return frame
-    if (rows := rows_at_hand(frame)) is not None:
-        is_wanted = pc.is_in(rows[column], pa.array(values, rows[column].type), skip_nulls=True)
-        return frame_from_arrow(frame.sparkSession, rows.filter(is_wanted), frame.schema)
-    if len(values) <= _NAMED:
-        return frame.where(F.col(column).isin(list(values)))
-    wanted = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
-    return frame.join(F.broadcast(wanted), column, "left_semi")
 
 
 def _in_memory(files: Sequence[str], types: StructType) -> pa.Table:

@@ -1,9 +1,11 @@
 """All that routing needs to know of one queue manager, as one row of data that joins the stream.
 
+This module defines that document and reads it. `facts_in_memory` builds it.
+
 Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
 from pydantic_core import from_json
@@ -11,7 +13,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
-from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
+from clwl_spark.mq.vocabulary import ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.planning.names import NAME, own_definitions
 from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, viewers
 from clwl_spark.tables import columns as c
@@ -57,41 +59,20 @@ ROUTE_COLUMNS: Final = (
 CURRENT_COLUMNS: Final = (c.CHANNEL, c.REMOTE_QMGR, c.XMITQ)
 
 
-def used_channels(plans: DataFrame, candidates: DataFrame, history: DataFrame) -> DataFrame:
-    """The channels that messages can take: routes of plans, and what was chosen ever (bindings).
-
-    Args:
-        plans: rows of route_plans.
-        candidates: rows of route_candidates.
-        history: rows of balance_history.
-
-    Grain: one row per (qmgr, remote_qmgr, channel).
-    """
-    key = (c.QMGR, F.col(c.DEST_QMGR).alias(c.REMOTE_QMGR), c.CHANNEL)
-    chosen = history.join(plans.select(c.QMGR).distinct(), c.QMGR, "left_semi")
-    return _routes(plans, candidates).select(*key).union(chosen.select(*key)).distinct()
-
-
-def senders(
-    view_keys: DataFrame, topology: TopologyFrames, used: DataFrame | None = None
-) -> DataFrame:
+def senders(view_keys: DataFrame, topology: TopologyFrames) -> DataFrame:
     """What each queue manager has to do with routes beyond the plans.
 
     Args:
         view_keys: (snapshot_id, viewer), distinct.
         topology: the tables.
-        used: `used_channels`, whose associations matter unless they are the only ones that
-            the queue manager could have given them; None = all matter.
 
     Grain: one row per (snapshot_id, viewer): CLWLMRUC, DEFCLXQ, the transmission queues with a
     CLCHNAME, and the transmission queues that channels are associated with now.
     """
-    return senders_among(viewers(view_keys, topology), topology, used)
+    return senders_among(viewers(view_keys, topology), topology)
 
 
-def senders_among(
-    known: DataFrame, topology: TopologyFrames, used: DataFrame | None = None
-) -> DataFrame:
+def senders_among(known: DataFrame, topology: TopologyFrames) -> DataFrame:
     """As `senders`, of queue managers of which `viewers` is known."""
     queues = own_definitions(known, topology).where(
         (F.col(c.USAGE) == Usage.XMITQ.value)
@@ -104,9 +85,6 @@ def senders_among(
     associated = topology.channel_status.where(
         (F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value) & (F.col(c.XMITQ) != "")
     )
-    if used is not None:
-        associated = associated.join(used, [c.QMGR, c.REMOTE_QMGR, c.CHANNEL], "left_semi")
-        associated = _unless_default(associated, known, defined)
     current = associated.groupBy(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).agg(
         F.collect_list(F.struct(*CURRENT_COLUMNS)).alias(CURRENT)
     )
@@ -115,15 +93,6 @@ def senders_among(
         .join(defined, list(VIEW_KEY), "left")
         .join(current, list(VIEW_KEY), "left")
     )
-
-
-def _unless_default(associated: DataFrame, known: DataFrame, defined: DataFrame) -> DataFrame:
-    """Associations, but for those with SCTQ on a queue manager that defines no other queue."""
-    by_channel = known.where(F.col(c.DEFCLXQ) == DefaultTransmissionQueue.CHANNEL.value)
-    separating = by_channel.select(VIEWER).union(defined.select(VIEWER)).distinct()
-    marked = separating.select(F.col(VIEWER).alias(c.QMGR), F.lit(True).alias("separates"))
-    joined = associated.join(F.broadcast(marked), c.QMGR, "left")
-    return joined.where((F.col(c.XMITQ) != SCTQ) | F.col("separates"))
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
@@ -135,66 +104,8 @@ def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
     )
 
 
-def facts(
-    plans: DataFrame,
-    candidates: DataFrame,
-    sender_rows: DataFrame,
-    resets: DataFrame,
-    *,
-    by_factor: bool = False,
-    steps: DataFrame | None = None,
-) -> DataFrame:
-    """Gather what the choice needs per queue manager.
-
-    Args:
-        plans: rows of route_plans.
-        candidates: rows of route_candidates; the survivors are the routes.
-        sender_rows: `senders`.
-        resets: rows of snapshot_resets that say True.
-        by_factor: of the semantics that plans were made by.
-        steps: (qmgr, *STEP_COLUMNS); None = there are none.
-
-    Grain: one row per queue manager with plans: (qmgr, facts), facts a JSON document with
-    BY_FACTOR, with the lists SENDERS and RESETS, and with PLANS, ROUTES and STEPS, which are a
-    list for each column, as is CURRENT in SENDERS.
-    """
-    associated = F.struct(*(F.col(f"{CURRENT}.{x}").alias(x) for x in CURRENT_COLUMNS))
-    by_sender = sender_rows.withColumnRenamed(VIEWER, c.QMGR).withColumn(
-        CURRENT, F.when(F.col(CURRENT).isNotNull(), associated)
-    )
-    about = F.collect_list(F.struct(*(x for x in by_sender.columns if x != c.QMGR)))
-    listed = [
-        _listed(plans, PLANS, PLAN_COLUMNS),
-        _listed(_routes(plans, candidates), ROUTES, ROUTE_COLUMNS),
-        by_sender.groupBy(c.QMGR).agg(about.alias(SENDERS)),
-        resets.groupBy(c.QMGR).agg(F.collect_set(c.SNAPSHOT_ID).alias(RESETS)),
-    ]
-    named = [PLANS, ROUTES, SENDERS, RESETS]
-    if steps is not None:
-        listed.append(_listed(steps, STEPS, STEP_COLUMNS))
-        named.append(STEPS)
-    gathered = listed[0]
-    for frame in listed[1:]:
-        gathered = gathered.join(frame, c.QMGR, "left")
-    document = F.to_json(F.struct(*named, F.lit(by_factor).alias(BY_FACTOR)))
-    return gathered.select(c.QMGR, document.alias(FACTS))
-
-
-def _routes(plans: DataFrame, candidates: DataFrame) -> DataFrame:
-    """The candidates that survive the rules, with the queue manager that routes."""
-    owner = plans.select(c.PLAN_ID, c.QMGR)
-    return candidates.where(F.col(c.ELIMINATED_BY).isNull()).join(owner, c.PLAN_ID)
-
-
-def _listed(rows: DataFrame, name: str, columns: Sequence[str]) -> DataFrame:
-    """The rows of each queue manager, as a list for each column."""
-    listed = rows.groupBy(c.QMGR).agg(F.collect_list(F.struct(*columns)).alias(name))
-    by_column = F.struct(*(F.col(f"{name}.{x}").alias(x) for x in columns))
-    return listed.select(c.QMGR, by_column.alias(name))
-
-
 def read_document(document: str | None) -> dict[str, Any]:
-    """The lists of a document of `facts`; None = of a queue manager without plans.
+    """The lists of a document of `facts_in_memory`; None = of a queue manager without plans.
 
     PLANS and ROUTES are there always, with all their columns.
     """

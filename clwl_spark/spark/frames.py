@@ -6,8 +6,10 @@ from functools import cache
 from typing import Any, Final, cast
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyarrow.parquet import write_table
 from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
 from pyspark.sql.types import DataType, StructField, StructType
 
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
@@ -25,6 +27,9 @@ times holds them five times, and no plan above 128 MiB reaches the engine."""
 
 _ROWS: Final = "_clwl_rows"
 """Attribute of a frame: its rows."""
+
+_NAMED: Final = 1_000
+"""Values that a query names; more are joined with."""
 
 Cells = Sequence[Any] | Mapping[str, Any]
 
@@ -174,6 +179,19 @@ def _as_stream(table: pa.Table, schema: pa.Schema) -> bytes:
     with pa.ipc.new_stream(sink, schema) as stream:
         stream.write_batch(pa.record_batch(columns, schema=schema))
     return bytes(sink.getvalue())
+
+
+def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
+    """The rows that have one of the values in a column; all rows where none is named."""
+    if not column:
+        return frame
+    if (rows := rows_at_hand(frame)) is not None:
+        is_wanted = pc.is_in(rows[column], pa.array(values, rows[column].type), skip_nulls=True)
+        return frame_from_arrow(frame.sparkSession, rows.filter(is_wanted), frame.schema)
+    if len(values) <= _NAMED:
+        return frame.where(F.col(column).isin(list(values)))
+    wanted = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
+    return frame.join(F.broadcast(wanted), column, "left_semi")
 
 
 def to_arrow(frame: DataFrame) -> pa.Table:

@@ -10,14 +10,17 @@ import pytest
 from damaged_lakes import copied
 from deltalake import DeltaTable, write_deltalake
 from lakes import lake_with
+from pyarrow.dataset import dataset
 from pyspark.sql import DataFrame, SparkSession
 from seed import SEED
 from small_worlds import message, qmgr, queue, rcvr, sender, tables
 from worlds import World, put_rows
 
+from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import SCTQ
+from clwl_spark.planning import facts_in_memory
 from clwl_spark.planning.facts import (
     CURRENT,
     DEFINITIONS,
@@ -30,12 +33,12 @@ from clwl_spark.planning.facts import (
     SENDERS,
     read_document,
 )
-from clwl_spark.planning.facts_in_memory import facts_in_memory
+from clwl_spark.planning.facts_in_memory import SENDER_TABLES, build_facts
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.plans.gather import PlanScope, gathered_by_spark, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.spark import materialize
+from clwl_spark.tables import TABLES
 
 LISTS = (PLANS, ROUTES, SENDERS, RESETS)
 
@@ -86,17 +89,20 @@ def _cells(row: Any) -> str:
     return str(sorted((name, cell) for name, cell in row.items() if cell is not None))
 
 
-@pytest.fixture(autouse=True)
-def _spark_leaves_out_what_no_route_takes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As it does for many plans, and as it is done without Spark for any."""
-    monkeypatch.setattr(materialize, "FEW", 0)
+def _through_spark(lake, in_use, plans_at_once=10**6):
+    """Gather as in a catalog, where this process cannot read large tables."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Lake, "dataset", lambda *_, **__: None)
+        patch.setattr(facts_in_memory, "rows_at_hand", lambda _: None)
+        patch.setattr(facts_in_memory, "PLANS_AT_ONCE", plans_at_once)
+        return gather_facts(lake, in_use)
 
 
-def test_facts_are_the_same_whoever_gathers_them(world: World, maker: PlanMaker) -> None:
+def test_facts_are_the_same_whoever_gathers_them(world: World) -> None:
     in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
-    here = gathered_here(world.lake, in_use)
-    by_spark = gathered_by_spark(world.lake, maker, in_use)
-    assert here is not None
+    here = gather_facts(world.lake, in_use)
+    by_spark = _through_spark(world.lake, in_use, len(here.plan_ids) // 3)
+    assert by_spark.facts[FACTS].num_chunks > 2
     assert here.plan_ids == by_spark.plan_ids
     said = _said(here.facts)
     assert said == _said(by_spark.facts), SEED
@@ -118,9 +124,7 @@ def test_facts_are_the_same_of_files_that_say_that_their_texts_are_views(
         write_deltalake(lake.path(table), pa.concat_tables([rows, other]), mode="overwrite")
         lake.delete(table, "snapshot_id", "gone")
     in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(lake).pins])
-    before, after = (gathered_here(x, in_use) for x in (world.lake, lake))
-    assert before is not None
-    assert after is not None
+    before, after = (gather_facts(x, in_use) for x in (world.lake, lake))
     assert _said(after.facts) == _said(before.facts), SEED
 
 
@@ -148,27 +152,20 @@ def test_an_association_is_left_out_only_where_definitions_can_give_no_other(
     World(lake).route()
     waits_on = {x["qmgr"]: x["xmitq"] for x in lake.rows("outcomes")}
     assert waits_on == {x: ASSOCIATED[x][0] for x in names}
-    maker, in_use = PlanMaker(lake, snapshot_catalog(lake).pins, Ladder()), PlanScope(["S1"])
-    for found in (gathered_here(lake, in_use), gathered_by_spark(lake, maker, in_use)):
+    in_use = PlanScope(["S1"])
+    for found in (gather_facts(lake, in_use), _through_spark(lake, in_use)):
         about = {x["qmgr"]: read_document(x[FACTS])[SENDERS][0] for x in _documents(found.facts)}
         assert {x for x in names if not about[x].get(CURRENT)} == {"PLAIN"}
 
 
-def test_plans_that_are_named_are_gathered_alone(world: World, maker: PlanMaker) -> None:
+def test_plans_that_are_named_are_gathered_alone(world: World) -> None:
     rows = world.lake.rows("route_plans")
     named = frozenset(row["plan_id"] for row in rows[::3])
     snapshots = [pin.snapshot_id for pin in snapshot_catalog(world.lake).pins]
-    here = gathered_here(world.lake, PlanScope(snapshots, named))
-    by_spark = gathered_by_spark(world.lake, maker, PlanScope(snapshots, named))
-    assert here is not None
+    here = gather_facts(world.lake, PlanScope(snapshots, named))
+    by_spark = _through_spark(world.lake, PlanScope(snapshots, named))
     assert here.plan_ids == by_spark.plan_ids == named
     assert _said(here.facts) == _said(by_spark.facts), SEED
-
-
-def test_many_plans_are_left_to_spark(world: World) -> None:
-    plans = len(world.lake.rows("route_plans"))
-    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
-    assert gathered_here(world.lake, in_use, most=plans - 1) is None
 
 
 def test_two_requests_of_one_id_are_refused(world: World, maker: PlanMaker) -> None:
@@ -182,8 +179,10 @@ def test_thousands_of_queue_managers_get_their_own_rows() -> None:
     names = [f"QM{at}" for at in range(3_000)]
     shuffled = random.Random(SEED).sample(names, len(names))
     plans = pa.table({"qmgr": shuffled} | dict.fromkeys(PLAN_COLUMNS, shuffled))
-    routes = pa.table({"qmgr": shuffled * 2} | dict.fromkeys(ROUTE_COLUMNS, shuffled * 2))
-    documents = facts_in_memory(plans, routes, {x: [] for x in names}, {}).to_pylist()
+    routes = pa.table(dict.fromkeys(ROUTE_COLUMNS, shuffled * 2))
+    routes = routes.append_column("eliminated_by", pa.nulls(routes.num_rows, pa.int32()))
+    topology = {x: dataset(TABLES[x].arrow(TABLES[x].names).empty_table()) for x in SENDER_TABLES}
+    documents = build_facts(plans, routes, topology).to_pylist()
     assert {row["qmgr"] for row in documents} == set(names)
     for row in documents:
         document = read_document(row[FACTS])

@@ -113,11 +113,10 @@ def test_nor_once_a_table_that_they_come_from_has_changed(lake, kept, name):
 
 
 def test_facts_that_cannot_be_kept_take_the_older_ones_away(lake, kept):
-    kept.keep(lake, RUN, PlanFacts(FACTS, None))
-    assert kept.facts_for(lake, RUN, [], pa.Table) is None
     catalog = Lake(lake.spark, "main.mq", in_catalog=True)
     kept.keep(catalog, RUN, PlanFacts(FACTS, frozenset({1})))
     assert kept.facts_for(catalog, RUN, [1], pa.Table) is None
+    assert kept.facts_for(lake, RUN, [], pa.Table) is None
 
 
 def test_own_opens_are_summed_over_the_runs_that_counted_them(spark, tmp_path):

@@ -10,11 +10,10 @@ from typing import Any
 import pyarrow as pa
 import pytest
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql import functions as F
 from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario, scenario_names
 from worlds import frame
 
-from clwl_spark.planning.facts import facts, senders
+from clwl_spark.planning.facts_in_memory import facts_of_frames
 from clwl_spark.planning.plans import Ladder, make_plans
 from clwl_spark.routing.intake.blocks import KIND_FACTS, KIND_MESSAGES, pack
 from clwl_spark.routing.intake.by_spark import distinct_requests, for_blocks
@@ -23,7 +22,7 @@ from clwl_spark.routing.output.unpack import ANSWERS, DATA, unpack_outcomes
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket
 from clwl_spark.snapshots.catalog import Pin
-from clwl_spark.snapshots.views import VIEWER, topology_of
+from clwl_spark.snapshots.views import topology_of
 
 pytestmark = pytest.mark.core
 
@@ -46,9 +45,7 @@ class Scenarios:
         topology = topology_of({name: self.table(spark, name) for name in TABLES})
         requests = distinct_requests(messages, self.pins).localCheckpoint()
         made = make_plans(requests, topology, Ladder(), lambda x: x.localCheckpoint())
-        of = requests.select("snapshot_id", F.col("qmgr").alias(VIEWER)).distinct()
-        none = spark.createDataFrame([], "qmgr string, snapshot_id string")
-        found = facts(made.plans, made.candidates, senders(of, topology), none)
+        found = facts_of_frames(made.plans, made.candidates, topology)
         self.facts = {row["qmgr"]: row["facts"] for row in found.collect()}
         self.blocks = for_blocks(messages, self.pins).toArrow()
 

@@ -55,7 +55,7 @@ from clwl_spark.routing.output.missing_rows import (
 )
 from clwl_spark.routing.output.unpack import DATA
 from clwl_spark.routing.plans.facts_cache import FactsCache
-from clwl_spark.routing.plans.gather import PlanScope, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.state.bucket import SAVED_SCHEMA
 from clwl_spark.routing.state.memory_table import memory_rows
@@ -264,12 +264,7 @@ class _EmbeddedBatch:
             snapshots = [x.snapshot_id for x in run.pins]
             used = frozenset(requests) | facts_cache.plan_ids(run)
             in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.lines)
-            gathered = gathered_here(lake, in_use, most=None)
-            if gathered is None:
-                raise LakeStateError(
-                    "the embedded engine cannot read the routes that earlier runs stored in this "
-                    "lake; use --engine spark"
-                )
+            gathered = gather_facts(lake, in_use)
             facts_cache.keep(lake, run, gathered)
             facts = gathered.facts
         return dict(zip(facts[c.QMGR].to_pylist(), facts[FACTS].to_pylist(), strict=True))

@@ -24,7 +24,7 @@ from clwl_spark.routing.intake.pending_requests import few_requests
 from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.notes import Note
 from clwl_spark.routing.plans.facts_cache import FactsCache
-from clwl_spark.routing.plans.gather import PlanScope, gathered_by_spark, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.plans.plan_maker import PlanMaker, by_plan_id
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.small_queries import interpreting
@@ -139,13 +139,11 @@ class PlanProvider:
 
     def _made_facts(self) -> DataFrame:
         in_use = self._in_use()
-        here = gathered_here(self._lake, in_use)
-        gathered = here and replace(here, facts=frame_from_arrow(self._lake.spark, here.facts))
-        if gathered is None:
-            gathered = gathered_by_spark(self._lake, self._maker, in_use)
+        gathered = gather_facts(self._lake, in_use)
+        facts = frame_from_arrow(self._lake.spark, gathered.facts)
         if in_use.plan_ids:  # among all plans are some whose resets this run has not judged
-            self._facts_cache.keep(self._lake, self._run, gathered)
-        return gathered.facts
+            self._facts_cache.keep(self._lake, self._run, replace(gathered, facts=facts))
+        return facts
 
     def _in_use(self) -> PlanScope:
         """The plans that the run may use, and those of the run before: facts serve more so."""

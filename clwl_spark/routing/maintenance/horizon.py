@@ -8,11 +8,11 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.local_frames import with_one_of
 from clwl_spark.routing.intake.backlog import count_backlog
 from clwl_spark.routing.ledger.changes import recorded
 from clwl_spark.routing.state.history import Span
 from clwl_spark.routing.state.saved_states import Chain, chains
+from clwl_spark.spark.frames import with_one_of
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at

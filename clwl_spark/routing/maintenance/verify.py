@@ -29,7 +29,7 @@ from clwl_spark.routing.maintenance.replay import (
     Resets,
     replayed,
 )
-from clwl_spark.routing.plans.gather import PlanScope, gathered_here
+from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.state.bucket_plans import read_facts
 from clwl_spark.routing.state.history import Memory, from_bytes
 from clwl_spark.routing.state.memory_table import current_rows, memories_before, memories_in
@@ -246,14 +246,7 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
     order = [x for x in _by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
-    gathered = gathered_here(
-        lake, PlanScope(snapshots, ids, semantics_of(lake).by_factor), most=None
-    )
-    if gathered is None:
-        raise EngineError(
-            f"the embedded engine cannot read the routes that are stored in lake {lake.root}; use "
-            "--engine spark"
-        )
+    gathered = gather_facts(lake, PlanScope(snapshots, ids, semantics_of(lake).by_factor))
     facts: Any = gathered.facts
     rows = zip(*(facts[x].to_pylist() for x in (c.QMGR, FACTS)), strict=True)
     documents = {qmgr: read_document(text) for qmgr, text in rows}

@@ -65,10 +65,10 @@ class FactsCache:
         return cached.plan_ids if cached is not None and cached.pins == run.pins else frozenset()
 
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
-        """Keep a run's facts, where they are few and their tables' versions can be told."""
+        """Keep a run's facts, where their tables' versions can be told."""
         self._kept = None
         versions = versions_of(lake, _FROM)
-        if gathered.plan_ids is not None and versions is not None:
+        if versions is not None:
             self._kept = _Facts(gathered.facts, gathered.plan_ids, run.pins, versions)
 
     def facts_for(

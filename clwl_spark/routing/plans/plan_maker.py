@@ -37,7 +37,6 @@ from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkp
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
-POSITION: Final = "position"
 MANY: Final = 100_000
 """Fewer requests are planned anew in the time that comparing two snapshots takes."""
 _PLANNED_AT_ONCE: Final = 100_000
@@ -281,18 +280,6 @@ class PlanMaker:
         ]
         refuse_changed(self._lake, self._read_snapshots)
         self._lake.append(SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, judged))
-
-    def known_resets(self) -> DataFrame:
-        """The resets among the run's snapshots, with the position of each.
-
-        Grain: one row per (qmgr, snapshot that resets it).
-        """
-        at = self._position
-        known = resets_among(self._lake, self._neighbours).items()
-        rows = ((qmgr, x, at[x]) for qmgr, snapshots in known for x in snapshots)
-        return frame_from_rows(
-            self._lake.spark, rows, f"qmgr string, snapshot_id string, {POSITION} int"
-        )
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
         """Add `reset_epoch`: resets of the queue manager up to the plan's snapshot."""

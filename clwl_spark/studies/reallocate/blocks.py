@@ -77,7 +77,7 @@ def redriven(lake: Lake, events: Sequence[LakeEvent], ladder: Ladder) -> DataFra
     choosing = plans.where(~is_systems).join(F.broadcast(named), c.PLAN_ID, "left_anti")
     requests = choosing.select(*ASKED).distinct()
     judged = judge(lake, requests, stops, topology, ladder, keep)
-    facts = situation_facts(judged, topology, ladder, keep)
+    facts = situation_facts(judged, topology, ladder)
     own = _documents(spark, events, pasts(lake, events, checkpoint))
     documents = own.join(facts, c.QMGR, "left").select(c.QMGR, *_DOCUMENTS)
     messages = waiting_messages(lake, channels, named)

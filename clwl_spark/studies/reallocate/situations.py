@@ -16,7 +16,8 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.ladder import ORDER, later_than_put_enabled
 from clwl_spark.mq.algorithm.request import REQUEST
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType
-from clwl_spark.planning.facts import FACTS, facts, senders
+from clwl_spark.planning.facts import FACTS
+from clwl_spark.planning.facts_in_memory import facts_of_frames
 from clwl_spark.planning.patch import BASE_ID, NEW_STATUS, patched
 from clwl_spark.planning.plans import Ladder, exit_for, make_plans, plan_id
 from clwl_spark.planning.topics import routed_directly
@@ -140,19 +141,16 @@ def direct_plans(
     return routed_directly(publications, topology, ladder.semantics.edition, keep)
 
 
-def situation_facts(
-    judged: SituationPlans, topology: TopologyFrames, ladder: Ladder, keep: Materialize
-) -> DataFrame:
+def situation_facts(judged: SituationPlans, topology: TopologyFrames, ladder: Ladder) -> DataFrame:
     """What routing's choice needs of each queue manager, and which plan is whose.
 
     Grain: one row per queue manager: (qmgr, facts, situations), two JSON documents.
     """
     plans = judged.plans
     choosing = plans.where(~F.col(IS_DIRECT))
-    viewer_rows = keep(plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct())
-    no_resets = plans.select(c.QMGR, c.SNAPSHOT_ID).where(F.lit(False))
-    about, by_factor = senders(viewer_rows, topology), ladder.semantics.by_factor
-    documents = facts(choosing, judged.candidates, about, no_resets, by_factor=by_factor)
+    documents = facts_of_frames(
+        choosing, judged.candidates, topology, by_factor=ladder.semantics.by_factor
+    )
     listed = F.struct(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
