@@ -87,7 +87,7 @@ def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
         yield plans if size == plans.num_rows else plans.filter(pc.field(c.QMGR).isin(senders))
 
 
-def build_facts(
+def build_facts(  # noqa: PLR0913  (most are optional keywords)
     plans: pa.Table,
     candidates: pa.Table,
     topology: Mapping[str, ds.Dataset | DataFrame],

@@ -79,10 +79,6 @@ class Differences:
         """(snapshot_id, viewer) that own a row of the table that differs, distinct."""
         return self.rows(table).select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
 
-    def channel_ends(self) -> DataFrame:
-        """Whose channels differ in attributes: (snapshot_id, qmgr), distinct."""
-        return self.rows("cluster_channels").select(c.SNAPSHOT_ID, c.QMGR).distinct()
-
     def _differing(self, table: DataFrame) -> DataFrame:
         content = [x for x in table.columns if x != c.SNAPSHOT_ID]
         is_later = F.col(_OF) == F.col(c.SNAPSHOT_ID)

@@ -14,7 +14,6 @@ from seed import SEED
 from worlds import CANDIDATE, World, comparable, random_cases
 
 from clwl_spark.mq.algorithm.request import REQUEST
-from clwl_spark.routing.plans import plan_maker
 
 ENGINES = ("spark", "embedded", "spark", "spark")
 """They take turns on one lake, so that one goes on with what another one remembers."""
@@ -35,31 +34,28 @@ TOO_LONG = 2189
 def test_all_is_that_of_the_reference(
     spark: SparkSession,
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
     algorithm: str,
     edition: int,
 ) -> None:
     cases = CASES if edition > 1 else OF_FIRST_EDITION
     world = _world(spark, tmp_path, cases, algorithm, edition)
-    _compare_all(world, monkeypatch, ["embedded"])
+    _compare_all(world, ["embedded"])
 
 
 @pytest.mark.parametrize("algorithm", ["v9", "v7"])
 def test_shared_opens_are_those_of_the_reference(
-    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, algorithm: str
+    spark: SparkSession, tmp_path: Path, algorithm: str
 ) -> None:
     world = _world(spark, tmp_path, CASES, algorithm, 2).sharing_null_opens()
-    _compare_all(world, monkeypatch, ["embedded"])
+    _compare_all(world, ["embedded"])
     assert _binds_without_an_open_id(world)
 
 
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
-def test_engines_take_turns_with_shared_opens(
-    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_engines_take_turns_with_shared_opens(spark: SparkSession, tmp_path: Path) -> None:
     world = _world(spark, tmp_path, OF_SPARK, "v9", 2).sharing_null_opens()
-    _compare_all(world, monkeypatch, ENGINES)
+    _compare_all(world, ENGINES)
 
 
 @pytest.mark.spark
@@ -72,14 +68,13 @@ def test_engines_take_turns_with_shared_opens(
 def test_engines_take_turns(
     spark: SparkSession,
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
     algorithm: str,
     edition: int,
     paths: bool,
 ) -> None:
     drawn = random_cases(SEED, OF_SPARK, edition, paths=paths)
     world = World.made(spark, tmp_path, drawn, algorithm, edition)
-    _compare_all(world, monkeypatch, ["embedded", "spark", "spark", "embedded", "spark"])
+    _compare_all(world, ["embedded", "spark", "spark", "embedded", "spark"])
     assert {x.engine for x in world.lake.read("runs").collect()} == set(ENGINES)
 
 
@@ -88,9 +83,8 @@ def _world(spark: SparkSession, folder: Path, cases: int, algorithm: str, editio
     return World.made(spark, folder, drawn, algorithm, edition)
 
 
-def _compare_all(world: World, monkeypatch: pytest.MonkeyPatch, engines: Sequence[str]) -> None:
+def _compare_all(world: World, engines: Sequence[str]) -> None:
     """Outcomes, rejects, history and verdicts of random clusters."""
-    monkeypatch.setattr(plan_maker, "MANY", 0)
     told = f"CLWL_SEED={SEED} {world.algorithm} edition {world.edition}"
     print(f"{told} clusters={len(world.cases)}")  # noqa: T201
     expected: Counter[tuple[object, ...]] = Counter()

@@ -50,19 +50,6 @@ def test_only_a_changed_cluster_or_release_is_planned(spark, tmp_path, monkeypat
         assert len(calls) == 3
 
 
-def test_a_large_batch_copies_no_plans_of_another_release(spark, tmp_path, monkeypatch):
-    calls, plan = [], plan_maker.make_plans
-    monkeypatch.setattr(plan_maker, "make_plans", lambda *x: calls.append(1) or plan(*x))
-    monkeypatch.setattr(plan_maker, "MANY", 0)
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        run_day(lake, tmp_path / "in", 1)
-        run_day(lake, tmp_path / "in", 2)
-        assert len(calls) == 1
-        monkeypatch.setattr(same_content, "__version__", "99")
-        run_day(lake, tmp_path / "in", 3)
-        assert len(calls) == 2
-
-
 @pytest.mark.spark
 def test_a_day_in_a_catalog_starts_few_jobs_and_leaves_the_settings(spark, tmp_path):
     jobs = spark.sparkContext._jsc.sc().dagScheduler().numTotalJobs

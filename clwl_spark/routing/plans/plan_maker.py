@@ -3,9 +3,6 @@
 Source: SEMANTICS 2 to 4 (plans), C1 (resets).
 """
 
-# Comparing snapshots to reuse plans pays only for many requests: it breaks even at about 100,000
-# and halves the time at a million.
-
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -18,7 +15,6 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
-from clwl_spark.planning.carry_over import COPIED_FROM, carried_over
 from clwl_spark.planning.patch import STATUS_EDITS, VARIANTS, copied, patched
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import DraftPlans, Ladder, Plans, judged_by, make_plans, unjudged
@@ -32,13 +28,11 @@ from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.history_resets import neighbours, resets
 from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, in_clusters, viewers
-from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
-MANY: Final = 100_000
-"""Fewer requests are planned anew in the time that comparing two snapshots takes."""
 _PLANNED_AT_ONCE: Final = 100_000
 """Requests; plans do not know of one another, and more at once take more memory."""
 _VIEWED_PAIRS: Final = f"{VIEWER} string, {c.SNAPSHOT_ID} string, {c.PREVIOUS_ID} string"
@@ -106,7 +100,7 @@ class PlanMaker:
         Planning has mostly fixed costs, so copying only some of the plans would gain little.
         """
         lake, snapshots = self._lake, {x.snapshot_id for x in new.values()}
-        if len(snapshots) != 1 or len(new) >= MANY or self._ladder.exit_function is not None:
+        if len(snapshots) != 1 or len(new) > _PLANNED_AT_ONCE or self._ladder.exit_function:
             return False
         (snapshot,) = snapshots
         earlier = dict(neighbours([x.snapshot_id for x in heads_of(self._pins)])).get(snapshot)
@@ -125,17 +119,6 @@ class PlanMaker:
         copies = copies.withColumn(c.SNAPSHOT_ID, F.lit(snapshot))
         self._write_plans(copies, new.values(), fitting(len(new)))
         return True
-
-    def _make_heads(self, new: Mapping[int, Request]) -> None:
-        """Plan requests that have no plan, each in its own snapshot."""
-        if not new:
-            return
-        rows = self._rows(new)
-        if len(new) < MANY:
-            self._make_new(rows, len(new), new.values())
-            return
-        left = checkpoint(self._without_carried(checkpoint(rows), new.values()))
-        self._make_new(left, left.count(), new.values())
 
     def _rows(self, requests: Mapping[int, Request]) -> DataFrame:
         rows = ((x, *y) for x, y in requests.items())
@@ -157,43 +140,17 @@ class PlanMaker:
         plans = judged_by(self._ladder, after_steps(base_plans, wanted, keep), keep)
         self._write(plans, new.values(), keep)
 
-    def _make_new(self, new: DataFrame, rows: int, requests: Iterable[Request]) -> None:
-        """Plan the rows of `new`, which are among `requests`."""
-        keep = fitting(rows)
-        requested = distinct_rows(new, c.SNAPSHOT_ID, c.OBJECT_TYPE)
-        if not requested:
+    def _make_heads(self, new: Mapping[int, Request]) -> None:
+        """Plan requests that have no plan, each in its own snapshot."""
+        if not new:
             return
-        topology = self.topology(sorted({snapshot_id for snapshot_id, _ in requested}))
-        with topology.planning(rows):
-            plans = make_plans(new, topology, self._ladder, keep, {x for _, x in requested})
-            self._write(plans, requests, keep)
-
-    def _without_carried(self, new: DataFrame, requests: Iterable[Request]) -> DataFrame:
-        """Copy the plans that the snapshot before has already; the requests that are left."""
-        known = self._lake.read_or_empty(ROUTE_PLANS.name)
-        planned = {snapshot_id for (snapshot_id,) in distinct_rows(known, c.SNAPSHOT_ID)}
-        requested = {snapshot_id for (snapshot_id,) in distinct_rows(new, c.SNAPSHOT_ID)}
-        pairs = [(x, y) for x, y in self._judged_here if x in requested and y in planned]
-        pairs = [(x, y) for x, y in pairs if has_current_plans(self._lake, y)]
-        if not pairs or self._ladder.exit_function is not None:
-            return new
-        carried = checkpoint(
-            carried_over(
-                new,
-                known,
-                self._differences(pairs, checkpoint),
-                checkpoint,
-                self._ladder.semantics.edition,
-            )
-        )
-        plan_ids = carried.drop(c.SNAPSHOT_ID)
-        candidates = _copied(self._lake.read_or_empty(ROUTE_CANDIDATES.name), plan_ids)
-        self._lake.append(ROUTE_CANDIDATES.name, candidates.select(*ROUTE_CANDIDATES.names))
-        plans = _copied(known.drop(c.SNAPSHOT_ID, c.RESET_EPOCH), carried)
-        placed = self._with_epochs(plans, requests)
-        refuse_changed(self._lake, self._read_snapshots)
-        self._lake.append(ROUTE_PLANS.name, placed.select(*ROUTE_PLANS.names))
-        return new.join(carried, c.PLAN_ID, "left_anti")
+        keep, types = fitting(len(new)), {x.object_type for x in new.values()}
+        topology = self.topology(sorted({x.snapshot_id for x in new.values()}))
+        rows = self._rows(new)
+        if len(new) >= _PLANNED_AT_ONCE:
+            rows = checkpoint(rows)  # otherwise every query of the planning holds all the rows
+        with topology.planning(len(new)):
+            self._write(make_plans(rows, topology, self._ladder, keep, types), new.values(), keep)
 
     def _write(self, planned: Plans, requests: Iterable[Request], keep: Materialize) -> None:
         """Append plans, after their candidates."""
@@ -325,11 +282,6 @@ class PlanMaker:
         rows = candidates.join(plans, c.PLAN_ID, "left_anti").collect()
         if rows:
             self._lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *(row[c.PLAN_ID] for row in rows))
-
-
-def _copied(rows: DataFrame, carried: DataFrame) -> DataFrame:
-    """The rows of the plans that are carried over, under their new ids."""
-    return rows.withColumnRenamed(c.PLAN_ID, COPIED_FROM).join(carried, COPIED_FROM)
 
 
 def shared_id(plan_id: int) -> LakeStateError:
