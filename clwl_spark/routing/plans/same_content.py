@@ -14,7 +14,6 @@ from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.version import __version__
 
 
@@ -23,14 +22,11 @@ def has_current_plans(lake: Lake, snapshot_id: str) -> bool:
     heads = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     if not heads or (written := heads[0][c.LOADED_AT]) is None:
         return False
-    names = ("finished_at", "outcomes", "versions", "exit_function", NEWEST_PUT_TIME)
+    names = ("finished_at", "versions", "exit_function")
     runs = lake.in_memory(RUNS.name, names=names)
     since = runs.filter(pc.greater_equal(runs["finished_at"], written).fill_null(True))
     return all(
-        not x["exit_function"]
-        and ("clwl-spark", __version__) in (x["versions"] or ())
-        # Earlier builds of 1.1.0 have the same version, but did not record put times.
-        and (x[NEWEST_PUT_TIME] is not None or not x["outcomes"])
+        not x["exit_function"] and ("clwl-spark", __version__) in (x["versions"] or ())
         for x in since.to_pylist()
     )
 
