@@ -86,7 +86,7 @@ from clwl_spark.spark.frames import (
 from clwl_spark.spark.materialize import ROWS_HERE, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.storage.places import is_store, is_uri
-from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
+from clwl_spark.tables import MESSAGES, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST
 from clwl_spark.tables.require import refuse_wrong, require
@@ -136,6 +136,9 @@ class Lake(TableSource):
         in_catalog: whether `root` is a `catalog.schema`.
         checkpoints: folder of the routing's checkpoint.
         memory: holds the tables of a read-only lake that is not stored, such as `cw.files()`.
+        locations: by table name, another lake that has the table. A replay routes in a temporary
+            lake, and reads the messages where they are.
+        left_out: queue managers whose rows of another lake's `messages` are not read.
     """
 
     spark: SparkSession
@@ -143,6 +146,8 @@ class Lake(TableSource):
     in_catalog: bool = False
     checkpoints: str = ""
     memory: TableSource | None = field(default=None, kw_only=True, repr=False, compare=False)
+    locations: Mapping[str, "Lake"] = field(default_factory=dict, kw_only=True, compare=False)
+    left_out: frozenset[str] = field(default=frozenset(), kw_only=True)
 
     @staticmethod
     def of(source: TableSource) -> "Lake":
@@ -180,6 +185,10 @@ class Lake(TableSource):
         """Folder of a table of a path lake. Every write starts by asking for it."""
         if self.memory is not None:
             raise UsageError(f"this needs the table '{table}' in a lake; ingest the files first")
+        # Messages that only Spark can read may have no path; `read` and `stream` find them.
+        other = self.locations.get(table)
+        if other is not None and (other.is_here or table != MESSAGES.name):
+            return other.path(table)
         return f"{self.root.rstrip('/')}/{self.name_of(table)}"
 
     @cached_property
@@ -204,11 +213,6 @@ class Lake(TableSource):
     def backend(self) -> SparkBackend:
         """What can be known about the tables' logs and files."""
         return DeltaRsBackend(self) if self.is_here else SparkBackend(self)
-
-    @property
-    def left_out(self) -> frozenset[str]:
-        """Queue managers whose messages are not put, though they are in the table."""
-        return frozenset()
 
     def sql_name(self, table: str) -> str:
         """The table's name within SQL."""
@@ -272,10 +276,17 @@ class Lake(TableSource):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
+        if (other := self.locations.get(table)) is not None:
+            return self._without_left_out(table, other.read(table, column, values, like=like))
         frame = self._load(table) if like else self._frame(table)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         return self._whole(table, require(frame, like or TABLES[table]), column, values)
+
+    def _without_left_out(self, table: str, rows: DataFrame) -> DataFrame:
+        if table != MESSAGES.name or not self.left_out:
+            return rows
+        return rows.where(~F.coalesce(F.col(c.QMGR).isin(sorted(self.left_out)), F.lit(False)))
 
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
         """Rows of `read`, among them all that reach these values; other files are not opened."""
@@ -467,6 +478,8 @@ class Lake(TableSource):
         A stream that begins with the table's present state makes Spark sort its files first, which
         is slow where Java is cold. One that was only appended to is read commit by commit.
         """
+        if (other := self.locations.get(table)) is not None:
+            return self._without_left_out(table, other.stream(table, after))
         self.read(table)
         reader = (
             self.spark.readStream.format("delta")

@@ -25,7 +25,6 @@ from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.limits import setting
 from clwl_spark.studies.shares.traffic import copies_set_aside
-from clwl_spark.studies.what_if.temporary_lakes import SideLake
 from clwl_spark.tables import MESSAGES, OUTCOMES, SNAPSHOTS, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import EPOCH
@@ -57,7 +56,7 @@ def replay(lake: Lake, paths: Paths, options: RouteOptions, qmgr: str | None = N
     others = paths.network.defined - {qmgr} if qmgr else frozenset[str]()
     is_wanted = F.col(c.QMGR) == qmgr if qmgr else F.lit(True)
     with _working_folder(lake) as folder:
-        side = SideLake(lake.spark, folder, traffic=lake, down=others)
+        side = Lake(lake.spark, folder, locations={MESSAGES.name: lake}, left_out=others)
         head = snapshot_row(side, Snapshot(snapshot.snapshot_id, EPOCH, "replay"))
         tables = {x: snapshot.read_or_empty(x) for x in TOPOLOGY_TABLES}
         write_topology(side, {**tables, SNAPSHOTS.name: head})

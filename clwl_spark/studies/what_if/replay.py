@@ -23,13 +23,13 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.run import route
 from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.inspection import CONTENT
 from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.storage.places import is_uri
 from clwl_spark.studies.shares.traffic import copies_set_aside
 from clwl_spark.studies.what_if.comparison import AFTER, BEFORE, Moves, moves
-from clwl_spark.studies.what_if.temporary_lakes import SideLake
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import EPOCH
 
@@ -71,9 +71,11 @@ def replay(
         _write_both(common, sides)
         if lake.is_embedded:
             _plan_both(common, flows, sides, replace(ladder, is_onward=options.is_onward))
-        own: list[SideLake] = []
+        shared = (*CONTENT, ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
+        locations = {MESSAGES.name: lake, **dict.fromkeys(shared, common)}
+        own: list[Lake] = []
         for name, down in ((BEFORE, frozenset[str]()), (AFTER, sides.down)):
-            side = SideLake(lake.spark, f"{place}/{name}", traffic=lake, common=common, down=down)
+            side = Lake(lake.spark, f"{place}/{name}", locations=locations, left_out=down)
             _route(side, common.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [name]), options)
             own.append(side)
             progress("sides", len(own), 2)
