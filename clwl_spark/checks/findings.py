@@ -226,6 +226,26 @@ class Finding:
             "evidence": [x._asdict() for x in self.evidence[:MOST_LISTED]],
         }
 
+    def to_change_json(self) -> dict[str, Any]:
+        """Return one item of `findings`, as `review` and `what-if` report it."""
+        return {
+            "kind": str(self.kind),
+            "verdict": self.verdict.value,
+            "accepted": self.accepted,
+            "text": self.summary,
+            "qmgr": self.qmgr,
+            "object": self.object,
+            "causes": [x._asdict() for x in self.causes],
+            "senders": self.senders,
+            "messages": self.messages,
+            "counts": self.counts,
+            "path": [*self.path],
+            "fix": self.fix,
+            "confirm": self.confirm,
+            "safe_order": [x._asdict() for x in self.safe_order],
+            "flows": [x.put.to_json() for x in self.flows],
+        }
+
 
 def rank(x: Finding) -> tuple[Any, ...]:
     """Return the sort key: impact, then the messages and flows affected, then certainty."""

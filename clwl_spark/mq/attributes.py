@@ -2,12 +2,14 @@
 
 Table schemas, parsing, defaults, comparisons, caveats and export are all derived from
 `ATTRIBUTES`. To add an attribute, append its declaration to its table.
+
+The second half declares what a change of each attribute, and each command, can do to messages.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq import vocabulary as v
 
@@ -397,3 +399,269 @@ def effective(table: str, column: str, value: object) -> object:
     """Return a stored value for comparison: null becomes the value that it stands for."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     return attribute.effective(value) if attribute else value
+
+
+# ---- What a change can do to messages ----------------------------------------------------------
+
+
+class Risk(Enum):
+    """What a review knows about a changed attribute, or about a command."""
+
+    MODELLED = auto()
+    """The comparison of flows shows its effect, on the objects that flows use."""
+    HARMLESS = auto()
+    """No value of it keeps a message from arriving or from being read."""
+    CAN_STOP = auto()
+    """It can stop messages in a way that the files may not show. This is the default."""
+
+
+class Alteration(NamedTuple):
+    """One attribute's change. Values are unquoted, and a flag is TRUE or FALSE.
+
+    Attributes:
+        old: the value before; `UNSTATED` if the files do not show it.
+        new: the value after.
+        subtype: the type of the queue or channel.
+        before: returns any attribute of the object before the change.
+        takes_messages: returns whether a name is a usable local queue after the change.
+    """
+
+    old: str
+    new: str
+    subtype: str
+    before: Callable[[str], str]
+    takes_messages: Callable[[str], bool]
+
+
+Test = Callable[[Alteration], bool]
+UNSTATED: Final = "?"
+
+
+@dataclass(frozen=True, slots=True)
+class Declaration:
+    """What changing an attribute, or running a command, can do to messages.
+
+    Attributes:
+        risk: whether a review can judge it.
+        danger: how messages can stop, as a clause.
+        is_safe: whether a particular change takes nothing away, as when a limit is raised.
+        confirm: the command that would settle it; `{}` stands for the object's name.
+        modelled_on: the types of object on which it is modelled although `risk` is CAN_STOP.
+            XMITQ stands for a transmission queue.
+        steers: it can change the path of a put that does not name the object, or that is made on
+            another queue manager.
+    """
+
+    risk: Risk = Risk.CAN_STOP
+    danger: str = "clwl does not model its effect"
+    is_safe: Test = lambda _: False
+    confirm: str = ""
+    modelled_on: tuple[str, ...] = ()
+    steers: bool = False
+
+
+def _to(*values: str) -> Test:
+    return lambda x: x.new in values
+
+
+def _was_blank(x: Alteration) -> bool:
+    return not x.old
+
+
+def _raised(*unlimited: str) -> Test:
+    """Build the test for a limit. `unlimited` are the values that stand for the highest one."""
+
+    def is_raised(x: Alteration) -> bool:
+        if x.new in (*unlimited, "999999999"):
+            return True
+        is_comparable = x.old.isdecimal() and x.new.isdecimal() and x.old not in unlimited
+        return is_comparable and int(x.new) >= int(x.old)
+
+    return is_raised
+
+
+def _still_triggers(x: Alteration) -> bool:
+    was_off = x.before("TRIGGER") == "FALSE" or x.before("TRIGTYPE") == "NONE"
+    return was_off or not x.before("INITQ") or (x.old, x.new) == ("FIRST", "EVERY")
+
+
+def _shares_enough(x: Alteration) -> bool:
+    is_unlimited = x.before("MAXINST") == x.before("MAXINSTC") == "999999999"
+    return _raised()(x) or (is_unlimited and x.new != "0")
+
+
+def _each(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
+    return dict.fromkeys(keywords.split(), declaration)
+
+
+def _harmless(keywords: str) -> dict[str, Declaration]:
+    return _each(keywords, Declaration(Risk.HARMLESS))
+
+
+def _modelled(keywords: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
+    danger = "no flow in these files shows what uses the object"
+    return _each(keywords, Declaration(Risk.MODELLED, danger, **details))
+
+
+def _can_stop(keywords: str, danger: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
+    return _each(keywords, Declaration(Risk.CAN_STOP, danger, **details))
+
+
+_LONGEST: Final = str(100 << 20)
+_OF_ANY_OBJECT: Final = _harmless("DESCR OTELPCTL OTELTRAC")
+_PERSISTENCE: Final = _can_stop(
+    "DEFPSIST",
+    "a restart or a channel failure loses non-persistent messages, and a temporary queue rejects "
+    "persistent ones",
+    is_safe=lambda x: x.new == "YES" and x.subtype != "QMODEL",
+)
+_EXPIRY: Final = _can_stop(
+    "CAPEXPRY", "messages can expire before they are read", is_safe=_raised("NOLIMIT")
+)
+_TOO_LONG: Final = "longer messages are rejected"
+_HANDSHAKE: Final = "the TLS handshake depends on certificates, which are not in the files"
+_NOT_RUN: Final = "clwl does not run exits, which can reject or redirect messages"
+_CLUSTER_CHANNELS: Final = ("CLUSRCVR", "CLUSSDR")
+
+# fmt: off
+_CHANGES: Final[dict[str, dict[str, Declaration]]] = {
+    "queue": {
+        **_harmless("ACCTQ BOQNAME BOTHRESH DEFPRESP DEFPRTY DISTL HARDENBO IMGRCOVQ MONQ MSGDLVSQ"
+                    " QDEPTHHI QDEPTHLO QDPHIEV QDPLOEV QDPMAXEV QSVCIEV QSVCINT RETINTVL STATQ"),
+        **_modelled("CLCHNAME CLWLUSEQ RNAME RQMNAME STREAMQ STRMQOS TARGET TARGTYPE USAGE XMITQ"),
+        **_modelled("CLUSNL"),
+        **_modelled("CLUSTER", is_safe=_was_blank, steers=True),
+        **_modelled("CLWLPRTY CLWLRANK DEFBIND", steers=True),
+        **_modelled("PUT", is_safe=_to("ENABLED"), steers=True),
+        **_can_stop("GET", "nothing can read its messages", is_safe=_to("ENABLED")),
+        **_can_stop("MAXDEPTH", "puts fail with 2053 when the queue reaches the lower limit",
+                    is_safe=_raised(), confirm="DISPLAY QSTATUS({}) CURDEPTH"),
+        **_can_stop("MAXFSIZE", "puts fail when the queue's file reaches the limit",
+                    is_safe=_raised("DEFAULT"), confirm="DISPLAY QSTATUS({}) CURFSIZE"),
+        **_can_stop("MAXMSGL", _TOO_LONG, is_safe=_raised(_LONGEST)),
+        **_can_stop("INITQ PROCESS TRIGDATA TRIGDPTH TRIGGER TRIGMPRI TRIGTYPE",
+                    "the program that reads the queue may no longer be started",
+                    is_safe=_still_triggers, modelled_on=("XMITQ",)),
+        **_can_stop("DEFSOPT SHARE", "a second reader fails with 2042",
+                    is_safe=_to("SHARED", "TRUE")),
+        **_can_stop("DEFREADA", "messages that were read ahead are lost if the client ends",
+                    is_safe=_to("NO", "DISABLED")),
+        **_can_stop("NPMCLASS", "a restart discards non-persistent messages", is_safe=_to("HIGH")),
+        **_can_stop("PROPCTL", "readers get message properties in another form"),
+        **_can_stop("SCOPE", "other queue managers may find it through a name service",
+                    is_safe=_to("CELL")),
+        **_PERSISTENCE, **_EXPIRY,
+    },
+    "channel": {
+        **_harmless("AFFINITY AMQPKA BATCHHB BATCHINT BATCHLIM BATCHSZ CLNTWGHT COMPHDR COMPMSG"
+                    " HBINT KAINT LONGTMR MCANAME MCATYPE MONCHL MRRTY MRTMR SHORTRTY SHORTTMR"
+                    " STATCHL"),
+        **_modelled("CLUSNL CONNAME MCAUSER PUTAUT SEQWRAP"),
+        **_modelled("CLUSTER CLWLPRTY CLWLRANK CLWLWGHT NETPRTY SSLCIPH XMITQ", steers=True),
+        **_can_stop("DISCINT", "an idle channel ends sooner, and may not be started again",
+                    is_safe=_raised("0"), modelled_on=("SDR", "SVR", *_CLUSTER_CHANNELS)),
+        **_can_stop("LONGRTY", "the channel stops for good when its retries are used up",
+                    is_safe=_raised()),
+        **_can_stop("MAXINST MAXINSTC", "further clients are refused with 2537", is_safe=_raised()),
+        **_can_stop("SHARECNV", "clients need more channel instances, or lose features",
+                    is_safe=_shares_enough),
+        **_can_stop("MAXMSGL", _TOO_LONG, is_safe=_raised("0", _LONGEST), steers=True),
+        **_can_stop("NPMSPEED", "a channel failure loses non-persistent messages",
+                    is_safe=_to("NORMAL")),
+        **_can_stop("USEDLQ", "one undeliverable message stops the channel", is_safe=_to("YES")),
+        **_can_stop("CERTLABL", _HANDSHAKE),
+        **_can_stop("SSLCAUTH SSLPEER", _HANDSHAKE,
+                    is_safe=lambda x: x.new in ("", "OPTIONAL") or not x.before("SSLCIPH"),
+                    confirm="DISPLAY CHSTATUS({}) SSLPEER SSLCERTI"),
+        **_can_stop("MREXIT RCVEXIT SCYEXIT SENDEXIT MRDATA MSGDATA RCVDATA SCYDATA SENDDATA",
+                    _NOT_RUN),
+        **_can_stop("MSGEXIT", _NOT_RUN, steers=True),
+        **_can_stop("CONVERT PROPCTL", "messages arrive in another form, or fail to be converted"),
+        **_can_stop("LOCLADDR TRPTYPE", "the channel may no longer connect"),
+        **_can_stop("DEFRECON", "clients no longer reconnect", is_safe=_to("YES")),
+    },
+    "qmgr": {
+        **_harmless("ACCTCONO ACCTINT ACCTMQI ACCTQ ACTIVREC ACTVCONO ACTVTRC AUTHOREV BRIDGEEV"
+                    " CHADEV CHLEV CMDEV CONFIGEV EXPRYINT IMGINTVL IMGLOGLN IMGRCOVO IMGRCOVQ"
+                    " IMGSCHED INHIBTEV LOCALEV LOGGEREV LSTRTMR MARKINT MONACLS MONCHL MONQ"
+                    " PERFMEV REMOTEEV ROUTEREC SSLEV SSLRKEYC STATACLS STATCHL STATINT STATMQI"
+                    " STATQ STRSTPEV TCPKEEP TRAXSTR TRAXTBL TREELIFE TRIGINT"),
+        **_modelled("CHAD CHLAUTH QSGNAME REPOS REPOSNL SQQMNAME UNIFORMCL"),
+        **_modelled("CLWLMRUC CLWLUSEQ DEFCLXQ", steers=True),
+        **_can_stop("DEFXMITQ", "messages for any queue manager without a route of its own use it",
+                    is_safe=_was_blank, steers=True),
+        **_can_stop("DEADQ", "without a usable dead-letter queue, one undeliverable message stops "
+                    "a channel", is_safe=lambda x: not x.old or x.takes_messages(x.new)),
+        **_can_stop("MAXMSGL", _TOO_LONG, is_safe=_raised(_LONGEST)),
+        **_can_stop("MAXHANDS MAXPROPL MAXUMSGS", "applications that exceed the limit fail",
+                    is_safe=_raised("NOLIMIT"), confirm="DISPLAY CONN(*) TYPE(ALL) ALL"),
+        **_can_stop("ACTCHL LU62CHL MAXCHL TCPCHL", "further channels cannot start",
+                    is_safe=_raised(), confirm="DISPLAY CHSTATUS(*)"),
+        **_can_stop("CERTLABL CERTQSGL CERTVPOL KEYRPWD SSLCRLNL SSLCRYP SSLFIPS SSLKEYR SUITEB",
+                    _HANDSHAKE, confirm="DISPLAY CHSTATUS(*) SSLCIPH SSLCERTI"),
+        **_can_stop("CONNAUTH", "applications without a valid password are refused with 2035",
+                    confirm="DISPLAY CONN(*) USERID APPLTAG CHANNEL"),
+        **_can_stop("CHADEXIT CLWLDATA CLWLLEN", _NOT_RUN),
+        **_can_stop("CLWLEXIT", _NOT_RUN, steers=True),
+        **_can_stop("PARENT PSCLUS PSMODE", "subscribers may no longer get publications",
+                    is_safe=_to("ENABLED"), confirm="DISPLAY PUBSUB ALL"),
+        **_can_stop("SCHINIT", "after a restart, nothing starts channels", is_safe=_to("QMGR")),
+        **_can_stop("QMID", "the cluster still sends to the earlier queue manager of this name",
+                    is_safe=lambda x: not (x.old and x.new), confirm="DISPLAY CLUSQMGR(*) QMID"),
+    },
+    "topic": {
+        **_harmless("DEFPRESP DEFPRTY"),
+        **_modelled("CLROUTE CLSTATE PROXYSUB TOPICSTR"),
+        **_modelled("CLUSTER", is_safe=_was_blank),
+        **_modelled("PUB PUBSCOPE SUBSCOPE WILDCARD", is_safe=_to("ENABLED", "ALL", "PASSTHRU")),
+        **_can_stop("DURSUB SUB", "applications can no longer subscribe",
+                    is_safe=_to("YES", "ENABLED")),
+        **_can_stop("NPMSGDLV PMSGDLV USEDLQ", "a copy that cannot be delivered is lost, or fails "
+                    "the whole publication"),
+        **_PERSISTENCE, **_EXPIRY,
+    },
+    "sub": {
+        **_harmless("PUBACCT PUBAPPID PUBPRTY SUBTYPE USERDATA VARUSER"),
+        **_modelled("DEST DESTQMGR SUBSCOPE TOPICOBJ TOPICSTR WSCHEMA"),
+        **_can_stop("REQONLY SELECTOR SUBLEVEL", "the subscriber may get fewer publications",
+                    is_safe=_to("", "NO")),
+        **_can_stop("EXPIRY", "the subscription ends by itself", is_safe=_raised("UNLIMITED")),
+    },
+    "listener": {**_harmless("BACKLOG"), **_modelled("CONTROL IPADDR PORT STATUS")},
+    "namelist": _modelled("NAMES"),
+}
+
+_COMMANDS: Final[dict[str, Declaration]] = {
+    **_harmless("ARCHIVE BACKUP DISPLAY PING RVERIFY START ALTER_TRACE STOP_TRACE REFRESH_QMGR"
+                " REFRESH_SECURITY RESET_QSTATS"),
+    **_modelled("SET_AUTHREC DELETE_AUTHREC SET_CHLAUTH SUSPEND_QMGR RESUME_QMGR"),
+    **_modelled("STOP_CHANNEL", confirm="DISPLAY CHSTATUS({}) ALL"),
+    **_can_stop("CLEAR_QLOCAL MOVE_QLOCAL", "the messages on the queue are not delivered",
+                confirm="DISPLAY QSTATUS({}) CURDEPTH"),
+    **_can_stop("REFRESH_CLUSTER RESET_CLUSTER", "puts can fail until the cluster has learned "
+                "the names again", confirm="DISPLAY CLUSQMGR(*) STATUS QMTYPE"),
+    **_can_stop("RESET_CHANNEL RESOLVE_CHANNEL", "if the two ends then disagree, the channel "
+                "stops, or a batch is lost", confirm="DISPLAY CHSTATUS({}) SAVED ALL"),
+    **_can_stop("STOP_LISTENER", "channels and clients can no longer connect to its port",
+                confirm="DISPLAY LSSTATUS(*) PORT"),
+    **_can_stop("STOP_CHINIT STOP_QMGR", "its channels stop", confirm="DISPLAY CHSTATUS(*)"),
+    **_can_stop("STOP_SERVICE", "the program may be what reads or triggers a queue",
+                confirm="DISPLAY SVSTATUS({}) ALL"),
+}
+"""By verb, or by verb and object type. DEFINE, ALTER and DELETE are judged by their attributes."""
+# fmt: on
+
+
+def declaration_of(kind: str, keyword: str) -> Declaration:
+    """Return what changing an attribute of a queue, channel, qmgr or other object can do."""
+    return _CHANGES.get(kind, {}).get(keyword) or _OF_ANY_OBJECT.get(keyword) or Declaration()
+
+
+def steering(kind: str) -> frozenset[str]:
+    """Return the keywords of a kind of object that are declared with `steers`."""
+    return frozenset(x for x, declaration in _CHANGES[kind].items() if declaration.steers)
+
+
+def command_declaration(verb: str, object_type: str) -> Declaration:
+    """Return what a command can do, given its first two words without abbreviations."""
+    return _COMMANDS.get(f"{verb}_{object_type}") or _COMMANDS.get(verb) or Declaration()

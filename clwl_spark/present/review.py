@@ -33,7 +33,8 @@ _HEADINGS: Final[dict[str, str]] = {
     Kind.REJECTED: "Commands that MQ would reject",
     Kind.RESET: "Attributes that are silently reset",
     Kind.ORDER: "Steps after which messages fail",
-    Kind.NOT_CHECKED: "Not checked",
+    Kind.NOT_CHECKED: "Changes that could not be checked",
+    Kind.GATE: "Quality gates that fail",
 }
 _SCREEN: Final = 30
 """A report with more lines describes only its first finding in full."""
@@ -150,8 +151,7 @@ def _sections(
             *(line for x in concerns[:full] for line in _details(x, limit)),
             *_first([f"also {x}" for x in brief], full * _BRIEF_PER_FULL),
         ]
-    unchecked = _HEADINGS[Kind.NOT_CHECKED]
-    sections[unchecked] = [*sections.pop(unchecked, ()), *review.notes]
+    sections["Notes"] = [*review.notes]
     if undo := review.back_out:
         state = (
             "Running them restores the definitions."
@@ -160,12 +160,20 @@ def _sections(
         )
         head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
         sections["Back-out"] = [head, *_first(undo.limits, limit * _BRIEF_PER_FULL)]
-    failing = (x for x in review.concerns if review.fails(x.verdict) and x.kind != Kind.CHANNEL)
-    names = dict.fromkeys(opened_name(y.put) for x in failing if not x.safe_order for y in x.flows)
+    failing = (x for x in review.concerns if review.fails(x.verdict))
+    names = dict.fromkeys(name for x in failing for name in _accepting_names(x))
     if 0 < len(names) <= limit:
         options = shlex.join(word for x in names for word in ("--accept", x))
         sections["If this is intended"] = [f"Add {options}, or list each name in {ACCEPT_FILE}."]
     yield from sections.items()
+
+
+def _accepting_names(concern: Finding) -> list[str]:
+    """Return the names that would accept a finding."""
+    if concern.flows and concern.kind != Kind.CHANNEL:
+        return [] if concern.safe_order else [opened_name(x.put) for x in concern.flows]
+    is_fault = concern.kind == Kind.GATE and concern.verdict == Verdict.HARM
+    return [concern.object] if concern.object and not is_fault else []
 
 
 def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:

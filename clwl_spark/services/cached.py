@@ -1,13 +1,15 @@
 """Results that a long-lived context keeps until the tables they were read from change."""
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
+from clwl_spark.checks.diagnosis.traffic import puts_in
 from clwl_spark.delta.versions import states_of
+from clwl_spark.paths.model import Place
 from clwl_spark.services.context import Context
 from clwl_spark.snapshots.snapshot import Memo
-from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS
 
 _Result = TypeVar("_Result")
 _MOST_RESULTS: Final = 12
@@ -33,3 +35,8 @@ def cached(
         return compute()
     latest = context.cache(_Results).by_key.get(key, lambda: Memo(1))
     return latest.get(states, compute)
+
+
+def recorded_puts(context: Context) -> Mapping[Place, float]:
+    """Count the lake's messages by put, whether or not they have been routed."""
+    return cached(context, "puts", [MESSAGES.name], lambda: puts_in(context.source))

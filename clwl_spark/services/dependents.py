@@ -15,8 +15,9 @@ from clwl_spark.paths.flows import Flow, flow_of, ranked
 from clwl_spark.paths.model import ARRIVED, MOST_HOPS, Place, Row
 from clwl_spark.paths.transfers import Step
 from clwl_spark.present.path_diagram import state_of
+from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
-from clwl_spark.services.path import paths_in, put_json, recorded_puts
+from clwl_spark.services.path import paths_in, put_json
 from clwl_spark.tables import columns as c
 
 _MOST_PUTS: Final = 20_000

@@ -1,22 +1,20 @@
 """Follow a put and its replies for the explorer, with an engine that stays warm."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from clwl_spark.checks.diagnosis.traffic import puts_in
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Place, Row
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.present.path_diagram import diagram
-from clwl_spark.services.cached import cached
+from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.trace import TraceOptions
 from clwl_spark.services.what_if import WhatIfOptions, changed_snapshot
 from clwl_spark.snapshots.queue_managers import check_qmgr
 from clwl_spark.studies.explain.plan_cache import PlanCache, page_of, paths_on
-from clwl_spark.tables import MESSAGES
 
 
 def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
@@ -31,11 +29,6 @@ def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()
     if version is None or ladder.exit_function:
         return Paths(network_of(lake, context.snapshot(snapshot)), ladder)
     return paths_on(page_of(version.snapshot(lake, snapshot), ladder.semantics))
-
-
-def recorded_puts(context: Context) -> Mapping[Place, float]:
-    """Count the lake's messages by put, whether or not they have been routed."""
-    return cached(context, "puts", [MESSAGES.name], lambda: puts_in(context.source))
 
 
 def put_json(put: Place) -> Row:

@@ -11,7 +11,7 @@ from clwl_spark.checks.diagnosis.traffic import puts_in_files
 from clwl_spark.checks.review.acceptance import ACCEPT_FILE, Acceptance, patterns_in
 from clwl_spark.checks.review.judge import Change, Criteria, review_change
 from clwl_spark.checks.review.result import BackOut, Review
-from clwl_spark.checks.review.scripts import UnknownTargetError, run_scripts
+from clwl_spark.checks.review.scripts import ScriptRun, UnknownTargetError, run_scripts
 from clwl_spark.checks.review.versions import (
     Version,
     changed_statements,
@@ -24,16 +24,17 @@ from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.repository_updates import with_current_views
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Place, Row
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.review import review_junit
-from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
+from clwl_spark.services.cached import SNAPSHOT_TABLES, cached, recorded_puts
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.files import Files
-from clwl_spark.services.path import recorded_puts
 from clwl_spark.snapshots.input_files import read_here, sources_of
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.storage.git import at_revision
@@ -90,6 +91,7 @@ class _Side(NamedTuple):
     rejects: Sequence[Reject]
     files: Version | None = None
     accepted: Sequence[str] = ()
+    is_quarantined: bool = False
 
 
 def review(context: Context, options: ReviewOptions) -> Review:
@@ -102,7 +104,7 @@ def review(context: Context, options: ReviewOptions) -> Review:
         wants_back_out=options.back_out is not None,
     )
     given = [*options.accept, *(patterns_in(options.accept_file) if options.accept_file else ())]
-    texts = _script_texts(options)
+    texts = script_texts(options.script, options.encoding)
     before = _side(context, options, options.before, revision=options.base)
     if options.script:
         change = _scripted(before, texts, options.observer)
@@ -200,11 +202,36 @@ def _side(
 
 def _stored(context: Context, name: str | None) -> _Side:
     snapshot_id = context.snapshot(name)
-    rows = context.source.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-    rejects = [Reject(x["file"], x["line"], x["text"] or "", x["reason"]) for x in rows]
     version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     held = version.snapshot(context.source, snapshot_id) if version else context.source
-    return _Side(network_of(held, snapshot_id), rejects)
+    return _stored_side(context, network_of(held, snapshot_id))
+
+
+def _stored_side(context: Context, network: Network) -> _Side:
+    def rows(table: str) -> list[Row]:
+        return [*context.source.in_memory(table, c.SNAPSHOT_ID, [network.snapshot_id]).to_pylist()]
+
+    rejects = [
+        Reject(x["file"], x["line"], x["text"] or "", x["reason"])
+        for x in rows(INGEST_REJECTS.name)
+    ]
+    is_quarantined = any(x[c.STATUS] == SnapshotStatus.QUARANTINED for x in rows(SNAPSHOTS.name))
+    return _Side(network, rejects, is_quarantined=is_quarantined)
+
+
+def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> Change:
+    """Describe a what-if for review. Without `run`, it compares two stored snapshots."""
+    before = _stored_side(context, effect.before.network)
+    after = before if run else _stored_side(context, effect.changed)
+    return Change(
+        before.network,
+        effect.changed,
+        run.statements if run else (),
+        run.concerns if run else unreadable_changes(before.rejects, after.rejects, ()),
+        is_scripted=run is not None,
+        rejects=(before.rejects, after.rejects),
+        is_quarantined=not run and after.is_quarantined,
+    )
 
 
 def _between(before: _Side, after: _Side) -> Change:
@@ -222,7 +249,13 @@ def _between(before: _Side, after: _Side) -> Change:
     if before.files and not before.files.states():
         notes.append(f"That revision has no definitions in {before.files.root}, so all are new.")
     return Change(
-        before.network, Network(current, after.network.stated), changed, concerns, notes=notes
+        before.network,
+        Network(current, after.network.stated),
+        changed,
+        concerns,
+        notes=notes,
+        rejects=(before.rejects, after.rejects),
+        is_quarantined=after.is_quarantined,
     )
 
 
@@ -233,7 +266,13 @@ def _scripted(before: _Side, texts: Mapping[str, str], observer: str | None) -> 
         notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
     after = Network(run.snapshot, before.network.stated)
     return Change(
-        before.network, after, run.statements, run.concerns, is_scripted=True, notes=notes
+        before.network,
+        after,
+        run.statements,
+        run.concerns,
+        is_scripted=True,
+        notes=notes,
+        rejects=(before.rejects, before.rejects),
     )
 
 
@@ -244,16 +283,17 @@ def _notes(old_rejects: Sequence[Reject], files: Version | None) -> list[str]:
     return notes
 
 
-def _script_texts(options: ReviewOptions) -> dict[str, str]:
+def script_texts(scripts: Sequence[Path], encoding: str | None = None) -> dict[str, str]:
+    """Read the scripts in some files and folders, by file name."""
     texts: dict[str, str] = {}
 
     def keep(text: str, name: str, _observer: str | None) -> FileReading:
-        if Path(name) in options.script or not is_foreign(text, read_states(text, name, "QM")):
+        if Path(name) in scripts or not is_foreign(text, read_states(text, name, "QM")):
             texts[name] = text
         return FileReading(name, (), ())
 
-    if options.script:
-        sources = replace(sources_of(options.script, None, options.encoding), parse=keep)
+    if scripts:
+        sources = replace(sources_of(scripts, None, encoding), parse=keep)
         unread = [
             (y.file, y.reason) for x in read_here(sources, ignore_progress) for y in x.rejects
         ]

@@ -7,6 +7,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
+from clwl_spark.checks.review.judge import Criteria, review_change
+from clwl_spark.checks.review.result import Kind, Review
+from clwl_spark.checks.review.scripts import read_scripts, run_statements
+from clwl_spark.checks.review.statements import Statement
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.versions import states_of
 from clwl_spark.errors import UsageError, did_you_mean
@@ -16,14 +20,18 @@ from clwl_spark.mq.vocabulary import Via
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import Sides, changed_by_words, changed_to
 from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import of_lake, route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.explain import ExplainOptions, explain
+from clwl_spark.services.review import script_texts, simulated_change
 from clwl_spark.services.trace import TraceOptions, trace
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.queue_managers import check_qmgr
@@ -44,7 +52,6 @@ from clwl_spark.studies.sweep.survival import (
 )
 from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.studies.trace.trace import Trace
-from clwl_spark.studies.what_if.blind_spots import not_simulated, unverified_connections
 from clwl_spark.studies.what_if.method import Method
 from clwl_spark.studies.what_if.new_hosts import hosts_added
 from clwl_spark.studies.what_if.on_plans import compare_plans
@@ -169,6 +176,13 @@ def what_if(context: Context, options: WhatIfOptions) -> WhatIf:
     silent = () if workload.basis.is_traffic else sides.down
     messages = {x: count for x, count in workload.messages.items() if x.qmgr not in silent}
     flows = effect.comparison(messages, all_matter=bool(options.puts), known=workload.flows)
+    # A review cannot end a queue manager, so that is judged as the sweep judges it.
+    only = flows if options.puts or sides.down else None
+    review = _review(context, options, sides, effect, workload, only)
+    findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
+    unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
+    if sides.down and not workload.basis.is_traffic:
+        unchecked.append(f"replies addressed to {listed(sides.down)}, as no messages are loaded")
     context.progress("planning", 1, 1)
     may_replay = options.method == Method.AUTO and workload.basis == Basis.MESSAGES
     if options.method == Method.REPLAY or may_replay:
@@ -186,13 +200,48 @@ def what_if(context: Context, options: WhatIfOptions) -> WhatIf:
         sides.commands,
         details,
         flows,
-        not_simulated(
-            effect.differences,
-            has_lengths=any(x.length for x in messages),
-            has_traffic=workload.basis.is_traffic,
-        ),
-        unverified_connections(effect, flows if workload.basis.is_traffic else None),
+        _assessment(review, flows, counts_flows=only is not None),
+        findings,
+        unchecked,
     )
+
+
+def _review(
+    context: Context,
+    options: WhatIfOptions,
+    sides: Sides,
+    effect: Effect,
+    workload: Workload,
+    only: Comparison | None,
+) -> Review:
+    """Judge the change as `clwl review` does, reusing the plans that the what-if has made."""
+    network, run = effect.before.network, None
+    if options.to is None:
+        scripts = script_texts([*map(Path, options.script)])
+        statements, rejects = read_scripts(network, scripts, None)
+        statements += (
+            Statement(qmgr, text, f"--change for {qmgr}", number)
+            for qmgr, own in sides.commands.items()
+            for number, text in enumerate(own if options.change else (), 1)
+            if not text.startswith("*")
+        )
+        run = run_statements(network, statements, rejects, sides.changed)
+    criteria = Criteria(
+        effect.before.ladder,
+        workload.messages if workload.basis.is_traffic else {},
+        only_verdict=True,
+        checks_order=bool(options.script or options.change[1:]),
+    )
+    return review_change(simulated_change(context, effect, run), criteria, effect, only)
+
+
+def _assessment(review: Review, flows: Comparison, *, counts_flows: bool) -> Assessment:
+    """Return the review's verdict, in the words of the compared flows if they lead to the same."""
+    own, reviewed = flows.assessment, review.assessment
+    order = [*Verdict].index
+    if counts_flows and order(own.verdict) <= order(reviewed.verdict):
+        return own
+    return own if own.verdict == reviewed.verdict else reviewed
 
 
 def explain_change(
@@ -250,7 +299,9 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
             sides.changed.check()
         else:
             changes, scripts = [*map(understood, options.change)], [*map(Path, options.script)]
-            sides = changed_by_words(snapshot, snapshot.snapshot_id, changes, scripts)
+            statements, _ = read_scripts(paths.network, script_texts(scripts), None)
+            acts = any(not (x.is_stored or x.operates_channel) for x in statements)
+            sides = changed_by_words(snapshot, snapshot.snapshot_id, changes, scripts, acts=acts)
         return sides, Effect(paths, Network(sides.changed, paths.network.stated))
 
     # A script may have been edited.

@@ -64,8 +64,25 @@ _TRACE: _Shape = {
     **_all([_FLOW | {"qmgr": str, "share": float}], "copies replies"),
 }
 _SIDES = _all(float, "before after")
+_LINE: _Shape = {"file": str, "line": int}
+_COUNTS = _all(int, "recorded_messages undelivered_messages flows log_entries")
+_COMMAND = _LINE | {"qmgr": str, "command": str, "removed": bool}
+_FINDINGS = [
+    {
+        "kind": {*Kind},
+        "verdict": {*Verdict},
+        "accepted": bool,
+        **_all(str, "text fix qmgr object confirm"),
+        "counts": _COUNTS,
+        **_all([_COMMAND], "causes safe_order"),
+        **_all([str], "senders path"),
+        "messages": int,
+        "flows": [_PUT],
+    }
+]
 _WHAT_IF: _Shape = {
     **_VERDICT,
+    "findings": _FINDINGS,
     **_all(
         [_ENDING | {"messages": float, "puts": [_PUT]}], "new_harm unknowns old_problems repaired"
     ),
@@ -95,8 +112,6 @@ _DIAGRAM: _Shape = {
         _all(int, "from to") | _all(str, "channel subscription") | _STATE | {"share?": float}
     ],
 }
-_LINE: _Shape = {"file": str, "line": int}
-_COUNTS = _all(int, "recorded_messages undelivered_messages flows log_entries")
 _CAUSE: _Shape = {
     **_all(str, "kind qmgr object summary fix confirm retry?"),
     "impact": {x.name.lower() for x in Impact},
@@ -107,23 +122,10 @@ _CAUSE: _Shape = {
     "flows": [_PUT | _all(float, "share messages")],
     "evidence": [_LINE | {"text": str}],
 }
-_COMMAND = _LINE | {"qmgr": str, "command": str, "removed": bool}
 _REVIEW: _Shape = {
     **_VERDICT,
     "failed": bool,
-    "findings": [
-        {
-            "kind": {*Kind},
-            "verdict": {*Verdict},
-            "accepted": bool,
-            **_all(str, "text fix qmgr object confirm"),
-            "counts": _COUNTS,
-            **_all([_COMMAND], "causes safe_order"),
-            **_all([str], "senders path"),
-            "messages": int,
-            "flows": [_PUT],
-        }
-    ],
+    "findings": _FINDINGS,
     "changes": [_COMMAND],
     **_all(int, "flows_compared flows_changed old_problems"),
     "old_problems_in": str,

@@ -21,11 +21,12 @@ from clwl_spark.delta.sessions import Engine
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.quoting import named
+from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.estate import estate
 from clwl_spark.services.explain import ExplainOptions, explain
 from clwl_spark.services.inventory import inventory
-from clwl_spark.services.path import paths_in, recorded_puts
+from clwl_spark.services.path import paths_in
 from clwl_spark.services.what_if import WhatIfOptions, what_if
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.storage.secrets import without_secrets

@@ -100,7 +100,7 @@ def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypa
     result = tried(fresh, "STOP CHANNEL(TO.QM1) ON GATE", puts=())
     assert (result["basis"], result["requests"]["total"]) == ("affected possible puts", 3)
     assert [x["object_name"] for x in result["stranded"]] == ["AUDIT"]
-    assert "replies addressed to QM1" in result["not_simulated"][0]
+    assert "QM1" in {y["object_qmgr"] for x in result["findings"] for y in x["flows"]}
     with pytest.raises(UsageError, match="--put"):
         tried(fresh, "ENDMQM QM1", puts=())
 
@@ -203,7 +203,9 @@ def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path,
     lake = new_lake(spark, tmp_path)
     context = Context(lake, read_settings())
     change = ["ALTER QLOCAL(AUDIT) MAXMSGL(1000)"]
-    assert "MAXMSGL on QM1" in what_if(context, WhatIfOptions(change)).not_simulated[0]
+    unaided = what_if(context, WhatIfOptions(change))
+    assert unaided.assessment.verdict == "unknown"
+    assert "MAXMSGL(1000)" in unaided.not_simulated[0]
     lake_with(spark, lake.root, ["messages"])
     put = {"qmgr": "GATE", "object_name": "AUDIT", "put_time": START}
     lengths = enumerate([None, 10, 1000, 1001, 5000])

@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from typing import Final
 
 import pyarrow as pa
@@ -14,7 +14,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, ranked
 from clwl_spark.checks.quality.engines import SparkSqlEngine, SqliteEngine, SqlView
 from clwl_spark.checks.quality.path_tables import COLUMNS, PathTables
-from clwl_spark.checks.quality.results import GateResult, Scope
+from clwl_spark.checks.quality.results import GateResult, Scope, Severity
 from clwl_spark.checks.quality.suites import Rule, load_gates, tables_of
 from clwl_spark.checks.quality.views import (
     INDEXES,
@@ -26,11 +26,18 @@ from clwl_spark.checks.quality.views import (
     with_derived,
 )
 from clwl_spark.errors import InputError
+from clwl_spark.mq.read.records import Reject
 from clwl_spark.paths.network import Network
 from clwl_spark.snapshots.inspection import CONTENT
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, TABLES
+from clwl_spark.tables import (
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    INGEST_REJECTS,
+    QUEUE_STATUS,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
 
 IN_MEMORY_ROWS: Final = 1_500_000
@@ -137,14 +144,53 @@ def causes_of(
 def risk_findings(snapshot: Snapshot) -> list[Finding]:
     """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
     rules = [x for x in load_gates(Scope.TOPOLOGY).rules if x.words.confirm]
-    tables = {
-        x.name: snapshot.select(x.name) if x.name in CONTENT else x.arrow(x.names).empty_table()
-        for x in SNAPSHOT_TABLES
-    }
-    with closing(snapshot_judged(snapshot, SnapshotRows(with_derived(tables), {}))) as judged:
+    results = _evaluated(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
+    return [_located(snapshot, x) for x in _findings(rules, results)]
+
+
+def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[Finding]:
+    """Return the failures of the built-in rules for which `clwl validate` quarantines a snapshot.
+
+    The expectations are left out, because the reader rejects each value that would fail one.
+    """
+    rules = _error_rules()
+    tables = {x: snapshot.select(x) for rule in rules for x in tables_of(rule) if x in CONTENT}
+    rows = [{"file": x.file, "line": x.line, "text": x.text, "reason": x.reason} for x in rejects]
+    schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
+    tables[INGEST_REJECTS.name] = pa.Table.from_pylist(rows, schema)
+    return [
+        Finding(
+            gate.gate,
+            str(row.get(c.QMGR) or ""),
+            _object_of(row),
+            f"{gate.title} Found: {row.get('detail')}",
+            gate.remedy,
+        )
+        for gate in _evaluated(rules, snapshot, tables)
+        for row in gate.found.rows
+    ]
+
+
+@cache
+def _error_rules() -> list[Rule]:
+    return [x for x in load_gates(Scope.TOPOLOGY).rules if x.severity == Severity.ERROR]
+
+
+def _evaluated(
+    rules: Sequence[Rule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
+) -> list[GateResult]:
+    """Evaluate rules in memory. The tables that are not given are empty."""
+    empty = {x.name: x.arrow(x.names).empty_table() for x in SNAPSHOT_TABLES}
+    rows = SnapshotRows(with_derived({x: tables.get(x, y) for x, y in empty.items()}), {})
+    with closing(snapshot_judged(snapshot, rows)) as judged:
         results = run_rules(rules, judged)
     refuse_broken(results)
-    return [_located(snapshot, x) for x in _findings(rules, results)]
+    return results
+
+
+def _object_of(row: Mapping[str, object]) -> str:
+    names = (c.CHANNEL, c.QUEUE, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
+    return next((str(row[x]) for x in names if row.get(x)), "")
 
 
 def _located(snapshot: Snapshot, found: Finding) -> Finding:
@@ -169,11 +215,10 @@ def _findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[
     confirm = {x.words.id: x.words.confirm for x in rules}
     for gate in (x for x in results if confirm.get(x.gate)):
         for row in gate.found.rows:
-            names = (c.CHANNEL, c.QUEUE, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
             yield Finding(
                 gate.gate,
                 str(row.get(c.QMGR) or ""),
-                next((str(row[x]) for x in names if row.get(x)), ""),
+                _object_of(row),
                 f"Expected: {gate.title} Found: {row.get('detail')}. {gate.why}",
                 gate.remedy,
                 Impact.SUSPECTED,

@@ -5,10 +5,10 @@ Undoing each edit in turn would need a planning pass for each. The verdict does 
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
 
 from clwl_spark.checks.findings import Cause
 from clwl_spark.checks.review.edits import Edit
+from clwl_spark.mq.attributes import steering
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.model import Ending, Place
 from clwl_spark.paths.network import Network
@@ -17,13 +17,6 @@ from clwl_spark.paths.transfers import Step
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
-
-_ADVERTISED: Final = frozenset(
-    {"CLUSTER", "PUT", "DEFBIND", "CLWLRANK", "CLWLPRTY", "CLWLWGHT", "NETPRTY"}
-)
-"""The attributes that influence the choices of other queue managers."""
-_OF_CHANNELS: Final = _ADVERTISED | {"XMITQ", "SSLCIPH", "MSGEXIT", "MAXMSGL"}
-_OF_QMGRS: Final = frozenset({"CLWLUSEQ", "CLWLMRUC", "CLWLEXIT", "DEFXMITQ", "DEFCLXQ"})
 
 
 class Blame:
@@ -120,7 +113,7 @@ class Blame:
         if causes & {"QUEUE_FULL", "NO_READER"}:
             yield from self._of([place.qmgr], names, "qstatus")
         hosts = {x[c.DEST_QMGR] for y in steps for x in y.hop.candidates}
-        yield from _changing(self._of(hosts, names, "queue"), _ADVERTISED)
+        yield from _steering(self._of(hosts, names, "queue"))
 
     def _of_routes(self, steps: Sequence[Step]) -> Iterator[Edit]:
         qmgr = steps[0].hop.place.qmgr
@@ -128,12 +121,12 @@ class Blame:
         links = [x.crossing.link for y in steps for x in y.transfers if x.crossing]
         routes = {(x[c.DEST_QMGR], x[c.CHANNEL]) for x in candidates}
         for dest, channel in routes | {(x.dest, x.channel) for x in links}:
-            yield from _changing(self._of([qmgr, dest], [channel], "channel"), _OF_CHANNELS)
+            yield from _steering(self._of([qmgr, dest], [channel], "channel"))
             for x in self._of([qmgr, dest], [channel], "chstatus"):
                 if {y.get("STATUS") for y in x.sides} - {"RUNNING", "INACTIVE"}:
                     yield x
             yield from self._of([dest], [""], "suspension") if len(routes) > 1 else ()
-        yield from _changing(self._of([qmgr], [""], "qmgr"), _OF_QMGRS)
+        yield from _steering(self._of([qmgr], [""], "qmgr"))
 
     def _of_topics(self, steps: Sequence[Step]) -> Iterator[Edit]:
         old, new = ({x.subscription for x in y.transfers if x.subscription} for y in steps)
@@ -146,8 +139,8 @@ class Blame:
                     yield edit
 
 
-def _changing(edits: Iterable[Edit], keywords: frozenset[str]) -> list[Edit]:
-    return [x for x in edits if not x.is_altered or not keywords.isdisjoint(x.keywords)]
+def _steering(edits: Iterable[Edit]) -> list[Edit]:
+    return [x for x in edits if not x.is_altered or not steering(x.kind).isdisjoint(x.keywords)]
 
 
 def _outcomes(step: Step) -> set[object]:

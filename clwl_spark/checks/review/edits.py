@@ -2,13 +2,12 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from clwl_spark.checks.findings import Cause, Finding, evidence_in
-from clwl_spark.checks.review.result import Kind, concern
+from clwl_spark.checks.findings import Cause, evidence_in
 from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
@@ -18,8 +17,6 @@ from clwl_spark.mq.read.mqsc import cook, cook_list
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.model import Row
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.definitions import value_text
 from clwl_spark.snapshots.snapshot import Snapshot, among
 from clwl_spark.snapshots.views import EVERYBODY
@@ -40,23 +37,6 @@ _TABLES: Final = {
 }
 """Table -> the kind of its objects, and the column of their names."""
 _STORED_APART: Final = frozenset({"", "SUSPEND", "QMTYPE", "XQMSGSA"})
-_WITHOUT_EFFECT: Final = frozenset({"DESCR", "CLUSNL", "REPOSNL", "NAMES", "TOPICOBJ"})
-"""Attributes without a column that are harmless, or whose effect shows in another one."""
-_PARTLY_CHECKED: Final = frozenset(
-    {
-        "MAXMSGL",
-        "MAXDEPTH",
-        "TRIGGER",
-        "INITQ",
-        "DEADQ",
-        "USEDLQ",
-        "CHADEXIT",
-        "SELECTOR",
-        "CONTROL",
-    }
-)
-"""Their effect also depends on the messages or on later events, which a snapshot does not show."""
-_EXITS: Final = ("SCYEXIT", "SENDEXIT", "RCVEXIT", "MSGEXIT", "MREXIT")
 
 
 @dataclass(slots=True)
@@ -70,6 +50,8 @@ class State:
         clusters: those that it is shared in; of a queue manager, those that it is a repository of.
         initial: other attributes that it states with MQ's initial value.
         source: the file and line that it was read from.
+        stated: the keywords that the files show.
+        is_whole: those that they omit have their initial values.
     """
 
     subtype: str = ""
@@ -78,6 +60,8 @@ class State:
     clusters: set[str] = field(default_factory=set)
     initial: Values = field(default_factory=dict)
     source: str = ""
+    stated: set[str] = field(default_factory=set)
+    is_whole: bool = False
 
     def get(self, keyword: str) -> str:
         """Return an attribute's value without quotes; blank if it is not known."""
@@ -222,11 +206,12 @@ def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, S
 def _add(state: State, table: str, row: Row) -> None:
     state.source = row[c.SOURCE] or state.source
     if table == "definitions":
-        state.subtype = row[c.SUBTYPE] or ""
+        state.subtype, state.is_whole = row[c.SUBTYPE] or "", bool(row[c.WHOLE])
         for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
             is_unset = is_initial(row[c.KIND], state.subtype, keyword, value)
             values = state.initial if is_unset else state.values
             values[keyword] = "***" if value is None else value
+            state.stated.add(keyword)
         return
     if table in OBJECT_TABLES:
         state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
@@ -234,35 +219,15 @@ def _add(state: State, table: str, row: Row) -> None:
     for column, attribute in ATTRIBUTES[table].items():
         if attribute.keyword not in _STORED_APART:
             state.defaults[attribute.keyword] = value_text(attribute, attribute.null_equals)
+            if row[column] is not None:
+                state.stated.add(attribute.keyword)
             if row[column] not in (None, attribute.null_equals):
                 state.values[attribute.keyword] = value_text(attribute, row[column])
 
 
 def _share(state: State, keyword: str, cluster: str | None) -> None:
     state.defaults[keyword] = "' '"
+    state.stated.add(keyword)
     if cluster:
         state.clusters.add(cluster)
         state.values[keyword] = ",".join(map(spelled, sorted(state.clusters)))
-
-
-def unchecked_edits(edits: Iterable[Edit]) -> Iterator[Finding]:
-    """Report the changed attributes and objects whose effect the flows do not show."""
-    groups: dict[str, list[Cause]] = defaultdict(list)
-    for edit in edits:
-        if (
-            edit.sides[0].subtype in ("SVRCONN", "CLUSSDR", "QMODEL", "AMQP", "MQTT")
-            and not edit.new
-        ):
-            groups[f"the deleted {edit.sides[0].subtype} may still be needed"].append(edit.cause)
-        elif keywords := [x for x in edit.keywords if _is_unchecked(edit, x)]:
-            groups[f"the effect of {listed(keywords)} was not checked"].append(edit.cause)
-    return (concern(Kind.NOT_CHECKED, Verdict.OK, *x) for x in groups.items())
-
-
-def _is_unchecked(edit: Edit, keyword: str) -> bool:
-    if not (edit.old and edit.new and edit.is_altered):
-        return keyword in _EXITS and edit.new is not None
-    old, new = edit.old.get(keyword), edit.new.get(keyword)
-    if keyword in ("MAXMSGL", "MAXDEPTH") and old.isdecimal() and new.isdecimal():
-        return int(new) < int(old) or (keyword, old) == ("MAXMSGL", "0")
-    return keyword in _PARTLY_CHECKED or keyword not in (*edit.interpreted, *_WITHOUT_EFFECT)

@@ -42,12 +42,15 @@ class FlowReview:
     effect: Effect
     blame: Blame
     acceptance: Acceptance
+    has_traffic: bool = False
+    finds_single_points: bool = True
 
     def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
         """Yield one concern for each kind of difference and set of causes."""
         found = [y for x in changes if x.is_touched for y in self._differences(x)]
-        failing = {x.change.put for x in found if x.verdict != Verdict.OK}
-        found += self._single_points(x for x in changes if x.put not in failing)
+        failing = {x.change.put for x in found if x.verdict != Verdict.OK or x.kind == Kind.STOPPED}
+        if self.finds_single_points:
+            found += self._single_points(x for x in changes if x.put not in failing)
         groups: dict[tuple[Kind, Verdict, bool], dict[tuple[Cause, ...], list[_Difference]]]
         groups = defaultdict(lambda: defaultdict(list))
         for x in found:
@@ -64,8 +67,12 @@ class FlowReview:
 
     def _differences(self, change: FlowChange) -> list[_Difference]:
         harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
+        # Any stopped channel holds up the messages that name its queue manager. Traffic shows
+        # whether there are any, and those that it lacks are delayed at worst.
+        is_probe = self.has_traffic and change.put.object_name == ANY_QUEUE and not change.messages
+        is_delay = is_probe and all(x.cause == "CHANNEL_DOWN" for x in harm)
         parts = [
-            (Kind.STOPPED, Verdict.HARM, harm),
+            (Kind.STOPPED, Verdict.OK if is_delay else Verdict.HARM, harm),
             (Kind.UNCONFIRMED, Verdict.UNKNOWN, change.unknowns),
             (Kind.NO_READER, Verdict.OK, change.newly_unread),
             (Kind.REPAIRED, Verdict.OK, change.repaired),

@@ -9,19 +9,22 @@ from clwl_spark.checks.assertions.judge import judge
 from clwl_spark.checks.assertions.model import Assertion
 from clwl_spark.checks.assertions.results import AssertionVerdict
 from clwl_spark.checks.findings import Cause, Finding, rank
+from clwl_spark.checks.quality.judge import quarantine_findings
 from clwl_spark.checks.review.acceptance import Acceptance
 from clwl_spark.checks.review.back_out import back_out
 from clwl_spark.checks.review.blame import Blame
 from clwl_spark.checks.review.channels import channel_concerns
-from clwl_spark.checks.review.edits import Edit, edits_between, unchecked_edits
+from clwl_spark.checks.review.edits import Edit, edits_between
 from clwl_spark.checks.review.flows import FlowReview
 from clwl_spark.checks.review.order import StepCheck
 from clwl_spark.checks.review.result import Kind, Review, concern
 from clwl_spark.checks.review.scripts import resets
-from clwl_spark.checks.review.statements import Statement, unmodelled
+from clwl_spark.checks.review.statements import Statement
+from clwl_spark.checks.review.unproven import UnprovenChanges
+from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import QmType
-from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.model import Place
@@ -34,9 +37,8 @@ from clwl_spark.tables import columns as c
 
 _SMALL_ESTATE: Final = 150_000
 """Up to this product of queues and queue managers, old problems are counted in every flow."""
-_NEVER_CHECKED: Final = (
-    "A review does not check authority records, CHLAUTH rules, certificates, exits, or messages "
-    "that are already on their way."
+_OUT_OF_SCOPE: Final = (
+    "A review does not check messages that are already on their way, or settings outside MQSC."
 )
 
 
@@ -51,6 +53,8 @@ class Change:
         concerns: what was found while reading them.
         is_scripted: the statements run in order.
         notes: what was assumed while reading.
+        rejects: the records that could not be read, before and after.
+        is_quarantined: `after` is a stored snapshot that failed its validation.
     """
 
     before: Network
@@ -59,11 +63,17 @@ class Change:
     concerns: Sequence[Finding] = ()
     is_scripted: bool = False
     notes: Sequence[str] = ()
+    rejects: tuple[Sequence[Reject], Sequence[Reject]] = ((), ())
+    is_quarantined: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Criteria:
-    """How a change is reviewed. `traffic` has the recorded messages of each put."""
+    """How a change is reviewed.
+
+    `traffic` has the recorded messages of each put. `only_verdict` skips the expensive checks that
+    can only add information. `checks_order` examines the states between a script's commands.
+    """
 
     ladder: Ladder = field(default_factory=Ladder)
     traffic: Mapping[Place, float] = field(default_factory=dict)
@@ -71,31 +81,49 @@ class Criteria:
     assertions: Sequence[Assertion] = ()
     allow_unknown: bool = False
     wants_back_out: bool = False
+    only_verdict: bool = False
+    checks_order: bool = True
 
 
-def review_change(change: Change, criteria: Criteria) -> Review:
-    """Compare every flow that the change can affect, and check its channels and commands."""
+def review_change(
+    change: Change, criteria: Criteria, effect: Effect | None = None, only: Comparison | None = None
+) -> Review:
+    """Compare every flow that the change can affect, and check its channels, commands and result.
+
+    Args:
+        change: what is reviewed.
+        criteria: how.
+        effect: that of the change, if the caller has planned some of its flows already.
+        only: judge the change only by what it does to these flows.
+    """
     before, after, traffic = change.before, change.after, criteria.traffic
-    sides = (before.snapshot, after.snapshot)
+    sides, acceptance = (before.snapshot, after.snapshot), criteria.acceptance
     edits = edits_between(*sides, change.statements, is_scripted=change.is_scripted)
-    effect = Effect(Paths(before, criteria.ladder), after)
-    is_small = len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
-    puts = [*effect.possible_puts(members=True), *filter(effect.affects, traffic)]
-    puts += entry_points(before) if is_small else ()
-    comparison = effect.comparison({x: traffic.get(x, 0.0) for x in puts})
-    flows = FlowReview(effect, Blame(edits, (before, after)), criteria.acceptance)
-    concerns = [
-        *flows.concerns(comparison.changes),
-        *channel_concerns(effect, edits, traffic, criteria.acceptance),
-        *_lost_repositories(after, edits),
-        *_failing_assertions(change, criteria),
-        *change.concerns,
-        *_not_checked(change, edits),
-    ]
-    if change.is_scripted:
+    effect = effect or Effect(Paths(before, criteria.ladder), after)
+    is_small = not criteria.only_verdict and (
+        len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
+    )
+    if (comparison := only) is None:
+        puts = [*effect.possible_puts(members=True), *filter(effect.affects, traffic)]
+        puts += entry_points(before) if is_small else ()
+        comparison = effect.comparison({x: traffic.get(x, 0.0) for x in puts})
+    blame = Blame(edits, (before, after))
+    flows = FlowReview(effect, blame, acceptance, bool(traffic), not criteria.only_verdict)
+    concerns = [*flows.concerns(comparison.changes), *change.concerns]
+    if only is None:
+        concerns += channel_concerns(effect, edits, traffic, acceptance)
+        concerns += _lost_repositories(after, edits, acceptance)
+        concerns += _failing_gates(change, edits, acceptance)
+        concerns += _failing_assertions(change, criteria)
+    unproven = UnprovenChanges(
+        effect, comparison.changes, edits, change.statements, change.is_scripted, only is not None
+    )
+    concerns += [*unproven.concerns(acceptance, concerns)]
+    concerns += resets(edits) if change.is_scripted else ()
+    if change.is_scripted and criteria.checks_order and only is None:
         harmed = {x.put for x in comparison.changes if x.new_harm}
-        steps = StepCheck(effect, change.statements, traffic, harmed, criteria.acceptance)
-        concerns += [*resets(edits), *steps.concerns(edits)]
+        steps = StepCheck(effect, change.statements, traffic, harmed, acceptance)
+        concerns += steps.concerns(edits)
     assumption = assumption_of(x.after for x in comparison.changes if x.is_changed)
     return Review(
         sorted(concerns, key=rank),
@@ -103,13 +131,15 @@ def review_change(change: Change, criteria: Criteria) -> Review:
         comparison.changes,
         len({(x.ending.owner, x.ending.object) for x in comparison.old_problems}),
         is_small,
-        [*change.notes, *filter(None, [assumption]), _NEVER_CHECKED],
+        [*change.notes, *filter(None, [assumption]), _OUT_OF_SCOPE],
         back_out(*sides, edits, change.statements) if criteria.wants_back_out else None,
         criteria.allow_unknown,
     )
 
 
-def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Finding]:
+def _lost_repositories(
+    after: Network, edits: Sequence[Edit], acceptance: Acceptance
+) -> Iterator[Finding]:
     """Report clusters left with fewer than two. Cached names hide that from flows for weeks."""
     lost: dict[str, list[Cause]] = {}
     for edit in (x for x in edits if x.kind == "qmgr" and x.old):
@@ -123,7 +153,15 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Findin
             yield concern(Kind.SINGLE_POINT, Verdict.OK, text, causes)
         elif members and not left:
             text = f"no full repository of {cluster} remains, so only cached names can be opened"
-            yield concern(Kind.UNCONFIRMED, Verdict.UNKNOWN, text, causes)
+            accepted = acceptance.covers(Place("", cluster))
+            yield concern(
+                Kind.UNCONFIRMED,
+                Verdict.UNKNOWN,
+                text,
+                causes,
+                about=("", cluster),
+                accepted=accepted,
+            )
 
 
 def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]:
@@ -145,25 +183,30 @@ def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]
         )
 
 
-def _not_checked(change: Change, edits: Sequence[Edit]) -> Iterator[Finding]:
-    yield from unchecked_edits(edits)
-    reported = {y for x in change.concerns for y in x.causes}
-    operated = {y.key for x in edits for y in x.statements if y.operates_channel}
-    others = [
-        x
-        for x in change.statements
-        if x.action and not x.is_stored and x.cause not in reported
-        if not (x.operates_channel and (x.key in operated or _ends_started(x, change.statements)))
-    ]
-    yield from unmodelled(others)
-    rows = changed_rows(change.before.snapshot, change.after.snapshot, ["authorities"])
-    qmgrs = {x.versions[0][c.QMGR] for x in rows} - {
-        x.qmgr for x in others if x.key[1] == "AUTHREC"
-    }
-    if qmgrs:
-        yield concern(Kind.NOT_CHECKED, Verdict.OK, f"authority records differ on {listed(qmgrs)}")
+def _failing_gates(
+    change: Change, edits: Sequence[Edit], acceptance: Acceptance
+) -> Iterator[Finding]:
+    """Report why `clwl validate` would quarantine the result.
 
-
-def _ends_started(statement: Statement, statements: Sequence[Statement]) -> bool:
-    last = next(x for x in reversed(statements) if x.operates_channel and x.key == statement.key)
-    return last.action.startswith("STA") and not last.is_removed
+    An earlier failure is not this change's harm, but it makes every prediction unreliable.
+    """
+    failures = quarantine_findings(change.after.snapshot, change.rejects[1])
+    earlier = quarantine_findings(change.before.snapshot, change.rejects[0]) if failures else []
+    for x in dict.fromkeys(failures):
+        is_old, name = x in earlier, x.object or x.kind
+        state = "already quarantines these definitions" if is_old else "would quarantine the result"
+        causes = [y.cause for y in edits if y.name == x.object and not (is_old or y.is_status)]
+        yield concern(
+            Kind.GATE,
+            Verdict.UNKNOWN if is_old else Verdict.HARM,
+            f"clwl validate {state}: {x.name} fails the gate {x.kind}. Expected: {x.summary}",
+            causes,
+            about=(x.qmgr, name),
+            fix=x.fix,
+            confirm="clwl validate",
+            accepted=is_old and acceptance.covers(Place(x.qmgr, name)),
+        )
+    if change.is_quarantined and not failures:
+        text = f"snapshot {change.after.snapshot_id} is quarantined"
+        fix = "run clwl validate on it to see which gates fail"
+        yield concern(Kind.GATE, Verdict.UNKNOWN, text, fix=fix, confirm="clwl validate")

@@ -28,9 +28,11 @@ class Kind(StrEnum):
     RESET = "reset"
     ORDER = "order"
     NOT_CHECKED = "not_checked"
+    GATE = "gate"
 
 
 _RESERVATIONS: Final = {
+    Kind.STOPPED: "messages that name a queue manager, of which none are recorded, would wait",
     Kind.DIVERTED: "a new cluster instance keeps its own queue manager's messages",
     Kind.NO_READER: "some go to a queue that nothing reads",
     Kind.SINGLE_POINT: "there is a new single point of failure",
@@ -80,27 +82,6 @@ def concern(  # noqa: PLR0913  (the fields of a finding)
         safe_order=tuple(safe_order),
         accepted=accepted,
     )
-
-
-def concern_json(finding: Finding) -> Row:
-    """Return an element of `findings`."""
-    return {
-        "kind": str(finding.kind),
-        "verdict": finding.verdict.value,
-        "accepted": finding.accepted,
-        "text": finding.summary,
-        "qmgr": finding.qmgr,
-        "object": finding.object,
-        "causes": [x._asdict() for x in finding.causes],
-        "senders": finding.senders,
-        "messages": finding.messages,
-        "counts": finding.counts,
-        "path": [*finding.path],
-        "fix": finding.fix,
-        "confirm": finding.confirm,
-        "safe_order": [x._asdict() for x in finding.safe_order],
-        "flows": [x.put.to_json() for x in finding.flows],
-    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +137,7 @@ class Review:
             return Assessment(worst.verdict, f"{worst.summary}{more}.")
         text = "no messages stop arriving"
         if any(x.accepted for x in self.concerns):
-            text = "apart from the accepted flows, no messages stop arriving"
+            text = "apart from what is accepted, no messages stop arriving"
         elif not self.changes and not self.concerns:
             text = "no definition changes, and no messages stop arriving"
         kinds = {x.kind for x in self.concerns if not x.accepted}
@@ -178,7 +159,7 @@ class Review:
             "verdict": self.assessment.verdict.value,
             "verdict_text": self.assessment.summary,
             "failed": self.failed,
-            "findings": [*map(concern_json, self.concerns)],
+            "findings": [x.to_change_json() for x in self.concerns],
             "changes": [x._asdict() for x in self.changes],
             "flows_compared": len(self.flows),
             "flows_changed": sum(x.is_changed for x in self.flows),

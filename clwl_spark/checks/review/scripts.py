@@ -64,25 +64,46 @@ class ScriptRun:
     concerns: Sequence[Finding]
 
 
+def read_scripts(
+    network: Network, texts: Mapping[str, str], observer: str | None
+) -> tuple[list[Statement], list[Reject]]:
+    """Return the commands of scripts, given by file name, and the lines that cannot be read."""
+    statements: list[Statement] = []
+    rejects: list[Reject] = []
+    for file, text in texts.items():
+        own, refused = statements_in(text, file)
+        statements += _with_qmgrs(own, network.defined, observer_of(observer, file))
+        rejects += refused
+    return statements, rejects
+
+
 def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
     """Run scripts, given by file name, in order.
 
     Raises:
         InputError: the queue manager of a script is unknown.
     """
-    statements: list[Statement] = []
-    rejects: list[Reject] = []
-    for file, text in texts.items():
-        own, refused = statements_in(text, file)
-        if not own and any(isinstance(x, DisplayObject) for x in scan(text)):
+    statements, rejects = read_scripts(network, texts, observer)
+    for file in texts.keys() - {x.file for x in statements}:
+        if any(isinstance(x, DisplayObject) for x in scan(texts[file])):
             raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
-        statements += _with_qmgrs(own, network.defined, observer_of(observer, file))
-        rejects += refused
     _check_qmgrs(statements, network.defined)
+    return run_statements(network, statements, rejects)
+
+
+def run_statements(
+    network: Network,
+    statements: Sequence[Statement],
+    rejects: Sequence[Reject] = (),
+    result: Snapshot | None = None,
+) -> ScriptRun:
+    """Run commands in order. `result` is the snapshot after them, if the caller has it."""
     objects = _Objects(network)
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
-    snapshot, refused = applied(network.snapshot, tried)
+    snapshot, refused = (
+        (result, []) if result and not failures else applied(network.snapshot, tried)
+    )
     reasons = {(x.file, x.line): x for x in (*rejects, *refused)}
     ran = [x for x in tried if (x.file, x.line) not in reasons]
     concerns = [*_rejections(snapshot, failures, ran), *objects.warnings]

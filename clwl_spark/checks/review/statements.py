@@ -1,7 +1,6 @@
 """The commands of a file, each with its queue manager and line, and the lines that are not read."""
 
 import re
-from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -10,12 +9,13 @@ from typing import Final
 
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.result import Kind, concern
-from clwl_spark.mq import commands
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.authorities import commanded, is_authority_command
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
-from clwl_spark.mq.read.mqsc import Command, command_words, is_mqs_command, parse
+from clwl_spark.mq.read.mqsc import Command, attributes_behind, command_words, is_mqs_command, parse
 from clwl_spark.mq.read.needless import OPERATING
 from clwl_spark.mq.read.records import (
+    AuthorityChange,
     DisplayObject,
     OtherLine,
     PieceRefusedError,
@@ -25,7 +25,7 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.sections import read_sections
-from clwl_spark.mq.read.words import ENDS, OBJECTS
+from clwl_spark.mq.read.words import ENDS, OBJECTS, VERBS
 from clwl_spark.paths.verdicts import Verdict
 
 UNNAMED: Final = "%"
@@ -38,7 +38,15 @@ _MQSC_SUFFIXES: Final = (".mqsc", ".mqs", ".tst")
 _WITHOUT_EFFECT: Final = frozenset({"DIS", "DISPLAY", "PING", "PIN", *ENDS})
 _NAME: Final = re.compile(r"\(\s*(?:'([^']*)'|([^\s)]*))")
 _VARIABLE: Final = re.compile(r"\$\{|\$\(|\$[A-Za-z_]|\{\{|\{%")
-_ROUTINE: Final = ("START LISTENER", "START LSTR", "STA LSTR", "REFRESH SECURITY")
+_SYNONYMS: Final = (
+    "ARC=ARCHIVE REC=RECOVER REF=REFRESH RES=RESOLVE STA=START"
+    " CHI=CHINIT CHL=CHANNEL LSTR=LISTENER NL=NAMELIST PRO=PROCESS"
+)
+_ABBREVIATIONS: Final = {
+    **VERBS,
+    **dict(x.split("=") for x in _SYNONYMS.split()),
+    **{word: subtype for word, (_, subtype) in OBJECTS.items() if subtype},
+}
 _SHOWN: Final = 200
 
 
@@ -74,13 +82,36 @@ class Statement:
         """Its verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
         return " ".join(command_words(self.text)).strip()
 
+    @property
+    def words(self) -> tuple[str, str]:
+        """Its verb and its object type, without abbreviations."""
+        verb, _, word = self.action.partition(" ")
+        return _ABBREVIATIONS.get(verb, verb), _ABBREVIATIONS.get(word, word)
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """Its keywords with their values as written, for any type of object."""
+        word, text = self.action.partition(" ")[2], self.text.split(maxsplit=1)[-1]
+        with suppress(PieceRefusedError):
+            # The object type and its name read like one more attribute.
+            return {x: y for x, y in attributes_behind(f"SET QMGR {text}").items() if x != word}
+        return {"its attributes": self.text}
+
+    @property
+    def authorities(self) -> list[AuthorityChange]:
+        """The records that it changes, if it is a valid SET or DELETE AUTHREC."""
+        with suppress(PieceRefusedError):
+            if is_authority_command(self.text):
+                return commanded(Script(self.line, self.text, self.words[0], cut=self.is_cut))
+        return []
+
     @cached_property
     def key(self) -> Key:
         """The object that it is about."""
         if command := self.command:
             is_membership = command.verb in ("SUSPEND", "RESUME")
             return self.qmgr, "suspension" if is_membership else command.kind, command.name
-        word, found = self.action.partition(" ")[2], _NAME.search(self.text)
+        word, found = self.words[1], _NAME.search(self.text)
         name = (found[1] or (found[2] or "").upper()) if found else ""
         return self.qmgr, OBJECTS.get(word, (word,))[0], name
 
@@ -162,24 +193,3 @@ def unreadable(statement: Statement, reason: str) -> Finding:
 def rejected_line(reject: Reject) -> Statement:
     """Return the statement that stands for a rejected record."""
     return Statement("", reject.text, reject.file, reject.line)
-
-
-def unmodelled(statements: Iterable[Statement]) -> Iterator[Finding]:
-    """Report the valid commands that have no effect on a snapshot's flows, such as SET CHLAUTH."""
-    groups: dict[str, list[Statement]] = {}
-    for x in (y for y in statements if y.action not in _ROUTINE or y.is_removed):
-        groups.setdefault(x.action, []).append(x)
-    for action, group in groups.items():
-        risk = "" if group[-1].is_removed else commands.warning(group[-1].text)
-        # These can cut a queue manager off, in a way that a snapshot does not show.
-        cuts_off = action in (
-            "RESET CLUSTER",
-            "STOP LISTENER",
-            "STOP LSTR",
-            "STOP QMGR",
-            "STOP CHINIT",
-        )
-        is_open = cuts_off and not all(x.is_removed for x in group)
-        text = f"the effect of {action} is not modelled" + (risk and f"; {risk}")
-        verdict = Verdict.UNKNOWN if is_open else Verdict.OK
-        yield concern(Kind.NOT_CHECKED, verdict, text, [x.cause for x in group])

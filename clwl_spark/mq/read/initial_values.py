@@ -25,6 +25,8 @@ _VALUES: Final = {
     "topic": "PROXYSUB(FIRSTUSE) WILDCARD(PASSTHRU)",
     "sub": f"""DESTCLAS(PROVIDED) EXPIRY(UNLIMITED) PSPROP(MSGPROP) PUBPRTY(ASPUB) REQONLY(NO)
         SUBLEVEL(1) VARUSER(ANY) DESTCORL({"0" * 48}) PUBACCT({"0" * 64})""",
+    "qmgr": """CHLAUTH(ENABLED) MAXHANDS(256) MAXPROPL(NOLIMIT) MAXUMSGS(10000) SCHINIT(QMGR)
+        SSLFIPS(NO) SUITEB(NONE) CLWLLEN(100)""",
     "listener": "BACKLOG(0) CONTROL(MANUAL)",
     # These types differ from the others of their kind.
     "QMODEL": "DEFSOPT(EXCL) SHARE(FALSE)",
@@ -39,5 +41,9 @@ def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
     """Return whether an attribute, in MQSC syntax or as a Boolean flag, has its initial value."""
     text = cook(str(value))
     is_blank = text in ("", "ASPARENT") and kind != "qmgr"
-    initial = _INITIAL.get(subtype, {}).get(keyword) or _INITIAL.get(kind, {}).get(keyword)
-    return is_blank or text == initial
+    return is_blank or (bool(text) and text == initial_value(kind, subtype, keyword))
+
+
+def initial_value(kind: str, subtype: str, keyword: str) -> str:
+    """Return an attribute's initial value without quotes; blank if it is blank or not listed."""
+    return _INITIAL.get(subtype, {}).get(keyword) or _INITIAL.get(kind, {}).get(keyword, "")

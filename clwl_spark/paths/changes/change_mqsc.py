@@ -16,6 +16,7 @@ from clwl_spark.paths.changes.change_parser import (
     ChannelState,
     ConsumerChange,
     DefinitionChange,
+    OtherCommand,
     QmgrDown,
     QmgrUp,
     understood,
@@ -224,6 +225,12 @@ def texts_of(changes: Sequence[Change], known: SnapshotOutline) -> ChangeTexts:
             _set_channel(change, now, written)
         elif isinstance(change, ConsumerChange):
             _set_consumers(change, now, written)
+        elif isinstance(change, OtherCommand):
+            if change.on in ("", EVERYWHERE):
+                raise _needs_qmgr(change.words)
+            _check_qmgr(change.words, change.on, now)
+            written.lines[change.on].append(change.text)
+            written.commands[change.on].append(without_passwords(change.text))
         elif isinstance(change, QmgrUp):
             _start(change, now, written)
         else:
@@ -302,9 +309,7 @@ def _places(change: DefinitionChange, known: SnapshotOutline) -> list[str]:
         return [change.on]
     what = f"{command.kind} {command.name}".strip()
     if not kind or command.verb == "DEFINE":
-        raise NothingHitError(
-            f"'{change.words}' does not name a queue manager: add ON and its name, as in ON QM1"
-        )
+        raise _needs_qmgr(change.words)
     if not owners:
         names = sorted(
             x for (its_kind, x), qmgrs in known.owners.items() if its_kind == kind and qmgrs
@@ -318,6 +323,12 @@ def _places(change: DefinitionChange, known: SnapshotOutline) -> list[str]:
             "Add ON and one of these names, or ON * for all of them"
         )
     return sorted(owners)
+
+
+def _needs_qmgr(words: str) -> NothingHitError:
+    return NothingHitError(
+        f"'{words}' does not name a queue manager: add ON and its name, as in ON QM1"
+    )
 
 
 def _set_channel(change: ChannelState, known: SnapshotOutline, written: _ChangeDraft) -> None:

@@ -16,7 +16,7 @@ from typing import Final
 from clwl_spark.errors import InputError
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import DEFINED
-from clwl_spark.mq.read.mqsc import Command, changes_definitions, cook, parse
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, cook, parse
 from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import PieceRefusedError
 from clwl_spark.mq.read.words import OBJECTS, VERBS
@@ -116,7 +116,16 @@ class ConsumerChange:
     on: str
 
 
-Change = DefinitionChange | ChannelState | QmgrDown | QmgrUp | ConsumerChange
+@dataclass(frozen=True, slots=True)
+class OtherCommand:
+    """Any other MQSC command, such as SET AUTHREC or STOP LISTENER. It must name `on`."""
+
+    words: str
+    text: str
+    on: str
+
+
+Change = DefinitionChange | ChannelState | QmgrDown | QmgrUp | ConsumerChange | OtherCommand
 
 
 def understood(words: str) -> Change:
@@ -148,8 +157,14 @@ def understood(words: str) -> Change:
                 f"'{words}' names two queue managers, {qmgr} and {on}: specify only one"
             )
         text, on = f"{match[1]} QMGR {match[3]}", qmgr
+    return _mqsc_command(words, text, on)
+
+
+def _mqsc_command(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
     try:
         if not changes_definitions(text):
+            if command_words(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
+                return OtherCommand(words, text, on)
             raise UnknownChangeError(
                 f"'{words}' is not a supported change{_nearest(text) or '.'} {_EXAMPLES}"
             )

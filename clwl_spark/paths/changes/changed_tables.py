@@ -27,6 +27,7 @@ from clwl_spark.paths.changes.change_parser import (
     ChannelState,
     ConsumerChange,
     DefinitionChange,
+    OtherCommand,
     QmgrDown,
     QmgrUp,
 )
@@ -101,7 +102,12 @@ class Sides:
 
 
 def changed_by_words(
-    lake: TableSource, snapshot_id: str, changes: Sequence[Change], scripts: Sequence[Path] = ()
+    lake: TableSource,
+    snapshot_id: str,
+    changes: Sequence[Change],
+    scripts: Sequence[Path] = (),
+    *,
+    acts: bool = False,
 ) -> Sides:
     """Apply scripts and then commands to a snapshot.
 
@@ -110,6 +116,7 @@ def changed_by_words(
         snapshot_id: the snapshot.
         changes: in order.
         scripts: MQSC files that name their queue managers.
+        acts: the scripts have commands, such as STOP LISTENER, that need not change any row.
 
     Raises:
         NothingHitError: a change names an unknown object, or nothing would change.
@@ -118,7 +125,8 @@ def changed_by_words(
     """
     original = Snapshot.of(lake, snapshot_id)
     readings = read_here(sources_of(scripts), ignore_progress) if scripts else []
-    return _checked(_sides(original, readings, changes, _refuse))
+    sides = _sides(original, readings, changes, _refuse)
+    return sides if acts or any(isinstance(x, OtherCommand) for x in changes) else _checked(sides)
 
 
 def apply_readings(
@@ -382,12 +390,12 @@ def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], In
 
 def _checked(sides: Sides) -> Sides:
     """Reject a change that changes nothing."""
-    rows = changed_rows(sides.original, sides.changed, COMPARED)
+    rows = changed_rows(sides.original, sides.changed, (*COMPARED, "definitions"))
     if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
         return sides
     raise NothingHitError(
-        "the change has no effect: the snapshot already has these values, or they play no part in "
-        "routing. Check the values in the change, or choose another --snapshot"
+        "the change has no effect: the snapshot already has these values. Check the values in "
+        "the change, or choose another --snapshot"
     )
 
 

@@ -65,8 +65,8 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     flows = answer.flows
     yield from verdict_lines(answer.assessment)
-    if answer.not_simulated:
-        yield f"Not simulated: {'; '.join(answer.not_simulated)}."
+    if others := [x for x in answer.not_simulated if x not in {y.summary for y in answer.findings}]:
+        yield f"Not simulated: {'; '.join(others)}."
     yield f"What if: {'; '.join(answer.said)}"
     if any(old != new for old, new in flows.totals().values()):
         rows = [
@@ -78,7 +78,23 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
         )
     yield from _impacts("New harm", flows.new_harm, limit)
     yield from _impacts("Unknown", flows.unknowns, limit)
+    yield from _other_findings(answer, limit)
     yield from _impacts("Repaired", flows.repaired, limit)
+
+
+def _other_findings(answer: WhatIf, limit: int) -> Iterator[str]:
+    """List the findings that the lists of harmed and unknown flows do not include."""
+    groups = (*answer.flows.new_harm, *answer.flows.unknowns)
+    shown = {(x.ending.owner, x.ending.object) for x in groups}
+    others = [x for x in answer.findings if not (x.flows and (x.qmgr, x.object) in shown)]
+    if others:
+        more = f" (the first {limit} of {len(others):,})" if others[limit:] else ""
+        yield f"\nOther findings{more}"
+    for x in others[:limit]:
+        is_hypothetical = x.flows and not x.messages and answer.has_traffic
+        yield f"  {x.summary}{' (no such messages are recorded)' if is_hypothetical else ''}"
+        if x.confirm or x.fix:
+            yield f"    to find out: {x.confirm}" if x.confirm else f"    fix: {x.fix}"
 
 
 def _impacts(title: str, groups: Sequence[Impact], limit: int) -> Iterator[str]:
@@ -96,7 +112,8 @@ def _problems(
     for ending, messages, puts in groups[:limit]:
         first, *others = dict.fromkeys(f"{x.qmgr} to {x.target}" for x in puts)
         more = " and other puts" if others else ""
-        yield f"  {_count(messages)} from {first}{more}: {ending.phrase}"
+        unit = "message" if messages == 1 else "messages"
+        yield f"  {_count(messages)} {unit} from {first}{more}: {ending.phrase}"
         yield f"    {ending.detail}"
         if ending.is_unknown:
             yield f"    to find out: {ending.fix}"

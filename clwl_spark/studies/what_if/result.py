@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.commands import script
 from clwl_spark.paths.compare import Comparison
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.paths.verdicts import Assessment
 from clwl_spark.studies.new_host.run import NewHost
 from clwl_spark.studies.what_if.comparison import Moves
 from clwl_spark.studies.what_if.method import Method
@@ -27,9 +27,10 @@ class WhatIf:
         down: queue managers that the change ends.
         commands: queue manager -> the MQSC that makes the change there.
         plans: details of a what-if on plans; None for a replay.
-        flows: the comparison of whole flows, which gives the verdict.
-        not_simulated: the parts of the change that can stop messages but that the verdict ignores.
-        unverified: the parts after which a channel may no longer connect.
+        flows: the comparison of the whole flows of the traffic, or of the possible puts.
+        assessment: the verdict on the change, which is that of `clwl review`.
+        findings: what the review found that fails it, or that `flows` does not show.
+        not_simulated: the parts of the change that can stop messages but that `flows` ignores.
     """
 
     snapshot_id: str
@@ -41,16 +42,14 @@ class WhatIf:
     commands: Mapping[str, Sequence[str]] = field(default_factory=dict)
     plans: PlanDetails | None = None
     flows: Comparison = field(default_factory=lambda: Comparison(()))
+    assessment: Assessment = Comparison(()).assessment
+    findings: Sequence[Finding] = ()
     not_simulated: Sequence[str] = ()
-    unverified: Sequence[str] = ()
 
     @property
-    def assessment(self) -> Assessment:
-        """The verdict on the change."""
-        if self.unverified and self.flows.assessment.verdict == Verdict.OK:
-            text = "cannot confirm that the channels still connect after the change to"
-            return Assessment(Verdict.UNKNOWN, f"{text} {listed(self.unverified)}.")
-        return self.flows.assessment
+    def has_traffic(self) -> bool:
+        """Whether the compared puts are known to be made."""
+        return self.plans is None or self.plans.basis.is_traffic
 
     @property
     def method(self) -> Method:
@@ -62,7 +61,8 @@ class WhatIf:
         return {
             **self.flows.to_json(),
             **self.assessment.to_json(),
-            "not_simulated": [*self.unverified, *self.not_simulated],
+            "findings": [x.to_change_json() for x in self.findings],
+            "not_simulated": [*self.not_simulated],
             "snapshot_id": self.snapshot_id,
             "changes": list(self.said),
             "method": str(self.method),

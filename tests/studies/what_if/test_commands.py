@@ -161,7 +161,7 @@ def test_a_sweep_tells_what_fails_anyhow(called, lake, capsys):
     assert (found["messages"], found["failing_already"]) == (10, 3)
     assert max(x["messages_waiting"] + x["messages_moved"] for x in found["cases"]) == 7
     assert main(["what-if", *words, "--lake", lake.root]) == 0
-    assert "Before any failure\n  3 from SHOP1" in capsys.readouterr().out
+    assert "Before any failure\n  3 messages from SHOP1" in capsys.readouterr().out
 
 
 # ---- shares ------------------------------------------------------------------------------------
