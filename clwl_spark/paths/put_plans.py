@@ -5,7 +5,7 @@ Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from functools import lru_cache
 from itertools import groupby
 from typing import Any, Final
@@ -15,17 +15,15 @@ from pyspark.sql import DataFrame
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
-from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.facts import senders_among, transmission_queues
 from clwl_spark.planning.patch import STATUS_EDITS, VARIANTS, patched
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import DraftPlans, Ladder, judged_by, unjudged
 from clwl_spark.rules.routes import ROUTE_ORDER
-from clwl_spark.snapshots.relevant import as_met_by
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
-from clwl_spark.spark.materialize import FEW, Materialize, fitting
+from clwl_spark.spark.materialize import Materialize, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -33,8 +31,6 @@ Row = dict[str, Any]
 Statuses = Mapping[tuple[str, str], str]
 """(queue manager, its CLUSRCVR) -> the status of the sender's channel to it."""
 EXPECTED_SHARE: Final = "expected_share"
-_NAMED: Final = 30
-"""Up to so many puts, frames are brought here: planning is twice as fast from rows at hand."""
 CANDIDATE_ORDER: Final = (c.CHOICE, *ROUTE_ORDER, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER)
 
 
@@ -72,7 +68,7 @@ def planned(
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):
-        draft = unjudged(rows, _relevant_part(requests, topology), ladder, keep, types)
+        draft = unjudged(rows, topology, ladder, keep, types)
         return {_request(x): x for x in _judged(draft, ladder, keep)}
 
 
@@ -132,16 +128,6 @@ def _rows(frame: DataFrame) -> list[Row]:
     held = rows_at_hand(frame)
     rows: list[Row] = (typed_rows(frame)[0] if held is None else held).to_pylist()
     return rows
-
-
-def _relevant_part(requests: Collection[Request], topology: TopologyFrames) -> TopologyFrames:
-    """What these puts can meet; all of the topology where they are many, or it is a few rows."""
-    tables = [rows_at_hand(getattr(topology, x.name)) for x in fields(topology)]
-    if len(requests) > _NAMED or all(x is not None and x.num_rows <= FEW for x in tables):
-        return topology
-    names = {name for x in requests for name in (x.object_name, x.object_qmgr)}
-    published = any(x.object_type == ObjectType.TOPIC for x in requests)
-    return as_met_by({x.qmgr for x in requests}, names, topology, published=published)
 
 
 def candidate_order(row: Row) -> tuple[Any, ...]:

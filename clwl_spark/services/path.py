@@ -14,7 +14,7 @@ from clwl_spark.services.context import Context
 from clwl_spark.services.trace import TraceOptions
 from clwl_spark.services.what_if import WhatIfOptions, changed_snapshot
 from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.studies.explain.plan_cache import PlanCache, page_of, paths_on
+from clwl_spark.studies.explain.plan_cache import PlanCache, kept_paths
 
 
 def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
@@ -28,7 +28,7 @@ def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()
     # An exit may answer differently each time, so its plans are not kept.
     if version is None or ladder.exit_function:
         return Paths(network_of(lake, context.snapshot(snapshot)), ladder)
-    return paths_on(page_of(version.snapshot(lake, snapshot), ladder.semantics))
+    return kept_paths(version.snapshot(lake, snapshot), ladder.semantics)
 
 
 def put_json(put: Place) -> Row:

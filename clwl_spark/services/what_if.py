@@ -16,7 +16,6 @@ from clwl_spark.delta.versions import states_of
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq import jms
 from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.mq.vocabulary import Via
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import Sides, changed_by_words, changed_to
 from clwl_spark.paths.changes.effect import Effect
@@ -39,11 +38,8 @@ from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.studies.explain.plan_cache import (
     LakeVersion,
     PlanCache,
-    answer_on,
-    explain_on,
-    page_of,
 )
-from clwl_spark.studies.explain.request import Explanation, put_of
+from clwl_spark.studies.explain.request import Explanation, explain_on
 from clwl_spark.studies.explain.request import explain as explain_uncached
 from clwl_spark.studies.shares.traffic import PutVolume
 from clwl_spark.studies.sweep.end_to_end import SweepResult, sweep_of
@@ -73,7 +69,6 @@ from clwl_spark.tables import (
     TOPOLOGY_TABLES,
     WITH_MESSAGES,
 )
-from clwl_spark.tables import columns as c
 from clwl_spark.time_options import Moment
 
 _Answer = TypeVar("_Answer", Explanation, Trace)
@@ -255,14 +250,7 @@ def explain_change(
     request = replace(before.request, snapshot_id=changed.snapshot_id)
     if request.exit_function is not None:
         return BeforeAndAfter(before, explain_uncached(changed, request))
-    key, known = put_of(request, original.snapshot_id), None
-    if effect.affects(key):
-        # Paths plan a received publication as one in transit, unlike `explain`.
-        known = effect.after.plans.get(key) if key.via == Via.LOCAL else None
-    elif context.is_long_lived and options.to is None:
-        known = answer_on(page_of(original, request.semantics), key, before.plan[c.PLAN_ID])
-    page = page_of(changed, request.semantics)
-    return BeforeAndAfter(before, explain_on(page, version.catalog, request, known))
+    return BeforeAndAfter(before, explain_on(effect.after, version.catalog, request))
 
 
 def trace_change(

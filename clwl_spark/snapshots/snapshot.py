@@ -80,6 +80,11 @@ class Memo:
         value: _Value = box[0]
         return value
 
+    def clear(self) -> None:
+        """Forget all values."""
+        with self._lock:
+            self._entries.clear()
+
 
 @dataclass(frozen=True, slots=True)
 class Edit:

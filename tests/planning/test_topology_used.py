@@ -1,76 +1,14 @@
-"""The topology that plans are made of: no key twice, and of a few puts only what they can meet."""
+"""The topology that plans are made of has no key twice."""
 
 import re
 
 import pytest
 from lakes import lake_with
-from small_worlds import alias, at, proxy, queue, rcvr, remote, seen_by, sender, tables, topic
+from small_worlds import at, queue, rcvr, seen_by, sender, tables
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.relevant import as_met_by
-from clwl_spark.spark.frames import distinct_rows
-
-DEFINITIONS = (
-    rcvr("L"),
-    rcvr("A"),
-    alias("L", "FRONT", "TARGET"),
-    remote("L", "AWAY", "RNAME", "RQMNAME"),
-    *(queue("A", name, "K") for name in ("ASKED", "TARGET", "RNAME", "OTHER", "BEHIND")),
-    remote("A", "RQMNAME", "", "", cluster="K"),
-    alias("A", "THEIRS", "BEHIND"),
-    topic("A", "NEWS", "news"),
-    sender("L", "A", "RUNNING"),
-    sender("A", "L", "RUNNING"),
-    proxy("L", "news", "A"),
-    proxy("A", "news", "L"),
-    *seen_by("L", queue("A", "CACHED", "K")),
-    *seen_by("A", rcvr("L"), queue("B", "ASKED", "K"), topic("B", "NEWS", "news")),
-    ("views", {"observer": "L", "table": "queues", "whole": True}),
-    ("views", {"observer": "A", "table": "queues", "whole": True}),
-)
-
-
-@pytest.fixture(scope="module")
-def topology(planning):
-    return planning(*DEFINITIONS).topology
-
-
-@pytest.fixture(scope="module")
-def of_a_put(topology):
-    return as_met_by(["L"], ["ASKED", ""], topology, published=False)
-
-
-def values(frame, column):
-    return {x for (x,) in distinct_rows(frame, column)}
-
-
-def test_of_others_queues_a_put_meets_those_it_names_and_those_own_definitions_name(of_a_put):
-    rows = distinct_rows(of_a_put.queues, "observer", "qmgr", "queue")
-    found = {name for *whose, name in rows if whose == ["*", "A"]}
-    assert found == {"ASKED", "TARGET", "RNAME", "RQMNAME"}
-
-
-def test_own_definitions_stay_and_all_of_the_own_view_whatever_is_named(of_a_put):
-    rows = distinct_rows(of_a_put.queues, "observer", "qmgr", "queue")
-    assert {name for *whose, name in rows if "L" in whose} == {"FRONT", "AWAY", "CACHED"}
-    assert values(of_a_put.views, "observer") == {"L"}
-
-
-def test_what_others_see_and_hold_is_nothing_to_a_put(of_a_put):
-    for table in (of_a_put.queues, of_a_put.cluster_channels, of_a_put.topics):
-        assert "A" not in values(table, "observer")
-    assert values(of_a_put.channel_status, "qmgr") == {"L"}
-    assert values(of_a_put.subscriptions, "qmgr") == {"L"}
-
-
-def test_a_publication_needs_others_subscriptions_and_what_tells_their_scope(topology):
-    found = as_met_by(["L"], ["news"], topology, published=True)
-    assert values(found.subscriptions, "qmgr") == {"L", "A"}
-    for table in (found.cluster_channels, found.topics):
-        assert values(table, "observer") == {"*", "A"}
-
 
 Q = queue("A", "Q", "K")
 BY_SNAPSHOT = {

@@ -36,12 +36,12 @@ from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.rules.marking import Rule
 from clwl_spark.rules.recently_used import keep_most_recently_used
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.first_opens import clusters_held, partly_shown, repositories_asked
 from clwl_spark.snapshots.history_resets import neighbours
-from clwl_spark.snapshots.queue_managers import is_defined
+from clwl_spark.snapshots.snapshot import Memo, among
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import TopologyFrames, observers_of
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames, observers_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.authority import authority_note
 from clwl_spark.studies.explain.caveats import caveats_of
@@ -53,6 +53,8 @@ from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
 _LAST_HISTORY: Final = "the history after the last routed batch"
+_MOST_SENDERS: Final = 500
+_VIEWED: Final = ("cluster_channels", "queues", "topics")
 _SENT_BY: Final = (StructField(c.QMGR, StringType()), StructField(c.CLWLMRUC, LongType()))
 
 
@@ -188,26 +190,53 @@ def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
         UsageError: an unknown word in the request.
     """
     check_words(words_of(request))
-    heads = snapshot_catalog(lake)
-    snapshot_id = heads.chosen(request.snapshot_id)
-    put = put_of(request, snapshot_id)
+    catalog = snapshot_catalog(lake)
+    network = network_of(lake, catalog.chosen(request.snapshot_id))
     ladder = Ladder(request.semantics, request.exit_function)
-    paths = Paths(network_of(lake, snapshot_id), ladder)
-    topology = paths.network.snapshot.topology_for([put])
-    answer = (planned([put], topology, ladder) if _is_forwarded(put) else paths.plans_of([put]))[
-        put
-    ]
-    epoch = reset_epoch(lake, request.qmgr, heads.valid_up_to(snapshot_id))
-    # Whether the sender is defined is told only of puts that fail.
-    defined = answer.plan[c.REASON] == 0 or is_defined(request.qmgr, snapshot_id, topology)
-    view = observers_of(request.qmgr, snapshot_id, topology)
-    authority = authority_note(lake, put, answer)
-    partly = partly_shown(request.qmgr, snapshot_id, topology, view)
-    stays = stays_note(put, answer, topology, request.semantics.edition)
-    sender = SenderDetails(
-        epoch, defined, asked_by(answer, topology), view, authority, partly, stays
+    return explain_on(Paths(network, ladder), catalog, request)
+
+
+def explain_on(paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest) -> Explanation:
+    """Explain a request with the snapshot, rules and plans of a path engine."""
+    snapshot = paths.network.snapshot
+    put = put_of(request, snapshot.snapshot_id)
+    if _is_forwarded(put):
+        answer = planned([put], snapshot.topology_for([put]), paths.ladder)[put]
+    else:
+        answer = paths.plans_of([put])[put]
+    return explained(request, answer, _sender_details(paths, catalog, put, answer), paths)
+
+
+def _sender_details(
+    paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
+) -> SenderDetails:
+    """Look up the sender. The snapshot keeps the results of queries for later explanations."""
+    snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
+    recent = snapshot.memo.get("senders", lambda: Memo(_MOST_SENDERS))
+    topology = snapshot.topology_for([put])
+
+    def of_qmgr() -> tuple[int, dict[str, str], tuple[str, ...]]:
+        has_view = (
+            snapshot.names(x, c.QMGR, lambda col: among(col(c.OBSERVER), [qmgr])) - {qmgr}
+            for x in _VIEWED
+        )
+        view = dict.fromkeys(_VIEWED, EVERYBODY)
+        if any(has_view):
+            view = observers_of(qmgr, snapshot_id, topology)
+        epoch = reset_epoch(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
+        return epoch, view, partly_shown(qmgr, snapshot_id, topology, view)
+
+    epoch, view, partly = recent.get(qmgr, of_qmgr)
+    clusters = frozenset(x[c.INSTANCE_CLUSTER] for x in plan.candidates)
+    return SenderDetails(
+        epoch,
+        qmgr in snapshot.qmgrs(),
+        recent.get((qmgr, plan.plan[c.FIRST_OPEN], clusters), lambda: asked_by(plan, topology)),
+        {**view},
+        authority_note(snapshot, put, plan),
+        partly,
+        stays_note(put, plan, topology, paths.ladder.semantics.edition),
     )
-    return explained(request, answer, sender, paths)
 
 
 def _is_forwarded(put: Request) -> bool:
@@ -264,8 +293,6 @@ def explained(
         paths: of the request's snapshot.
     """
     index, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
-    if not _is_forwarded(key):
-        paths.plans.setdefault(key, answer)
     flow = paths.flow(Place.of(key, str(request.bind), request.length))
     answer = as_history_stands(paths.network.snapshot, request, answer)
     plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}

@@ -26,7 +26,7 @@ from clwl_spark.snapshots.catalog import chosen_snapshot
 from clwl_spark.snapshots.queue_managers import check_qmgr
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.studies.explain.plan_cache import page_of, paths_on
+from clwl_spark.studies.explain.plan_cache import kept_paths
 from clwl_spark.studies.fixes import FixCheck, simulate_fixes
 from clwl_spark.studies.trace.findings import Findings, findings_of
 from clwl_spark.tables import columns as c
@@ -203,7 +203,7 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
     elif request.ladder.exit_function:  # It may answer differently each time, so keep no plans.
         paths = Paths(network_of(lake, lake.snapshot_id, request.links), request.ladder)
     else:
-        paths = paths_on(page_of(lake, request.ladder.semantics), request.links)
+        paths = kept_paths(lake, request.ladder.semantics, request.links)
     check_qmgr(request.place.qmgr, paths.network.defined, paths.network.snapshot_id)
     found = _traced(paths, request, paths.flow(request.place, request.most_hops))
     reply_to = (request.reply_to, request.reply_to_qmgr, request.most_hops)
