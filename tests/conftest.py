@@ -18,7 +18,7 @@ from xdist.scheduler import LoadScopeScheduling
 
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import embedded_session
-from clwl_spark.spark.local import local_session
+from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
 
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
@@ -58,7 +58,7 @@ def _apache_spark() -> Iterator[SparkSession]:
     Unlike a command's, this JVM lives long enough for the C2 compiler to pay off.
     It can serve Spark Connect as well (tests/e2e/connect/conftest.py).
     """
-    session = local_session(
+    session = spark_session(
         {
             **SMALL_WORK,
             "spark.connect.grpc.binding.address": "127.0.0.1",
@@ -70,8 +70,8 @@ def _apache_spark() -> Iterator[SparkSession]:
             "spark.sql.shuffle.partitions": "1",
         }
     )
-    yield session
-    session.stop()
+    with session as spark:
+        yield spark
 
 
 @pytest.fixture(scope="session")

@@ -129,13 +129,6 @@ def resume(cluster: str) -> str:
     return command("RESUME", "QMGR", None, CLUSTER=cluster or ...)
 
 
-def reset_cluster(cluster: str, qmid: str) -> str:
-    """Build the command that removes one QMID and its queues. It runs on a full repository."""
-    return command(
-        "RESET", "CLUSTER", cluster or ..., QMID=qmid, ACTION="FORCEREMOVE", QUEUES="YES"
-    )
-
-
 def warning(text: str) -> str:
     """Return how a one-line command can lose messages or reset attributes, or "" if it cannot."""
     bare = " ".join(re.sub(_QUOTED, "", text).upper().split())

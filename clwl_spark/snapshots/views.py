@@ -4,7 +4,7 @@
 Source: SEMANTICS 1 (S2 to S4), P1, P2.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import reduce
@@ -108,12 +108,6 @@ def read_topology(
 
     frames = dict(zip(DEFAULTS, run_parallel(lake.spark, read, DEFAULTS), strict=True))
     return _with_shared_queues(TopologyFrames(**frames), keep)
-
-
-def topology_of(tables: Mapping[str, DataFrame]) -> TopologyFrames:
-    """The topology of tables that are at hand as frames, all of their rows."""
-    frames = {x: tables[x].drop(*_UNUSED).fillna(FILLED[x]) for x in DEFAULTS}
-    return _with_shared_queues(TopologyFrames(**frames), as_it_is)
 
 
 def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) -> bool:

@@ -50,21 +50,6 @@ _THROUGHPUT: Final = (
 )
 
 
-def local_session(
-    settings: Mapping[str, str] | None = None, app_name: str = "clwl"
-) -> SparkSession:
-    """Return the session that is running, or start a local one that reads and writes Delta.
-
-    Args:
-        settings: Spark settings by name; they win over the defaults here.
-        app_name: what Spark shows for a session started here.
-
-    Raises:
-        SetupError: Java or the Delta JARs are missing, or Java did not start.
-    """
-    return SparkSession.getActiveSession() or _start_local(settings or {}, app_name)
-
-
 @contextmanager
 def spark_session(
     settings: Mapping[str, str] | None = None, app_name: str = "clwl"

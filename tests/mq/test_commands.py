@@ -49,9 +49,9 @@ def test_every_kind_of_command_parses_back(name, other):
         commands.stop_channel(name, to=other): f"STOP CHANNEL={name} QMNAME={other} STATUS=STOPPED",
         commands.suspend(name): f"SUSPEND QMGR CLUSTER={name}",
         commands.resume(name): f"RESUME QMGR CLUSTER={name}",
-        commands.reset_cluster(name, f"{other}-1"): (
-            f"RESET CLUSTER={name} QMID={other}-1 ACTION=FORCEREMOVE QUEUES=YES"
-        ),
+        commands.command(
+            "RESET", "CLUSTER", name, QMID=f"{other}-1", ACTION="FORCEREMOVE", QUEUES="YES"
+        ): (f"RESET CLUSTER={name} QMID={other}-1 ACTION=FORCEREMOVE QUEUES=YES"),
         commands.display("CHSTATUS", f"{name}*", "ALL"): f"DISPLAY CHSTATUS={name}* ALL",
         commands.alter("QLOCAL", name, PUT=False): f"ALTER QLOCAL={name} PUT=DISABLED",
         commands.alter("CHANNEL", name, CLWLRANK=0, CHLTYPE="CLUSRCVR"): (
@@ -72,7 +72,7 @@ def test_every_kind_of_command_parses_back(name, other):
         ("def ql(A) replace", True),
         ("DELETE QLOCAL(A) PURGE", True),
         ("STOP CHANNEL(A) MODE ( FORCE )", True),
-        (commands.reset_cluster("K", "ID"), True),
+        ("RESET CLUSTER(K) QMID(ID) ACTION(FORCEREMOVE) QUEUES(YES)", True),
         ("DEFINE QLOCAL(REPLACE) DESCR('REPLACE') NOREPLACE", False),
         ("ALTER TOPIC(T) PROXYSUB(FORCE)", False),
     ],

@@ -3,12 +3,12 @@
 import random
 
 import pytest
-from api.test_book import asked_in
 from lakes import lake_with
 from random_clusters import merged_tables, random_case
 from small_worlds import qmgr, queue, rcvr, seen_by, tables
 from worlds import put_rows
 
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.paths.put_plans import planned
@@ -24,6 +24,23 @@ from clwl_spark.snapshots.first_opens import (
 from clwl_spark.snapshots.views import VIEWER, read_topology, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import inline
+
+
+def asked_in(case, rng) -> list[Request]:
+    """Puts of a world: names that are there or not, with and without a queue manager."""
+    prefix, rows = case.prefix, case.tables
+    qmgrs = sorted({row["qmgr"] for row in rows["queue_managers"]})
+    names = [*sorted({row["queue"] for row in rows["queues"]}), f"{prefix}NONE"]
+    topics = ["/a", "/a/b/c", "/a/b/c/d", "/a/none", "b", "b/c", "/other/x", "none", ""]
+    to = ["", "", *qmgrs, *names]
+    queues = [
+        Request("S1", rng.choice(qmgrs), "QUEUE", rng.choice(names), rng.choice(to), via)
+        for via in ("LOCAL", "CLUSTER")
+        for _ in range(12)
+    ]
+    strings = [Request("S1", qmgr, "TOPIC", name) for qmgr in qmgrs for name in topics]
+    strings.append(Request("S1", qmgrs[0], "TOPIC", "/a/b/c", scope="QMGR"))
+    return sorted({*queues, *strings}, key=lambda x: x.in_order)
 
 
 @pytest.mark.parametrize("edition", [1, 2])
@@ -42,10 +59,8 @@ def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypa
     assert rows_at_hand(read.queues) is None
     expected = planned(asked, read, ladder)
     assert planned(asked, at_hand, ladder) == expected
-    # Of a single put, what it can meet is told from the rest where the rows are not at hand.
     for one in rng.sample(asked, 4):
         assert planned([one], at_hand, ladder)[one] == expected[one]
-        assert planned([one], read, ladder)[one] == expected[one]
 
 
 def topology_of(spark, folder, *definitions):

@@ -22,11 +22,12 @@ print(json.dumps(Job.from_dict(json.load(sys.stdin)).as_dict()))
 """
 SESSION = """
 import tomllib
-from clwl_spark.spark.local import local_session
+from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
 with open({config!r}, "rb") as file:
     given = {{f"spark.{{x}}": y for x, y in tomllib.load(file)["spark"].items()}}
-spark = local_session({{**SMALL_WORK, **given}})
+running = spark_session({{**SMALL_WORK, **given}})
+spark = running.__enter__()
 """
 
 

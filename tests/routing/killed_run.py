@@ -12,7 +12,6 @@ import signal
 import sys
 import threading
 from collections.abc import Callable
-from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,7 +21,7 @@ from clwl_spark.errors import WorkerLostError
 from clwl_spark.routing.engines import embedded
 from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.spark.embedded import embedded_session
-from clwl_spark.spark.local import local_session
+from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
 
 SPARK = {**SMALL_WORK, "spark.master": "local[2]", "spark.sql.shuffle.partitions": "2"}
@@ -70,7 +69,7 @@ def main(root: str, point: str, engine: str, victim: str = "group", workers: str
     if workers:
         embedded.HERE_ROWS = 0
     happens = partial(kill, victim)
-    with embedded_session() if engine == "embedded" else nullcontext(local_session(SPARK)) as spark:
+    with embedded_session() if engine == "embedded" else spark_session(SPARK) as spark:
         if point.startswith("after:"):
             do_after(point.removeprefix("after:"), happens)
         elif point != NEVER:

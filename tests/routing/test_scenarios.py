@@ -22,7 +22,8 @@ from clwl_spark.routing.output.unpack import ANSWERS, DATA, unpack_outcomes
 from clwl_spark.routing.state.bindings import BindingRules
 from clwl_spark.routing.state.bucket import Bucket
 from clwl_spark.snapshots.catalog import Pin
-from clwl_spark.snapshots.views import topology_of
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.snapshots.views import read_topology
 
 pytestmark = pytest.mark.core
 
@@ -42,7 +43,8 @@ class Scenarios:
         messages = frame(
             spark, "messages", [row for at, _ in enumerate(self.all) for row in self.put(at)]
         )
-        topology = topology_of({name: self.table(spark, name) for name in TABLES})
+        tables = MemoryTables(spark, {name: self.table(spark, name).toArrow() for name in TABLES})
+        topology = read_topology(tables, [x.name for x in self.all])
         requests = distinct_requests(messages, self.pins).localCheckpoint()
         made = make_plans(requests, topology, Ladder(), lambda x: x.localCheckpoint())
         found = facts_of_frames(made.plans, made.candidates, topology)

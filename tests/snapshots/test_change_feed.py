@@ -7,10 +7,10 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
 from small_worlds import qmgr, queue, rcvr
-from topology_frames import frames
+from topology_frames import frames, write_snapshot
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot
+from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.tables import QUEUES, TOPOLOGY
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

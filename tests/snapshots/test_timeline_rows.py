@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 from lakes import lake_with
 from small_worlds import NOON, at, rcvr, sender, snapshot, tables
+from topology_frames import write_snapshot
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError, UsageError
@@ -18,7 +19,7 @@ from clwl_spark.pipeline.snapshots.timeline import (
     refuse_steps,
     write_moments,
 )
-from clwl_spark.pipeline.snapshots.write import Snapshot, first_used, write_snapshot
+from clwl_spark.pipeline.snapshots.write import Snapshot, first_used
 
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
 STATUS = {"qmgr": "L", "channel": "TO.A", "chltype": "CLUSSDR", "remote_qmgr": "A"}

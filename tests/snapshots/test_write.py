@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from pyspark.sql import functions as F
 from small_worlds import message_channel, qmgr, queue, rcvr, sender
-from topology_frames import frames, rows_of, versions
+from topology_frames import frames, rows_of, versions, write_snapshot
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import (
@@ -13,9 +13,8 @@ from clwl_spark.errors import (
     LakeStateError,
     MissingColumnsError,
     TopologyError,
-    UsageError,
 )
-from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot, write_topology
+from clwl_spark.pipeline.snapshots.write import Snapshot, write_topology
 from clwl_spark.tables import ROUTE_PLANS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -129,8 +128,6 @@ def test_frames_that_are_no_topology_are_refused(lake, spark):
         write_snapshot(lake, snapshot, {"messages": good["queues"]})
     with pytest.raises(MissingColumnsError, match="clwlprty"):
         write_snapshot(lake, snapshot, {"queues": good["queues"].drop("clwlprty")})
-    with pytest.raises(UsageError):
-        write_snapshot(lake, Snapshot("", NOON, "test"), good)
     with pytest.raises(TopologyError, match="status"):
         write_snapshot(lake, Snapshot("BAD", NOON, "test", "GOOD"), good)
 

@@ -10,7 +10,7 @@ import pyspark
 import pytest
 
 from clwl_spark.spark import local as module
-from clwl_spark.spark.local import local_session, spark_session
+from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.runtime import cache_folder
 
 ROOT = Path(__file__).parents[2]
@@ -114,7 +114,6 @@ def test_a_running_session_is_used_as_it_is_and_left_running(spark):
     before = spark.conf.getAll
     with spark_session({"spark.sql.shuffle.partitions": "77"}) as inner:
         assert inner is spark
-    assert local_session({"spark.sql.shuffle.partitions": "78"}) is spark
     assert spark.conf.getAll == before
     assert spark.range(2).count() == 2
 

@@ -4,18 +4,21 @@ import shlex
 
 import pytest
 from lakes import lake_with
+from pyspark.sql import functions as F
 from small_worlds import message, qmgr, queue, rcvr, sender, snapshot, topic
 from topology_frames import frames
 from worlds import put_rows
 
 from clwl_spark.cli import main
+from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.planning.plans import Ladder, plan_id
 from clwl_spark.present.text.insights import parts
 from clwl_spark.snapshots.views import read_topology
+from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.insights import Insights, insights
 from clwl_spark.studies.own_views import own_views
-from clwl_spark.studies.shares.traffic import PutVolume, traffic_from, traffic_of_lake
+from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF, PutVolume, traffic_of_lake
 from clwl_spark.studies.sweep.sweep import bases_of
 
 WORLD = (
@@ -74,6 +77,19 @@ COUNTED = (
 )
 COUNTED_PUTS = {("APP", "WIDE"): 20, ("APP", "NARROW"): 10, ("APP", "FREE"): 4,
                 ("SMALL", "FREE"): 12, ("QM3", "LOOSE"): 6, ("QM3", "SHUT"): 3}  # fmt: skip
+
+
+def traffic_from(spark, snapshot_id, puts):
+    """The traffic of some `PutVolume`s, as `traffic_of_lake` would count it."""
+    rows = [(*x.request(snapshot_id), float(x.messages)) for x in puts]
+    schema = f"{REQUEST_TYPES}, {MESSAGES_OF} double"
+    summed = (
+        frame_from_rows(spark, rows, schema)
+        .groupBy(*REQUEST)
+        .agg(F.sum(MESSAGES_OF).alias(MESSAGES_OF))
+    )
+    by_default = F.col(MESSAGES_OF).alias(AS_Q_DEF)
+    return summed.select(plan_id().alias("plan_id"), *REQUEST, MESSAGES_OF, by_default)
 
 
 def insights_of(spark, root, world, counts):

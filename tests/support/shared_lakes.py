@@ -19,7 +19,7 @@ import shutil
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -43,7 +43,7 @@ from clwl_spark.routing.maintenance.upkeep import maintain
 from clwl_spark.routing.maintenance.verify import verify
 from clwl_spark.routing.run import WRITTEN, RouteOptions, route
 from clwl_spark.spark.embedded import embedded_session
-from clwl_spark.spark.local import local_session
+from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 
@@ -358,7 +358,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     each = STEPS_A_LAKE // 3 if given.pipeline else STEPS_A_LAKE
     folder = Path(tempfile.mkdtemp(prefix="clwl-shared-"))
     settings = {**SMALL_WORK, "spark.master": "local[2]", "spark.sql.shuffle.partitions": "1"}
-    with nullcontext(local_session(settings)) if given.spark else embedded_session() as spark:
+    with spark_session(settings) if given.spark else embedded_session() as spark:
         for at, done in enumerate(range(0, given.steps, each)):
             seed, count = given.seed + at, min(each, given.steps - done)
             print(f"--seed {seed} --steps {count}", flush=True)

@@ -19,13 +19,13 @@ from clwl_spark import cli
 from clwl_spark.delta.sessions import session_for
 from clwl_spark.routing.engines.workers import Workers, workers
 from clwl_spark.spark.embedded import embedded_session
-from clwl_spark.spark.local import local_session, spark_session
+from clwl_spark.spark.local import spark_session
 
 TESTS = str(Path(__file__).parents[1])
 EXPENSIVE = (
     subprocess, multiprocessing, Workers, workers,
     clwl_spark, clwl_spark.lake, cli, cli.main,
-    embedded_session, local_session, spark_session, session_for,
+    embedded_session, spark_session, session_for,
 )  # fmt: skip
 EXPENSIVE_MARKERS = frozenset({"spark", "java", "network", "platforms"})
 

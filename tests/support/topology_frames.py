@@ -1,7 +1,10 @@
 """Definitions of `small_worlds` as frames, and the lake's answers as plain values."""
 
+from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
+from clwl_spark.pipeline.snapshots.write import commit, snapshot_row
+from clwl_spark.snapshots.inspection import inspect
 from clwl_spark.tables import CLUSTER_SENDERS, SNAPSHOTS, TABLES, TOPOLOGY
 
 
@@ -18,6 +21,13 @@ def frames(spark, *definitions, snapshot_id=None):
         )
         for table, found in rows.items()
     }
+
+
+def write_snapshot(lake, snapshot, tables):
+    """Make a snapshot consist of exactly these frames, and return its rows by table."""
+    name = F.lit(snapshot.snapshot_id)
+    named = {table: frame.withColumn("snapshot_id", name) for table, frame in tables.items()}
+    return commit(lake, inspect(lake, [snapshot.snapshot_id], named), snapshot_row(lake, snapshot))
 
 
 def versions(lake):

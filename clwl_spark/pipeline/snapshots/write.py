@@ -13,7 +13,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import InputError, LakeStateError, UsageError
+from clwl_spark.errors import InputError, LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.timeline import refuse_steps
 from clwl_spark.snapshots.inspection import (
@@ -53,36 +53,8 @@ class Snapshot:
     base_loaded_at: datetime | None = None
 
 
-def write_snapshot(
-    lake: Lake, snapshot: Snapshot, tables: Mapping[str, DataFrame]
-) -> dict[str, int]:
-    """Make a snapshot consist of exactly these rows; the same rows again change nothing.
-
-    The frames are evaluated twice: to check and to write them.
-
-    Args:
-        lake: where to.
-        snapshot: its row in `snapshots`; its name replaces the frames' snapshot_id.
-        tables: frames by name, from `WRITABLE`; a table that is not given has no rows.
-
-    Returns:
-        Rows of the snapshot, by table.
-
-    Raises:
-        TopologyError: a value out of range, an unknown word, a null or duplicate key.
-        MissingColumnsError: a frame lacks columns.
-        LakeStateError: routing has used the snapshot, and its content would change.
-    """
-    if not snapshot.snapshot_id:
-        raise UsageError("a snapshot needs a name; specify its snapshot_id")
-    name = F.lit(snapshot.snapshot_id)
-    named = {table: frame.withColumn(c.SNAPSHOT_ID, name) for table, frame in tables.items()}
-    inspection = inspect(lake, [snapshot.snapshot_id], named)
-    return commit(lake, inspection, snapshot_row(lake, snapshot))
-
-
 def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int]:
-    """Write several snapshots at once, as `write_snapshot` writes one.
+    """Make snapshots consist of exactly these rows; the same rows again change nothing.
 
     Args:
         lake: where to.
@@ -92,7 +64,7 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
         Rows by table.
 
     Raises:
-        TopologyError: as `write_snapshot`, or a row's snapshot is not in `snapshots`.
+        TopologyError: an invalid value, a null or duplicate key, or a snapshot not in `snapshots`.
         MissingColumnsError: a frame lacks columns.
         LakeStateError: routing has used a snapshot whose content would change.
     """

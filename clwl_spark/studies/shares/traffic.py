@@ -1,21 +1,19 @@
 """Traffic as requests with how many messages each has: what questions about load are asked of."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from pyspark.sql import DataFrame, SparkSession, Window
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq import jms
-from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
+from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, ObjectType, RejectError, Via
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.by_spark import with_requests
 from clwl_spark.routing.intake.duplicates import KEY
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -93,16 +91,3 @@ def _once(lake: TableSource, messages: DataFrame) -> DataFrame:
     copies = named.join(keys, list(KEY), "left_semi").withColumn(_PLACE, place)
     first = copies.where(F.col(_PLACE) == 1).drop(_PLACE)
     return named.join(keys, list(KEY), "left_anti").unionByName(first)
-
-
-def traffic_from(spark: SparkSession, snapshot_id: str, puts: Iterable[PutVolume]) -> DataFrame:
-    """The same of puts that are told, bound as the queue says; equal requests are summed."""
-    rows = [(*x.request(snapshot_id), float(x.messages)) for x in puts]
-    schema = f"{REQUEST_TYPES}, {MESSAGES_OF} double"
-    summed = (
-        frame_from_rows(spark, rows, schema)
-        .groupBy(*REQUEST)
-        .agg(F.sum(MESSAGES_OF).alias(MESSAGES_OF))
-    )
-    by_default = F.col(MESSAGES_OF).alias(AS_Q_DEF)
-    return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, MESSAGES_OF, by_default)

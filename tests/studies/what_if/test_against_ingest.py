@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from lakes import lake_with
 from small_worlds import queue, rcvr, sender
-from topology_frames import frames
+from topology_frames import frames, write_snapshot
 from worlds import frame
 
 from clwl_spark.delta.lake import Lake
@@ -18,7 +18,7 @@ from clwl_spark.paths.changes.change_mqsc import NothingHitError
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import changed_by_words, changed_to
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot
+from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.run import route

@@ -6,12 +6,12 @@ from xml.etree import ElementTree as ET
 import pytest
 from lakes import lake_with
 from small_worlds import NOON, queue, rcvr
-from topology_frames import frames
+from topology_frames import frames, write_snapshot
 
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import changed_by_words
-from clwl_spark.pipeline.snapshots.write import Snapshot, write_snapshot
+from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.studies.what_if.new_hosts import hosts_added
 
