@@ -7,7 +7,7 @@ from typing import Final
 from processes import timed_process
 
 from clwl_spark.delta.creation import create_in_folder
-from clwl_spark.routing.run import WRITTEN
+from clwl_spark.pipeline.run import WRITTEN
 
 WORK: Final = Path("build/bench")
 CLWL: Final = ("-m", "clwl_spark.cli")

@@ -26,8 +26,8 @@ from pyspark.sql import SparkSession
 from stages import Log, read_log, recorded
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.intake import pending_requests
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.intake import pending_requests
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.local import spark_session
 

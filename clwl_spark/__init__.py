@@ -2,6 +2,8 @@
 
     import clwl_spark as cw
 
+    outcomes = cw.route(messages, cw.topology("exports/"))
+
     with cw.lake("build/demo-lake") as lake:
         print(lake.explain("SHOP1", "PARCEL.IN"))
 
@@ -20,6 +22,8 @@ if TYPE_CHECKING:
     from clwl_spark.api import IncidentResult as IncidentResult
     from clwl_spark.api import (
         OpenLake,
+        Topology,
+        check,
         collect_files,
         collect_script,
         ddl,
@@ -32,8 +36,10 @@ if TYPE_CHECKING:
         questions,
         refresh_cost,
         review,
+        route,
         share_queue,
         simulate_repository,
+        topology,
         views,
     )
     from clwl_spark.api import Result as Result
@@ -49,7 +55,9 @@ __all__ = [
     "GateError",
     "InputError",
     "OpenLake",
+    "Topology",
     "UsageError",
+    "check",
     "collect_files",
     "collect_script",
     "ddl",
@@ -62,8 +70,10 @@ __all__ = [
     "questions",
     "refresh_cost",
     "review",
+    "route",
     "share_queue",
     "simulate_repository",
+    "topology",
     "views",
 ]
 

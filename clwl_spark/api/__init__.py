@@ -32,6 +32,7 @@ from clwl_spark.api.results import (
     TrafficShares,
     WhatIfResult,
 )
+from clwl_spark.api.transformation import Topology, check, route, topology
 
 __all__ = [
     "CheckResult",
@@ -40,10 +41,12 @@ __all__ = [
     "OpenLake",
     "Result",
     "RunningExplorer",
+    "Topology",
     "TraceResult",
     "TrafficShares",
     "ValidationResult",
     "WhatIfResult",
+    "check",
     "collect_files",
     "collect_script",
     "ddl",
@@ -56,7 +59,9 @@ __all__ = [
     "questions",
     "refresh_cost",
     "review",
+    "route",
     "share_queue",
     "simulate_repository",
+    "topology",
     "views",
 ]

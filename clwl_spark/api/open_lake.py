@@ -52,13 +52,16 @@ from clwl_spark.api.results import (
     TrafficShares,
     WhatIfResult,
 )
+from clwl_spark.api.sessions import configured
 from clwl_spark.api.skipped import reports_skipped
+from clwl_spark.api.transformation import Topology
 from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.checks.review.result import Review
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MOST_HOPS
+from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.present.metrics.exposing import registry_of
 from clwl_spark.present.text import advise as advise_text
@@ -70,7 +73,6 @@ from clwl_spark.present.text import topics as topics_text
 from clwl_spark.present.text import xmitq as xmitq_text
 from clwl_spark.present.text.document import SHOWN_ROWS
 from clwl_spark.present.text.repository import render_view
-from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.services import (
     advise,
     ask,
@@ -102,6 +104,7 @@ from clwl_spark.services import (
     snapshots,
     state,
     topics,
+    topologies,
     trace,
     unload,
     upgrade,
@@ -130,7 +133,7 @@ from clwl_spark.services.snapshots import SnapshotList
 from clwl_spark.services.state import StateList, StateRepair, StateTransfer, StateVerification
 from clwl_spark.services.upgrade import UpgradeResult
 from clwl_spark.services.xmitq import Interruption, SwitchResult, TransmissionQueues
-from clwl_spark.settings import Settings, read_settings
+from clwl_spark.settings import Settings
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.studies.conform.find import LOOKED_INTO
@@ -685,6 +688,18 @@ class OpenLake:
         uses = route.footprint(hops or None)
         with self._use("route", uses, exit_function, algorithm, options) as context:
             return route.route(context, hops or None).summary
+
+    @checked
+    def topology(self, *, since: Moment | None = None) -> Topology:
+        """Return the valid snapshots with their periods, for `clwl_spark.route`.
+
+        >>> outcomes = cw.route(messages, lake.topology())
+
+        Args:
+            since: Leave out the snapshots that ended before this time, which saves planning.
+        """
+        start = None if since is None else moment_of("since", since)
+        return Topology(self._context, topologies.of_lake(self._context.source, start))
 
     @checked
     def restate(
@@ -1554,14 +1569,9 @@ class OpenLake:
         self, exit_function: str | None, algorithm: str | None, settings: Mapping[str, object]
     ) -> Context:
         """Return the context with these settings overridden. None keeps a setting."""
-        context = self._context.using(exit_function=exit_function, algorithm=algorithm)
-        given = {x: as_text(y) for x, y in settings.items() if y is not None}
-        if not given:
-            return context
-        allowed = f"allowed_modules={as_text(self.settings.allowed_modules)}"
-        parsed = read_settings(None, [allowed], given)
-        update = {x: getattr(parsed, x) for x in given}
-        return replace(context, settings=context.settings.model_copy(update=update))
+        return configured(
+            self._context, exit_function=exit_function, algorithm=algorithm, **settings
+        )
 
 
 def _warn_of_rejects(table: str, count: int) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import structlog
 from pyspark.sql import SparkSession
@@ -16,7 +16,9 @@ from clwl_spark.logs import start_library_logs
 from clwl_spark.services.context import Context
 from clwl_spark.services.files import Files, with_files
 from clwl_spark.services.session import ANY_USE, NEW_LAKE, open_context, plan_without_lake
-from clwl_spark.settings import Settings, read_settings
+from clwl_spark.settings import SERVERLESS, Settings, read_settings
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.limits import limit
 
 _STARTED: Final[set[ExitStack]] = set()
 """Sessions started here. They outlive a lake that is never closed, since another may use them."""
@@ -68,6 +70,36 @@ def opened_files(files: Files) -> tuple[Context, Callable[[], None]]:
         for x in rejects:
             structlog.get_logger().warning("skipped", file=x.file, line=x.line, why=x.reason)
         return context, _closer(stack.pop_all(), starts_session=starts_session)
+
+
+def opened_session(
+    settings: Settings, spark: SparkSession | None
+) -> tuple[Context, Callable[[], None]]:
+    """Return what `opened` does, but without any tables."""
+    start_library_logs(settings.log)
+    stack = ExitStack()
+    if (session := spark or running_session()) is None:
+        context = stack.enter_context(plan_without_lake(settings).open("clwl"))
+    else:
+        context = Context(MemoryTables(session, {}), settings)
+    if settings.profile == SERVERLESS and not context.source.is_embedded:
+        if not settings.checkpoints:
+            raise UsageError("the serverless profile needs the setting `checkpoints`, a folder")
+        limit(context.source.spark, f"{settings.checkpoints.rstrip('/')}/rows")
+    return context, _closer(stack, starts_session=session is None)
+
+
+def configured(context: Context, **overrides: Any) -> Context:  # noqa: ANN401
+    """Return the context with `exit_function`, `algorithm` or settings overridden, unless None."""
+    rules = {x: overrides.pop(x, None) for x in ("exit_function", "algorithm")}
+    context = context.using(**rules)
+    given = {x: as_text(y) for x, y in overrides.items() if y is not None}
+    if not given:
+        return context
+    allowed = f"allowed_modules={as_text(context.settings.allowed_modules)}"
+    parsed = read_settings(None, [allowed], given)
+    update = {x: getattr(parsed, x) for x in given}
+    return replace(context, settings=context.settings.model_copy(update=update))
 
 
 def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:

@@ -19,7 +19,7 @@ from clwl_spark.delta.sessions import (
 )
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import start_logs
-from clwl_spark.routing.engines.workers import start_soon
+from clwl_spark.pipeline.engines.workers import start_soon
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.session import plan_session, plan_without_lake, use_case
 from clwl_spark.services.skipped import skipped_json, skipped_text, watching_skipped

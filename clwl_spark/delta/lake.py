@@ -74,7 +74,7 @@ from clwl_spark.delta.spark_writes import (
 )
 from clwl_spark.delta.stored_changes import StoredChange, steps_among, with_steps
 from clwl_spark.errors import EngineError, LakeStateError, MissingLakeError, UsageError
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, WritableSource
 from clwl_spark.spark.files import delete_folder, keeps_files_here
 from clwl_spark.spark.frames import (
     frame_from_arrow,
@@ -127,7 +127,7 @@ class SchemaGap:
 
 
 @dataclass(frozen=True)
-class Lake(TableSource):
+class Lake(WritableSource):
     """The contract's tables in one folder or catalog schema.
 
     Attributes:
@@ -448,6 +448,13 @@ class Lake(TableSource):
         optional = {x.name for x in TABLES[table].columns if x.optional}
         return delta_files.dataset_of(self.path(table), wanted, version, left_out, optional)
 
+    def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
+        """Return at least the selected rows, to search; from their files if possible."""
+        files = self.dataset(table, column, values)
+        if files is None:
+            return super().scan(table, column, values)
+        return delta_files.searchable(files, column, values)
+
     def read_files(self, table: str, files: Sequence[tuple[str, int]]) -> DataFrame:
         """The rows of some Parquet files, (path, rows) each, that a table in a folder here has."""
         return frame_of_files(self.spark, self.path(table), files, TABLES[table].schema)
@@ -683,10 +690,13 @@ class Lake(TableSource):
         frame = self._load(table)
         return None if frame is None else frame.columns
 
-    def arrow_rows(self, table: str, rows: Iterable[Sequence[Any]]) -> pa.Table:
-        """Rows of the table in memory, made of the values of its columns in order."""
-        named = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
-        return pa.Table.from_pylist(named, schema=self.arrow_schema(table))
+    def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
+        """Append rows that are already computed; without Spark if they fit in memory."""
+        is_counted = self.is_here and not self.is_embedded
+        if isinstance(rows, DataFrame) and is_counted and rows_at_hand(rows) is None:
+            self.append(table, rows, None, rows.count())
+        else:
+            self.append(table, rows)
 
     def append(
         self,

@@ -27,6 +27,8 @@ DEFINITIONS: Final = "definitions"
 CURRENT: Final = "current"
 CHOICES: Final = "choices"
 BY_FACTOR: Final = "by_factor"
+AVAILABLE: Final = "available"
+"""Pairs of a snapshot's position and the sender's `available_channels` from there on."""
 STEPS: Final = "steps"
 STEP_COLUMNS: Final = (c.PLAN_ID, "since", "to")
 """Another plan takes a plan's place from a microsecond on, until the next one does."""

@@ -19,6 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.planning.facts import (
+    AVAILABLE,
     BY_FACTOR,
     CURRENT,
     CURRENT_COLUMNS,
@@ -95,6 +96,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     chosen: pa.Table | None = None,
     resets: Mapping[str, Sequence[str]] | None = None,
     steps: pa.Table | None = None,
+    available: Mapping[str, Any] | None = None,
     by_factor: bool = False,
 ) -> pa.Table:
     """Build the facts of one of `sender_groups`.
@@ -107,6 +109,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
             have the transmission queue of every channel, and not only of these and of the routes.
         resets: by queue manager, the snapshots that reset its history.
         steps: (qmgr, *STEP_COLUMNS).
+        available: by queue manager, its `AVAILABLE`.
         by_factor: of the semantics that the plans were made by.
 
     Grain: one row per queue manager with plans: (qmgr, facts). `facts` is a JSON document with
@@ -127,6 +130,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
                 RESETS: (resets or {}).get(qmgr),
                 BY_FACTOR: by_factor,
                 **({STEPS: steps_of[qmgr]} if qmgr in steps_of else {}),
+                **({AVAILABLE: available[qmgr]} if available else {}),
             },
             fallback=np.ndarray.tolist,
         )

@@ -1,1 +1,1 @@
-"""Messages meet their plans: intake, buckets, engines, outcomes, and the run around them."""
+"""The transformation: messages and state in; outcomes, hops and state out. It needs no lake."""

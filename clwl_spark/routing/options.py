@@ -4,14 +4,15 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import ANY, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
-from clwl_spark.routing.ledger.run_record import APPLY
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.table_source import TableSource
 
 AUTO: Final = "auto"
+APPLY: Final = "applyInPandasWithState"
+TRANSFORM: Final = "transformWithState"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +28,7 @@ class RouteOptions:
         worker_memory_mib: what a Python worker may use for one bucket's messages; beyond it they
             wait on local disk.
         state_partitions: parts that queue managers are spread over; fixed by a lake's first run.
-        engine: "embedded", "spark" (or its alias "arrow") or "auto": see `routing.engines.choose`.
+        engine: "embedded", "spark" (or its alias "arrow") or "auto": see `pipeline.engines.choose`.
         is_onward: the messages are on their way (`planning.plans.Ladder`).
         operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
     """
@@ -44,7 +45,7 @@ class RouteOptions:
     operator: str = APPLY
 
 
-def of_lake(options: RouteOptions, lake: Lake) -> RouteOptions:
+def of_lake(options: RouteOptions, lake: TableSource) -> RouteOptions:
     """The options, by the lake's semantics where they ask for none."""
     return replace(options, wanted=options.wanted.or_those(semantics_of(lake)).wanted)
 

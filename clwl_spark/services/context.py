@@ -12,8 +12,8 @@ from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm
+from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.ledger.runs import newest_run
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, refuse_module
 from clwl_spark.snapshots.catalog import chosen_snapshot

@@ -21,12 +21,13 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, did_you_mean
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.ledger.run_outcomes import outcomes_of_run
+from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.snapshots.write import Snapshot, commit, snapshot_row
-from clwl_spark.routing.ledger.run_outcomes import outcomes_of_run
-from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.ingest import check_snapshot_name
-from clwl_spark.snapshots.inspection import CONTENT, OF_SNAPSHOTS, inspect
+from clwl_spark.snapshots.inspection import CONTENT, OF_SNAPSHOTS, Inspection, inspect
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.small_queries import ONE_TASK_ROWS, interpreting
@@ -130,13 +131,7 @@ def ingest_frames(
     check_snapshot_name(snapshot)
     start = None if valid_from is None else moment_of("valid_from", valid_from)
     lake = context.lake
-    frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
-    inspection = inspect(lake, [snapshot], frames)
-    if not any(inspection.rows.values()):
-        raise InputError(
-            f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
-            "by table name, such as queue_managers, cluster_channels and queues"
-        )
+    inspection = checked_frames(lake, tables, snapshot)
     head = Snapshot(snapshot, datetime.now(UTC), _SOURCE)
     changed = bool(inspection.changed_content)
     for old in lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot]).to_pylist():
@@ -149,6 +144,18 @@ def ingest_frames(
     head = replace(head, valid_from=start or head.valid_from)
     rows = commit(lake, inspection, snapshot_row(lake, head))
     return FrameIngestResult(snapshot, {x: rows[x] for x in CONTENT if x in rows}, changed)
+
+
+def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
+    """Check the DataFrames of `ingest_frames`, and compare them with the rows that `lake` has."""
+    frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
+    inspection = inspect(lake, [snapshot], frames)
+    if not any(inspection.rows.values()):
+        raise InputError(
+            f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
+            "by table name, such as queue_managers, cluster_channels and queues"
+        )
+    return inspection
 
 
 @releasing()
@@ -279,7 +286,7 @@ def of_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
     return recent.join(own.union(shared), key, "left_semi").select(*routed.columns)
 
 
-def _topology_frame(lake: Lake, name: str, given: Frame, snapshot: str) -> DataFrame:
+def _topology_frame(lake: TableSource, name: str, given: Frame, snapshot: str) -> DataFrame:
     """Return the rows of one topology table, with the missing columns filled in."""
     if name not in CONTENT:
         raise InputError(
@@ -306,7 +313,7 @@ def _topology_frame(lake: Lake, name: str, given: Frame, snapshot: str) -> DataF
     return frame.withColumns({**filled, c.SNAPSHOT_ID: F.lit(snapshot)})
 
 
-def _spark_frame(lake: Lake, table: Table, given: Frame) -> DataFrame:
+def _spark_frame(lake: TableSource, table: Table, given: Frame) -> DataFrame:
     """Return the input as a Spark DataFrame; columns without a type get the table's type."""
     subject = f"the input for table '{table.name}'"
     if not isinstance(given, DataFrame | pd.DataFrame):
@@ -323,7 +330,7 @@ def _spark_frame(lake: Lake, table: Table, given: Frame) -> DataFrame:
     return given.withColumns(typed) if typed else given
 
 
-def _arrow_table(lake: Lake, table: Table, frame: pd.DataFrame) -> pa.Table:
+def _arrow_table(lake: TableSource, table: Table, frame: pd.DataFrame) -> pa.Table:
     """Convert a pandas DataFrame. Timestamps without a zone are in UTC."""
     types, columns = lake.arrow_schema(table.name), {}
     for name, values in frame.items():

@@ -14,10 +14,10 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
-from clwl_spark.routing.ledger.run_record import RunSummary
 from clwl_spark.routing.options import route_options
-from clwl_spark.routing.run import route
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.report import ReportOptions, report
 from clwl_spark.snapshots.catalog import snapshot_catalog

@@ -60,32 +60,41 @@ def without_lake(settings: Settings, app_name: str) -> Iterator[Context]:
         yield context
 
 
-def with_files(context: Context, files: Files) -> tuple[Context, list[Reject]]:
-    """Return a context whose only snapshot is that of the files, and their rejected records.
+def tables_in(files: Files, snapshot_id: str) -> tuple[dict[str, pa.Table], list[Reject]]:
+    """Read files into a snapshot's tables, and also return their rejected records.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.
     """
     sources = files.sources()
-    content = read_snapshot(sources, SNAPSHOT_ID)
+    content = read_snapshot(sources, snapshot_id)
     if not content.used:
         why = next((f" ({x.file}:{x.line}: {x.reason})" for x in content.rejects), "")
         raise IngestError(
             f"no MQ objects were found in {sources.named}{why}. Provide MQSC scripts, dmpmqcfg "
             "dumps or output of DISPLAY commands"
         )
+    rejected = reject_rows(snapshot_id, content.rejects)
+    return {**content.tables, INGEST_REJECTS.name: rejected}, content.rejects
+
+
+def with_files(context: Context, files: Files) -> tuple[Context, list[Reject]]:
+    """Return a context whose only snapshot is that of the files, and their rejected records.
+
+    Raises:
+        IngestError: the files cannot be read, or contain nothing usable.
+    """
+    tables, rejects = tables_in(files, SNAPSHOT_ID)
     now = datetime.now(UTC)
     head = {
         c.SNAPSHOT_ID: SNAPSHOT_ID,
         c.VALID_FROM: now,
         c.STATUS: SnapshotStatus.VALID.value,
-        c.SOURCE: sources.named,
+        c.SOURCE: files.sources().named,
         c.LOADED_AT: now,
     }
-    tables = {
-        **content.tables,
-        SNAPSHOTS.name: pa.Table.from_pylist([head], context.source.arrow_schema(SNAPSHOTS.name)),
-        INGEST_REJECTS.name: reject_rows(SNAPSHOT_ID, content.rejects),
-    }
+    tables[SNAPSHOTS.name] = pa.Table.from_pylist(
+        [head], context.source.arrow_schema(SNAPSHOTS.name)
+    )
     lake = MemoryTables(context.source.spark, tables=tables, arguments=files.arguments)
-    return Context(lake, context.settings, context.progress, context.is_long_lived), content.rejects
+    return Context(lake, context.settings, context.progress, context.is_long_lived), rejects

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from clwl_spark.delta.lake import Creation
-from clwl_spark.routing.maintenance import creation
+from clwl_spark.pipeline.maintenance import creation
 from clwl_spark.services.context import Context, Footprint
 
 FOOTPRINT: Final = Footprint(reads=())

@@ -7,7 +7,7 @@ from clwl_spark.checks.diagnosis.traffic import puts_in
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
-from clwl_spark.routing.hops.dispositions import DispositionCounts, expected_dispositions
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, expected_dispositions
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.spark.materialize import checkpoint

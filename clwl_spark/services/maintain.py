@@ -7,9 +7,9 @@ from typing import Any, Final
 
 import structlog
 
-from clwl_spark.routing.maintenance import upkeep
-from clwl_spark.routing.maintenance.expiry import expire, read_expiry
-from clwl_spark.routing.maintenance.upkeep import Upkeep, read_keep
+from clwl_spark.pipeline.maintenance import upkeep
+from clwl_spark.pipeline.maintenance.expiry import expire, read_expiry
+from clwl_spark.pipeline.maintenance.upkeep import Upkeep, read_keep
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables.moments import moment_text

@@ -7,7 +7,7 @@ from typing import Any, Final
 import structlog
 
 from clwl_spark.errors import UsageError
-from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_notes
+from clwl_spark.pipeline.ledger.own_opens import own_opens, own_opens_notes
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.studies.reallocate import run as study
 from clwl_spark.studies.reallocate.events import ChannelEvent, check_who_waits, read_events

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 import structlog
 
-from clwl_spark.routing.maintenance import restate as restating
-from clwl_spark.routing.maintenance.restate import Restatement
+from clwl_spark.pipeline.maintenance import restate as restating
+from clwl_spark.pipeline.maintenance.restate import Restatement
+from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
-from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import DATA_CHANGES, HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES
 from clwl_spark.tables.moments import moment_at, moment_text

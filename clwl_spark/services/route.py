@@ -15,17 +15,18 @@ import structlog
 
 from clwl_spark.errors import ClwlError
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.routing import run
-from clwl_spark.routing.hops.dispositions import (
+from clwl_spark.pipeline import run
+from clwl_spark.pipeline.hops.dispositions import (
     MOST_EXPECTED,
     DispositionCounts,
     count_dispositions,
 )
-from clwl_spark.routing.hops.journeys import check_hops, follow_messages, hop_figures
-from clwl_spark.routing.ledger.one_runner import exclusively
-from clwl_spark.routing.ledger.run_record import RunSummary
-from clwl_spark.routing.ledger.staleness import StaleCause
-from clwl_spark.routing.maintenance.restate import all_stale_causes, finish_restatement
+from clwl_spark.pipeline.hops.journeys import follow_messages, hop_figures
+from clwl_spark.pipeline.ledger.one_runner import exclusively
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.ledger.staleness import StaleCause
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes, finish_restatement
+from clwl_spark.routing.hops.followed import check_hops
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.snapshots.catalog import snapshot_catalog

@@ -26,8 +26,8 @@ from clwl_spark.delta.sessions import (
     session_for,
 )
 from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.pipeline.engines.fitness import Workload, waiting_messages
 from clwl_spark.present.metrics.lineage import lineage_of
-from clwl_spark.routing.engines.fitness import Workload, waiting_messages
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.table_source import MemoryTables

@@ -13,7 +13,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import network_of
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.routing.hops.dispositions import DispositionCounts, expected_dispositions
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, expected_dispositions
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.snapshots.contradictions import consistent_topology

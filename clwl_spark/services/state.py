@@ -5,12 +5,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.routing.maintenance.memory_file import MemoryTransfer, export_memory, import_memory
-from clwl_spark.routing.maintenance.memory_listing import QmgrMemory, list_memories
-from clwl_spark.routing.maintenance.repair import RepairedBatch, repair
-from clwl_spark.routing.maintenance.verify import Verification, verify
+from clwl_spark.pipeline.maintenance.memory_file import MemoryTransfer, export_memory, import_memory
+from clwl_spark.pipeline.maintenance.memory_listing import QmgrMemory, list_memories
+from clwl_spark.pipeline.maintenance.repair import RepairedBatch, repair
+from clwl_spark.pipeline.maintenance.verify import Verification, verify
+from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
-from clwl_spark.routing.run import BESIDE_OUTCOMES
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import MESSAGES
 

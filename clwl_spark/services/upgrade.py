@@ -8,8 +8,8 @@ import structlog
 
 from clwl_spark.delta.lake import SchemaGap
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.routing.hops.lakes import later_hops
-from clwl_spark.routing.maintenance.creation import upgrade_tables
+from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import SNAPSHOTS
 

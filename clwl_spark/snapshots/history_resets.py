@@ -17,7 +17,7 @@ from clwl_spark.snapshots.channels import (
     with_channel_status,
 )
 from clwl_spark.snapshots.neighbour_deltas import PAIR, Differences
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, in_clusters, viewers
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, in_clusters, viewers
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import columns as c
@@ -73,6 +73,23 @@ def resets(wanted: DataFrame, differences: Differences, keep: Materialize) -> Da
         .withColumnRenamed(VIEWER, c.QMGR)
         .select(c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID, c.IS_RESET)
     )
+
+
+def available_channels(
+    senders: DataFrame, topology: TopologyFrames, keep: Materialize
+) -> DataFrame:
+    """Hash each channel that is available to a sender, with the attributes that `resets` compares.
+
+    A snapshot resets the history exactly if it has a hash that the previous one lacks.
+
+    Grain: one row per (snapshot_id, viewer) of `senders` that has such channels, with `hashes`.
+    """
+    in_view = channels_in_view(keep(viewers(senders, topology)), topology)
+    seen = with_channel_status(in_view.where(in_clusters(c.CLUSTER)), topology)
+    # As text, because engines may hash numbers of different types differently.
+    text = F.concat_ws(" ", *(F.col(x).cast("string") for x in (*_KEY[2:], *_COMPARED)))
+    available = seen.where(F.col(c.STATUS_TIER) == AVAILABLE)
+    return available.groupBy(*VIEW_KEY).agg(F.collect_list(F.xxhash64(text)).alias("hashes"))
 
 
 def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:

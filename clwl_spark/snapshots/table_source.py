@@ -1,13 +1,14 @@
 """Where the rules and the analyses read tables from, whether or not a lake stores them."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, cast
+from typing import Any, Self, cast
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
@@ -110,29 +111,78 @@ class TableSource(ABC):
             rows = frame.where(F.col(column) == frame.agg(F.max(column)).collect()[0][0]).toArrow()
         return cast("list[dict[str, Any]]", rows.cast(self.arrow_schema(table)).to_pylist())
 
+    def count(self, table: str) -> int:
+        """Count the rows of a table."""
+        return self.read_or_empty(table).count()
+
+    def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
+        """Return at least the selected rows, to search; as a DataFrame only if necessary."""
+        rows = self.few_in_memory(table, column, values)
+        return self.read_or_empty(table, column, values) if rows is None else dataset(rows)
+
     def _is_absent(self, table: str) -> bool:
         return not self.exists(table)
 
 
+class WritableSource(TableSource):
+    """A source that also keeps the plans that are made from it."""
+
+    @abstractmethod
+    def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
+        """Append rows that are already computed, and few enough for the driver to count."""
+
+    def arrow_rows(self, table: str, rows: Iterable[Sequence[Any]]) -> pa.Table:
+        """Build rows of a table from the values of its columns, in order."""
+        named = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
+        return pa.Table.from_pylist(named, schema=self.arrow_schema(table))
+
+
 @dataclass(frozen=True)
-class MemoryTables(TableSource):
+class MemoryTables(WritableSource):
     """Tables that no lake stores: Arrow tables, or DataFrames if they are too large to hold.
 
-    They have the contract's columns. `arguments` are the command-line arguments that name the
-    files that they were read from.
+    Attributes:
+        tables: by name, with the contract's columns.
+        arguments: the command-line arguments that name the files that they were read from.
+        base: supplies the tables that are not in `tables`.
     """
 
     spark: SparkSession
-    tables: Mapping[str, pa.Table | DataFrame] = field(repr=False, compare=False)
+    tables: dict[str, pa.Table | DataFrame] = field(repr=False, compare=False)
     arguments: Sequence[str] = field(default=(), compare=False)
     root: str = "memory://files"
+    base: TableSource | None = field(default=None, repr=False, compare=False)
+
+    @classmethod
+    def over(cls, base: TableSource, tables: Mapping[str, pa.Table | DataFrame]) -> Self:
+        """Return a source in which these tables replace those of `base`."""
+        return cls(base.spark, {**tables}, root=base.root, base=base)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether this process can read the tables of `base` without the engine."""
+        return self.base is None or self.base.is_local
+
+    def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
+        """Append rows to a table in memory."""
+        schema = self.arrow_schema(table)
+        if isinstance(rows, DataFrame):
+            held = rows_at_hand(rows)
+            rows = to_arrow(rows.select(*schema.names)) if held is None else held
+        new = rows.select(schema.names).cast(schema)
+        self.tables[table] = pa.concat_tables([self.in_memory(table), new])
+
+    def _other(self, table: str) -> TableSource | None:
+        return None if table in self.tables else self.base
 
     def exists(self, table: str) -> bool:
         """Return whether the table was supplied."""
-        return table in self.tables
+        return other.exists(table) if (other := self._other(table)) else table in self.tables
 
-    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:  # noqa: ARG002
+    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether the table is not a DataFrame."""
+        if other := self._other(table):
+            return other.reads_directly(table, column, values)
         return not isinstance(self.tables.get(table), DataFrame)
 
     def few_in_memory(
@@ -140,16 +190,20 @@ class MemoryTables(TableSource):
         table: str,
         column: str = "",
         values: Values = (),
-        most: int | None = None,  # noqa: ARG002 - they are in memory already
+        most: int | None = None,
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return rows, unless the table is a DataFrame."""
+        """Return rows, unless the table is a DataFrame. `most` limits only those of `base`."""
+        if other := self._other(table):
+            return other.few_in_memory(table, column, values, most, names=names)
         rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()
         return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
         """Return rows as a DataFrame."""
+        if other := self._other(table):
+            return other.read_or_empty(table, column, values)
         rows = self.tables.get(table)
         if isinstance(rows, DataFrame):
             return rows.where(F.col(column).isin(*values)) if column else rows

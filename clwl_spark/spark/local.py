@@ -39,7 +39,7 @@ MOST_MEMORY_GIGABYTES: Final = 6
 
 _JAVA_OPTIONS: Final = "spark.driver.extraJavaOptions"
 _WORKERS_OF: Final = "spark.python.daemon.module"
-_WORKERS: Final = "clwl_spark.routing.engines.python_workers"
+_WORKERS: Final = "clwl_spark.pipeline.engines.python_workers"
 _CLASS_PATH: Final = "spark.driver.extraClassPath"
 # Routing needs throughput, not short pauses; this collector saves about an eighth of a large run.
 # With the default thresholds, the C2 compiler takes a third of the CPU time of a run.

@@ -88,24 +88,24 @@ def as_it_is(frame: DataFrame) -> DataFrame:
     return frame
 
 
-def checkpoint(frame: DataFrame) -> DataFrame:
+def checkpoint(frame: DataFrame, level: StorageLevel | None = None) -> DataFrame:
     """Work the frame out now: later steps start from its rows, not from its plan.
 
     Not `eager=False`: Spark then forgets the frame's metrics before they are used, and says so.
     Sail's own `localCheckpoint` takes the rows to be spread as the plan had them before it was
     optimized, and then finds a group in two places: its rows are kept in Parquet files instead.
     """
-    stored = _worked_out(frame)
+    stored = _worked_out(frame, level)
     setattr(stored, _IS_KEPT, True)
     return stored
 
 
-def _worked_out(frame: DataFrame) -> DataFrame:
+def _worked_out(frame: DataFrame, level: StorageLevel | None) -> DataFrame:
     if is_embedded(frame.sparkSession):
         return _in_files(frame)
     if limited_to(frame.sparkSession):
         return _in_limited_files(frame)
-    stored = frame.localCheckpoint()
+    stored = frame.localCheckpoint(storageLevel=level)
     block = _KEPT.get()
     if block is not None and hasattr(stored, "_jdf"):
         block.rdds.append(stored._jdf.queryExecution().logical().rdd().id())  # noqa: SLF001

@@ -6,7 +6,7 @@ a column of its own (`unread`) says so.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from pyspark.sql import Column, DataFrame
@@ -36,12 +36,12 @@ _JUDGED: Final = (c.PUT_SEQ, c.PUT_TIME, c.OPEN_ID)
 """Columns whose cells decide: a row is not taken for one without them."""
 
 
-def require(frame: DataFrame, table: Table) -> DataFrame:
+def require(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFrame:
     """The table's columns, in order and in the contract's types; absent optional ones are null.
 
     Other writers' integers and timestamps may be wider or without a zone (then they are in UTC):
     those are cast. After them come the columns `unread` of a table that anyone writes, where it has
-    types that not every cell may be read from.
+    types that not every cell may be read from. The columns in `also` are kept.
 
     Raises:
         MissingColumnsError: columns are missing or have types that cannot mean the same.
@@ -59,7 +59,7 @@ def require(frame: DataFrame, table: Table) -> DataFrame:
         for x in judged
         if table.by_anyone
     )
-    return frame.select(*columns, *lost)
+    return frame.select(*columns, *lost, *also)
 
 
 def refuse_wrong(dtypes: Mapping[str, str], table: Table) -> None:

@@ -12,8 +12,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.periods import Period
-from clwl_spark.routing.ledger.changes import changing_messages, record, recorded
-from clwl_spark.routing.maintenance.restate import preview
+from clwl_spark.pipeline.ledger.changes import changing_messages, record, recorded
+from clwl_spark.pipeline.maintenance.restate import preview
 from clwl_spark.spark.frames import with_one_of
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES

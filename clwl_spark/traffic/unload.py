@@ -17,7 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError, first_names
-from clwl_spark.routing.ledger.changes import changing_messages
+from clwl_spark.pipeline.ledger.changes import changing_messages
 from clwl_spark.snapshots.input_files import sources_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing

@@ -57,7 +57,7 @@ def record_killed_run(target, engine):
     shutil.copytree("lake", "whole")
     expected = {"outcomes": route_the_same_puts_again(Path("whole"))}
     append_the_same_puts(Path("lake"))
-    with patch("clwl_spark.routing.commit._write_state", side_effect=OSError), suppress(Exception):
+    with patch("clwl_spark.pipeline.commit._write_state", side_effect=OSError), suppress(Exception):
         main(route)
     assert "RUNNING" in rows(Path("lake/runs"))["status"].to_pylist()
     Path("expected.json").write_text(json.dumps(expected))

@@ -24,9 +24,9 @@ from worlds import World, put_rows
 
 from clwl_spark.delta import attempts
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.engines import embedded
-from clwl_spark.routing.ledger import runs
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.engines import embedded
+from clwl_spark.pipeline.ledger import runs
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 
 CASES = {

@@ -21,8 +21,8 @@ from deltalake.transaction import AddAction
 
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.engines import embedded
-from clwl_spark.routing.engines.workers import Workers
+from clwl_spark.pipeline.engines import embedded
+from clwl_spark.pipeline.engines.workers import Workers
 
 
 def with_workers(happens: Callable[[int], None]) -> None:

@@ -18,8 +18,8 @@ from typing import Any
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import WorkerLostError
-from clwl_spark.routing.engines import embedded
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.engines import embedded
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK

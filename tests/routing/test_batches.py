@@ -10,8 +10,8 @@ from random_clusters import Case, random_case
 from scenario_files import START
 from worlds import World, put_rows
 
-from clwl_spark.routing.ledger import runs
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.ledger import runs
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.embedded import scratch_folder
 
 CASES = 20

@@ -11,9 +11,10 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Duplicates
-from clwl_spark.routing.hops.journeys import follow_messages
-from clwl_spark.routing.intake import duplicates, routed_before
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.intake import routed_before
+from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.routing.intake import duplicates
 from clwl_spark.routing.state import bindings, spool, stored_bindings
 from clwl_spark.routing.state.history import Memory, from_bytes, to_bytes
 from clwl_spark.services.context import Context

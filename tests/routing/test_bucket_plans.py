@@ -7,9 +7,7 @@ import pyarrow as pa
 import pytest
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
-from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
-from clwl_spark.routing.intake.blocks import from_ipc
-from clwl_spark.routing.maintenance.replay import (
+from clwl_spark.pipeline.maintenance.replay import (
     ANSWER,
     NOT_KNOWN,
     ORDER,
@@ -19,6 +17,8 @@ from clwl_spark.routing.maintenance.replay import (
     outcomes_of,
     replayed,
 )
+from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
+from clwl_spark.routing.intake.blocks import from_ipc
 from clwl_spark.routing.state.answers import Answers
 from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
 from clwl_spark.routing.state.history import Memory

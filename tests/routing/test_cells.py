@@ -11,10 +11,10 @@ import pyarrow.parquet as pq
 import pytest
 
 from clwl_spark.errors import SplitError
-from clwl_spark.routing.intake.by_arrow import keys_of, rejected_rows, requests_of
-from clwl_spark.routing.intake.requests import Requests
-from clwl_spark.routing.intake.splits import Split, read_judged, read_split, split_rows
-from clwl_spark.routing.output.outcome_files import _Statistics
+from clwl_spark.pipeline.intake.by_arrow import keys_of, rejected_rows, requests_of
+from clwl_spark.pipeline.intake.requests import Requests
+from clwl_spark.pipeline.intake.splits import Split, read_judged, read_split, split_rows
+from clwl_spark.pipeline.output.outcome_files import _Statistics
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.moments import FIRST, LAST, micros
 

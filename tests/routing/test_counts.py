@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 from stages import EXCHANGE, Log, read_log, recorded
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.run import WRITTEN, RouteOptions, route
+from clwl_spark.pipeline.run import WRITTEN, RouteOptions, route
 from clwl_spark.synthetic import GenerateSpec, messages, topology
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c

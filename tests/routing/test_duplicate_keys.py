@@ -14,11 +14,11 @@ from lakes import lake_with
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.semantics import NEWEST
+from clwl_spark.pipeline.intake.duplicate_notes import DuplicateNotes
+from clwl_spark.pipeline.intake.routed_before import routed_before
+from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.routing.intake.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
-from clwl_spark.routing.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.routing.intake.duplicates import ASKED, KEY, DuplicateFilter
-from clwl_spark.routing.intake.routed_before import routed_before
-from clwl_spark.routing.ledger.run_record import Run
 from clwl_spark.routing.output.block_results import KIND_ASKED
 from clwl_spark.routing.state.spool import Spool
 from clwl_spark.routing.state.window import Payloads, Window

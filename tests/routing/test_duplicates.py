@@ -26,10 +26,10 @@ from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Duplicates
-from clwl_spark.routing.engines import tasks
+from clwl_spark.pipeline.engines import tasks
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
 from clwl_spark.routing.intake import blocks
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.run import RouteOptions, RunSummary, route
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS, TABLES
 
 Row = dict[str, Any]

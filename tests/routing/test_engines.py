@@ -20,9 +20,9 @@ from worlds import World, put_rows
 from clwl_spark.delta import sessions
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError
-from clwl_spark.routing.engines.fitness import unfit_here
-from clwl_spark.routing.intake import pending_requests as asked
-from clwl_spark.routing.run import WRITTEN, RouteOptions, RunSummary, route
+from clwl_spark.pipeline.engines.fitness import unfit_here
+from clwl_spark.pipeline.intake import pending_requests as asked
+from clwl_spark.pipeline.run import WRITTEN, RouteOptions, RunSummary, route
 from clwl_spark.settings import read_settings
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS
 

@@ -25,7 +25,7 @@ from worlds import World, put_rows
 
 import clwl_spark
 from clwl_spark.errors import CannotWriteError, OutOfMemoryError
-from clwl_spark.routing.faults import faults_named
+from clwl_spark.pipeline.faults import faults_named
 from clwl_spark.tables import OUTCOMES
 
 CELLS = {"string": "A", "bigint": 1, "int": 0, "boolean": False, "binary": b"1", "timestamp": NOON}

@@ -13,9 +13,9 @@ from whole_runs import clwl, complains, goes_on, route
 from worlds import World
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.engines.fitness import count_waiting
-from clwl_spark.routing.ledger.runs import begin, claim
-from clwl_spark.routing.ledger.source_offsets import newest
+from clwl_spark.pipeline.engines.fitness import count_waiting
+from clwl_spark.pipeline.ledger.runs import begin, claim
+from clwl_spark.pipeline.ledger.source_offsets import newest
 
 
 def test_messages_are_found_in_newer_files_where_theirs_were_put_together(

@@ -11,9 +11,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import network_of
+from clwl_spark.pipeline.hops import following
+from clwl_spark.pipeline.hops.dispositions import count_dispositions, expected_dispositions
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops import following
-from clwl_spark.routing.hops.dispositions import count_dispositions, expected_dispositions
 
 MEMBER = """
 * Queue manager name: {0}

@@ -9,7 +9,7 @@ from pyspark.sql import functions as F
 from worlds import World, comparable
 
 from clwl_spark.errors import EngineError
-from clwl_spark.routing.engines.spark import SparkEngine
+from clwl_spark.routing import transform
 from clwl_spark.routing.intake import blocks
 from clwl_spark.routing.intake.side_groups import bucket_of_side_key, side_key
 from clwl_spark.spark.frames import frame_from_rows
@@ -67,9 +67,9 @@ def test_large_blocks_are_routed_like_small_ones(world):
 
 @pytest.mark.spark
 def test_nothing_is_committed_if_a_block_misses_its_bucket(world, monkeypatch):
-    pack = SparkEngine.blocks
+    pack = transform.packed
     astray = F.when(F.col("bucket") < "0", side_key("none", 0)).otherwise(F.col("bucket"))
-    monkeypatch.setattr(SparkEngine, "blocks", lambda *x: pack(*x).withColumn("bucket", astray))
+    monkeypatch.setattr(transform, "packed", lambda *x: pack(*x).withColumn("bucket", astray))
     with pytest.raises(EngineError, match="did not reach"):
         world.route(engine="spark")
     assert not world.outcomes()

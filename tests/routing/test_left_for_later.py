@@ -12,15 +12,15 @@ from pyspark.sql import DataFrame
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
-from clwl_spark.routing.ledger.memory_imports import (
+from clwl_spark.pipeline.engines.facts_cache import FactsCache
+from clwl_spark.pipeline.ledger.memory_imports import (
     imported_before,
     imported_semantics,
     mark_imported,
 )
-from clwl_spark.routing.ledger.own_opens import own_opens, own_opens_notes
-from clwl_spark.routing.ledger.run_record import Run
-from clwl_spark.routing.notes import Note
-from clwl_spark.routing.plans.facts_cache import FactsCache
+from clwl_spark.pipeline.ledger.own_opens import own_opens, own_opens_notes
+from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.pipeline.notes import Note
 from clwl_spark.routing.plans.gather import PlanFacts
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.catalog import Pin

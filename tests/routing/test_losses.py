@@ -18,10 +18,10 @@ from worlds import World, put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.ledger.losses import losses, refuse_foreign_checkpoint
-from clwl_spark.routing.ledger.runs import after, begin, claim, previous, write_end, write_stream
-from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.ledger.losses import losses, refuse_foreign_checkpoint
+from clwl_spark.pipeline.ledger.runs import after, begin, claim, previous, write_end, write_stream
+from clwl_spark.pipeline.maintenance.upkeep import maintain, read_keep
+from clwl_spark.pipeline.run import RouteOptions, route
 
 REPAIR = r"has lost batch 1 .*table runs.* shows that it was written.* run `clwl state repair`"
 BATCHES = 2

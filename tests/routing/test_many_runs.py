@@ -15,11 +15,11 @@ from clwl_spark.delta import compaction, protocol
 from clwl_spark.delta import local_frames as reads
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, MissingColumnsError
+from clwl_spark.pipeline.ledger import runs
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.maintenance import verify
 from clwl_spark.pipeline.snapshots.dropping import drop_snapshot
 from clwl_spark.pipeline.snapshots.run_snapshots import KnownSnapshots, known_snapshots
-from clwl_spark.routing.ledger import runs
-from clwl_spark.routing.ledger.run_record import RunSummary
-from clwl_spark.routing.maintenance import verify
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS
 

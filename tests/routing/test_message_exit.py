@@ -12,7 +12,7 @@ from worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.run import RouteOptions, route
 
 COMPARED = ("qmgr", "put_seq", "message_id", "reason", "dest_qmgr", "channel", "xmitq", "bound")
 HOSTS = ("QM1", "QM2", "QM3")

@@ -26,7 +26,7 @@ from worlds import put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError
-from clwl_spark.routing.run import RouteOptions, RunSummary, route
+from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables.moments import FIRST, LAST

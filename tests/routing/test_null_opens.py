@@ -22,14 +22,14 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.semantics import Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import NullOpenId
-from clwl_spark.routing.hops.journeys import follow_messages
-from clwl_spark.routing.ledger.runs import begin
-from clwl_spark.routing.maintenance.memory_file import export_memory, import_memory
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import RouteOptions, RunSummary, route
+from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.ledger.runs import begin
+from clwl_spark.pipeline.maintenance.memory_file import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
+from clwl_spark.pipeline.state.memory_table import current_rows
 from clwl_spark.routing.state.history import from_bytes, to_bytes
-from clwl_spark.routing.state.memory_table import current_rows
 from clwl_spark.tables import MESSAGES
 
 SHARED = SemanticsOptions(null_open_id=NullOpenId.SHARED)

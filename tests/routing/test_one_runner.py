@@ -8,10 +8,10 @@ import pytest
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.hops.lakes import lake_at
-from clwl_spark.routing.ledger import heartbeat
-from clwl_spark.routing.ledger.heartbeat import OwnPath, beating, is_another_alive
-from clwl_spark.routing.ledger.one_runner import HEARTBEAT, one_runner
+from clwl_spark.pipeline.hops.lakes import lake_at
+from clwl_spark.pipeline.ledger import heartbeat
+from clwl_spark.pipeline.ledger.heartbeat import OwnPath, beating, is_another_alive
+from clwl_spark.pipeline.ledger.one_runner import HEARTBEAT, one_runner
 from clwl_spark.spark.files import hadoop_path
 
 

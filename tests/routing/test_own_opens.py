@@ -6,7 +6,7 @@ from small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
 from worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.run import RouteOptions, route
 
 
 def lake_of_opens(spark, folder):

@@ -9,12 +9,12 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from clwl_spark.pipeline.engines.batch_results import distinct_requests, rejected_of
+from clwl_spark.pipeline.engines.tasks import PackTask, RouteResult, pack
+from clwl_spark.pipeline.intake import splits
+from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW
+from clwl_spark.pipeline.intake.splits import Split
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.engines.batch_results import distinct_requests, rejected_of
-from clwl_spark.routing.engines.tasks import PackTask, RouteResult, pack
-from clwl_spark.routing.intake import splits
-from clwl_spark.routing.intake.by_arrow import SPLIT_ROW
-from clwl_spark.routing.intake.splits import Split
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.tables import MESSAGES
 

@@ -10,7 +10,7 @@ from worlds import put_rows
 from clwl_spark.delta import local_frames as reads
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, MissingColumnsError
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import MESSAGES
 

@@ -12,12 +12,12 @@ from worlds import World, comparable, put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
-from clwl_spark.routing.engines import batch
-from clwl_spark.routing.engines.provide import PlanProvider
-from clwl_spark.routing.ledger.losses import refuse_losses
-from clwl_spark.routing.ledger.run_record import UNKNOWN
-from clwl_spark.routing.ledger.runs import begin
-from clwl_spark.routing.maintenance.checkpoints import old_checkpoints
+from clwl_spark.pipeline.engines import batch
+from clwl_spark.pipeline.engines.provide import PlanProvider
+from clwl_spark.pipeline.ledger.losses import refuse_losses
+from clwl_spark.pipeline.ledger.run_record import UNKNOWN
+from clwl_spark.pipeline.ledger.runs import begin
+from clwl_spark.pipeline.maintenance.checkpoints import old_checkpoints
 from clwl_spark.tables import MESSAGES
 
 pytestmark = pytest.mark.spark

@@ -14,14 +14,15 @@ from lakes import lake_with
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, LostMessagesError
 from clwl_spark.mq.algorithm.semantics import NEWEST
-from clwl_spark.routing.engines.fitness import count_waiting
-from clwl_spark.routing.intake import unrouted
-from clwl_spark.routing.intake.message_files import unreadable_messages
-from clwl_spark.routing.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
-from clwl_spark.routing.intake.pending_messages import pending_messages
-from clwl_spark.routing.intake.splits import read_split
-from clwl_spark.routing.ledger.run_record import APPLY, UNKNOWN, IntakeMark, Run
-from clwl_spark.routing.ledger.source_offsets import newest
+from clwl_spark.pipeline.engines.fitness import count_waiting
+from clwl_spark.pipeline.intake import unrouted
+from clwl_spark.pipeline.intake.message_files import unreadable_messages
+from clwl_spark.pipeline.intake.new_messages import MESSAGE_KEY, by_key, needs_keys
+from clwl_spark.pipeline.intake.pending_messages import pending_messages
+from clwl_spark.pipeline.intake.splits import read_split
+from clwl_spark.pipeline.ledger.run_record import UNKNOWN, IntakeMark, Run
+from clwl_spark.pipeline.ledger.source_offsets import newest
+from clwl_spark.routing.options import APPLY
 from clwl_spark.tables import MESSAGES
 
 ONE, TWO, THREE, FOUR = (("QM", x, None) for x in (1, 2, 3, 4))

@@ -11,9 +11,9 @@ from seed import SEED
 from small_worlds import NOON, at, message, queue, rcvr, snapshot, tables
 from worlds import World, comparable, put_rows
 
-from clwl_spark.routing.engines import embedded
+from clwl_spark.pipeline.engines import embedded
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing.plans import plan_maker
-from clwl_spark.routing.run import RouteOptions, route
 
 WRITTEN = ("route_plans", "route_candidates", "snapshot_resets", "outcomes")
 

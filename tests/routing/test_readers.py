@@ -20,9 +20,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import add_actions
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
+from clwl_spark.pipeline.run import WRITTEN, RouteOptions, follow, route
 from clwl_spark.planning.plans import Plans, make_plans
 from clwl_spark.routing.plans import plan_maker
-from clwl_spark.routing.run import WRITTEN, RouteOptions, follow, route
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS, TABLES
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.pipeline.intake.requests import ERRORS, Requests
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.intake.numbering import Numbering
-from clwl_spark.routing.intake.requests import ERRORS, Requests
 
 WHOLE = st.integers(-(2**40), 2**40)
 COLUMNS = ("qmgr", "object_type", "object_name", "object_qmgr", "via", "scope")

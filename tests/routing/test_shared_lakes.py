@@ -12,12 +12,12 @@ from shared_lakes import RESULTS, SPARK_ONLY, SharedLake, drawn_steps, killed_af
 from clwl_spark.delta.commits import unwritable
 from clwl_spark.delta.retention import TRANSACTION_RETENTION
 from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
-from clwl_spark.routing.engines import spark as spark_engine
-from clwl_spark.routing.hops.following import HopFollower
-from clwl_spark.routing.hops.journeys import follow_messages
-from clwl_spark.routing.ledger.losses import losses
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.engines import spark as spark_engine
+from clwl_spark.pipeline.hops.following import HopFollower
+from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.ledger.losses import losses
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.tables import OUTCOMES
 
 

@@ -11,12 +11,12 @@ from small_worlds import message, qmgr, queue, rcvr, tables
 from waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.errors import LostMessagesError
-from clwl_spark.routing.engines import input_compaction as small_files
-from clwl_spark.routing.engines.workers import workers
-from clwl_spark.routing.intake.pending_messages import PendingMessages
-from clwl_spark.routing.intake.splits import Split, read_judged
-from clwl_spark.routing.ledger.run_record import IntakeMark
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.engines import input_compaction as small_files
+from clwl_spark.pipeline.engines.workers import workers
+from clwl_spark.pipeline.intake.pending_messages import PendingMessages
+from clwl_spark.pipeline.intake.splits import Split, read_judged
+from clwl_spark.pipeline.ledger.run_record import IntakeMark
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.tables import MESSAGES
 
 FAR = datetime(2500, 1, 1, tzinfo=UTC)

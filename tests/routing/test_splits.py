@@ -12,12 +12,12 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import SplitError
-from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.routing.intake.splits import (
+from clwl_spark.pipeline.intake.splits import (
     Split,
     read_split,
     split_rows,
 )
+from clwl_spark.planning.plan_ids import spark_hash
 
 ROWS = 40_000
 SCHEMA = pa.schema([("number", pa.int64()), ("word", pa.string()), ("absent", pa.string())])

@@ -8,9 +8,9 @@ from routed import Routed
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
 
 pytestmark = pytest.mark.spark
 OPTIONS = RouteOptions(state_partitions=3)

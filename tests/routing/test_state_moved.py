@@ -16,11 +16,11 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, LakeStateError, UsageError
 from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.routing.ledger.losses import losses
-from clwl_spark.routing.ledger.runs import begin, claim
-from clwl_spark.routing.maintenance.memory_file import export_memory, import_memory
-from clwl_spark.routing.maintenance.memory_listing import list_memories
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.ledger.losses import losses
+from clwl_spark.pipeline.ledger.runs import begin, claim
+from clwl_spark.pipeline.maintenance.memory_file import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.memory_listing import list_memories
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing.state.history import Memory, to_bytes
 
 

@@ -14,9 +14,9 @@ from routed import Routed
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.ledger.losses import losses
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.ledger.losses import losses
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.tables import MESSAGES
 
 LOST = ("outcomes", "rejected_messages", "router_memory")

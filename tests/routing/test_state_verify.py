@@ -14,13 +14,13 @@ from worlds import World, random_cases
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.ledger.runs import begin, claim
-from clwl_spark.routing.maintenance.memory_file import export_memory, import_memory
-from clwl_spark.routing.maintenance.outcome_parts import OutcomeParts
-from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
-from clwl_spark.routing.maintenance.verify import verify
+from clwl_spark.pipeline.ledger.runs import begin, claim
+from clwl_spark.pipeline.maintenance.memory_file import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.outcome_parts import OutcomeParts
+from clwl_spark.pipeline.maintenance.upkeep import maintain, read_keep
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.state.memory_table import current_rows
 from clwl_spark.routing.state.history import Memory, from_bytes, to_bytes
-from clwl_spark.routing.state.memory_table import current_rows
 
 BATCHES = 3
 

@@ -13,10 +13,10 @@ from worlds import World, comparable, random_cases
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.periods import Period
 from clwl_spark.errors import EngineError
-from clwl_spark.routing.engines.fitness import waiting_messages
-from clwl_spark.routing.maintenance.restate import restate
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.engines.fitness import waiting_messages
+from clwl_spark.pipeline.maintenance.restate import restate
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots.semantics import semantics_of
 

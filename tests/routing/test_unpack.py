@@ -7,8 +7,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from clwl_spark.pipeline.output import outcome_files
 from clwl_spark.routing.intake.blocks import to_ipc
-from clwl_spark.routing.output import outcome_files
 from clwl_spark.routing.output.unpack import GROUP, ROUTED_COLUMNS, group_outcomes
 from clwl_spark.routing.state.answers import ANSWER_SCHEMA
 from clwl_spark.tables import OUTCOMES

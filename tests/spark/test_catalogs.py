@@ -10,8 +10,8 @@ from pyspark.errors import PySparkException
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.routing.hops import following
-from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.pipeline.hops import following
+from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.tables import MESSAGES
 
 KEPT = {

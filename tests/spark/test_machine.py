@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from clwl_spark.routing.engines.workers import workers
+from clwl_spark.pipeline.engines.workers import workers
 from clwl_spark.spark.machine import machine_cores, machine_memory_mib
 
 GIB = 2**30

@@ -37,11 +37,11 @@ from worlds import put_rows
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.routing.maintenance.permissions import is_running
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.maintenance.upkeep import maintain
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import WRITTEN, RouteOptions, route
+from clwl_spark.pipeline.maintenance.permissions import is_running
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.maintenance.upkeep import maintain
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import WRITTEN, RouteOptions, route
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK

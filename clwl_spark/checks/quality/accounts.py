@@ -12,10 +12,12 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
-from clwl_spark.routing.intake.backlog import count_backlog
-from clwl_spark.routing.maintenance.horizon import horizon
+from clwl_spark.pipeline.intake.backlog import count_backlog
+from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import micros
@@ -64,32 +66,42 @@ class Accounts:
 
 
 def account(lake: Lake) -> Accounts:
-    """Bring messages and what became of them together, in one pass over both.
-
-    Rows are looked at again only where something is wrong, to say which they are.
-    """
+    """Account for the messages of a lake that have not expired."""
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < micros(oldest) if oldest else F.lit(False)
-    each = _each_message(lake, ~F.coalesce(is_expired, F.lit(False))).withColumns(
+    is_kept = ~F.coalesce(is_expired, F.lit(False))
+    return account_for(lake, semantics_of(lake), is_kept, has_horizon=oldest is not None)
+
+
+def account_for(
+    lake: TableSource, semantics: Semantics, is_kept: Column, *, has_horizon: bool
+) -> Accounts:
+    """Bring messages and what became of them together, in one pass over both.
+
+    Rows are read again only if something is wrong. `has_horizon` means that earlier messages were
+    routed, but are not among these.
+    """
+    each = _each_message(lake, semantics, is_kept).withColumns(
         {OFFENCE: _offence(), _KEY: _binding_key()}
     )
     summed = _summed(each).collect()[0].asDict()
     suspicious = summed.pop(_SUSPICIOUS)
     figures = {name: int(count or 0) for name, count in summed.items()}
-    figures["waiting"] = _waiting(lake, figures.pop(_PUTS), figures)
-    figures["has_horizon"] = int(oldest is not None)
+    puts = figures.pop(_PUTS)
+    figures["waiting"] = _waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
+    figures["has_horizon"] = int(has_horizon)
     kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
     bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
-    strayed = _first(_strayed(each, has_horizon=bool(oldest))) if suspicious else each.limit(0)
+    strayed = _first(_strayed(each, has_horizon=has_horizon)) if suspicious else each.limit(0)
     return Accounts(figures, _with_qmgr_names(lake, bad), _with_qmgr_names(lake, strayed))
 
 
-def _each_message(lake: Lake, is_kept: Column) -> DataFrame:
+def _each_message(lake: TableSource, semantics: Semantics, is_kept: Column) -> DataFrame:
     """Grain: one row per (queue manager, put_seq), wherever it is found."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(is_kept)
     is_duplicate = F.col(c.ERROR).eqNullSafe(F.lit(RejectError.DUPLICATE.value))
     sides = [
-        _side(_of_messages(lake).where(is_kept), _MESSAGES),
+        _side(_of_messages(lake, semantics).where(is_kept), _MESSAGES),
         _side(_of_outcomes(lake).where(is_kept), _OUTCOMES),
         _side(rejected.where(~is_duplicate), _REJECTS),
         _side(rejected.where(is_duplicate), _DUPLICATES),
@@ -102,11 +114,11 @@ def _each_message(lake: Lake, is_kept: Column) -> DataFrame:
     )
 
 
-def _of_messages(lake: Lake) -> DataFrame:
+def _of_messages(lake: TableSource, semantics: Semantics) -> DataFrame:
     """Messages with the keys that they may be bound by."""
     object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
     words = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
-    has_open = F.lit(semantics_of(lake).shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
+    has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
     option = (
         F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, _NEITHER)
         .when(F.col(c.BIND) == Bind.ON_OPEN.value, _OPEN)
@@ -123,7 +135,7 @@ def _of_messages(lake: Lake) -> DataFrame:
     )
 
 
-def _of_outcomes(lake: Lake) -> DataFrame:
+def _of_outcomes(lake: TableSource) -> DataFrame:
     """Outcomes with what their plan says, and a number for the route they took."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
@@ -251,7 +263,7 @@ def _first(bad: DataFrame) -> DataFrame:
     return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
-def _with_qmgr_names(lake: Lake, bad: DataFrame) -> DataFrame:
+def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
     """Offences with the queue manager's name in place of its number."""
     names = (
         lake.read(MESSAGES.name)

@@ -10,8 +10,8 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, ObjectType
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -34,16 +34,16 @@ DDL: Final = (
 )
 
 
-def has_none(lake: Lake) -> bool:
+def has_none(lake: TableSource) -> bool:
     """Whether it is certain without a query that no message was put in logical order."""
-    if not lake.is_here:
+    if not lake.is_local:
         return not lake.exists(MESSAGES.name)
     flag = c.LOGICAL_ORDER
     none = lake.few_in_memory(MESSAGES.name, flag, [True], most=0, names=[flag])
     return none is not None
 
 
-def ordered_words(lake: Lake) -> DataFrame:
+def ordered_words(lake: TableSource) -> DataFrame:
     """Messages that were put to queues in logical order.
 
     Grain: one row per queue manager, object and its queue manager, bind, and whether they are in

@@ -19,7 +19,8 @@ from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.checks.quality.logical_order import TABLE as ORDERED_WORDS
 from clwl_spark.checks.quality.logical_order import ordered_words
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.maintenance.restate import all_stale_causes
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_limit
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import (
@@ -37,13 +38,14 @@ from clwl_spark.tables.moments import DAY, moment_text
 _UNKNOWN: Final = ""
 
 
-def outcome_tables(lake: Lake, accounts: Accounts) -> dict[str, DataFrame]:
+def outcome_tables(lake: TableSource, accounts: Accounts) -> dict[str, DataFrame]:
     """The tables that rules on outcomes name.
 
     Grain: see the module; every table but the offences is as long as there are groups.
     """
     figures = [(name, count) for name, count in sorted(accounts.figures.items())]
-    stale = [(moment_text(x.since), x.reason) for x in all_stale_causes(lake)]
+    causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
+    stale = [(moment_text(x.since), x.reason) for x in causes]
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
         "outcome_counts": _outcome_counts(lake),
@@ -63,7 +65,7 @@ def outcome_views() -> list[SqlView]:
     return _VIEWS
 
 
-def message_words(lake: Lake) -> DataFrame:
+def message_words(lake: TableSource) -> DataFrame:
     """Messages by day, queue manager, object and words; a blank name is null, as it is none."""
     names = {x: F.nullif(F.col(x), F.lit("")) for x in (c.QMGR, c.OBJECT_NAME)}
     return (
@@ -81,7 +83,7 @@ def message_words(lake: Lake) -> DataFrame:
     )
 
 
-def _outcome_counts(lake: Lake) -> DataFrame:
+def _outcome_counts(lake: TableSource) -> DataFrame:
     """Grain: one row per plan, route, reason, day, and whether bound."""
     return (
         lake.read_or_empty(OUTCOMES.name)
@@ -103,13 +105,13 @@ def _outcome_counts(lake: Lake) -> DataFrame:
     )
 
 
-def _rejected_counts(lake: Lake) -> DataFrame:
+def _rejected_counts(lake: TableSource) -> DataFrame:
     """Grain: one row per queue manager and error."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
     return rejected.groupBy(_text(c.QMGR), c.ERROR).agg(F.count("*").alias("rejected"))
 
 
-def _plans(lake: Lake) -> DataFrame:
+def _plans(lake: TableSource) -> DataFrame:
     """Grain: one row per plan, with the putting queue manager's CLWLMRUC and its epochs."""
     planned = lake.read_or_empty(ROUTE_PLANS.name)
     plans = with_limit(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
@@ -135,7 +137,7 @@ def _plans(lake: Lake) -> DataFrame:
     )
 
 
-def _candidates(lake: Lake) -> DataFrame:
+def _candidates(lake: TableSource) -> DataFrame:
     """Grain: one row per candidate of a plan."""
     return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
         c.PLAN_ID,

@@ -12,8 +12,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
-from clwl_spark.checks.quality.accounts import account
+from clwl_spark.checks.quality.accounts import Accounts, account, account_for
 from clwl_spark.checks.quality.data_docs import data_docs
 from clwl_spark.checks.quality.expectations import (
     OnValidated,
@@ -34,10 +36,21 @@ from clwl_spark.checks.quality.results import GateResult, Scope, ValidationRepor
 from clwl_spark.checks.quality.suites import OWN_VIEWS, Gates, load_gates, tables_of
 from clwl_spark.checks.quality.views import TABLE_KEYS, SnapshotRows, in_memory, read_rows
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
-from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS, SNAPSHOTS, TABLES
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.tables import (
+    GATE_FAILURES,
+    GATE_RESULTS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    SNAPSHOTS,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.require import require
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,16 +90,24 @@ def validate_snapshot(
         InputError: there is no such snapshot, or it is half written.
         MissingColumnsError: a table lacks columns.
     """
+    report = judge_snapshot(lake, snapshot_id, options)
+    head = snapshot_catalog(lake).whole(report.subject)
+    return recorded(lake, _published(lake, head, report), head.snapshot_id)
+
+
+def judge_snapshot(
+    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+) -> ValidationReport:
+    """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
     gates = load_gates(Scope.TOPOLOGY, options.gates, options.suite_table)
     check_words(gates.expectations)
-    head = snapshot_catalog(lake).whole(snapshot_id)
+    name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
     started = time.monotonic()
-    rows = read_rows(lake, head.snapshot_id, options.in_memory_rows)
+    rows = read_rows(source, name, options.in_memory_rows)
     with data_docs(options.data_docs) as keep:
-        results = judge_rows(lake, rows, gates, keep)
-    report = report_of(Scope.TOPOLOGY, head.snapshot_id, results, started, notes_of(lake, gates))
-    report = replace(report, causes=causes_of(rows, gates.rules, results))
-    return recorded(lake, _published(lake, head, report), head.snapshot_id)
+        results = judge_rows(source, rows, gates, keep)
+    report = report_of(Scope.TOPOLOGY, name, results, started, notes_of(source, gates))
+    return replace(report, causes=causes_of(rows, gates.rules, results))
 
 
 def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
@@ -103,19 +124,76 @@ def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) 
     gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
     check_words(gates.expectations)
     started = time.monotonic()
-    frames = outcome_tables(lake, account(lake))
+    return recorded(lake, _judge_outcomes(lake, account(lake), gates, options, started))
+
+
+def judge_frames(
+    plans: TableSource,
+    results: DataFrame,
+    messages: DataFrame | None,
+    semantics: Semantics,
+    options: ValidateOptions,
+    *,
+    is_first_batch: bool,
+) -> ValidationReport:
+    """Run the outcome gates on DataFrames. The notes name the gates that could not run.
+
+    Args:
+        plans: has the snapshots and the outcomes' plans.
+        results: outcomes, and rejected messages with their `error`.
+        messages: that were routed; None = reconstruct them from the results.
+        semantics: that they were routed with.
+        options: how.
+        is_first_batch: routing started without a state.
+    """
+    gates, started = (
+        load_gates(Scope.OUTCOMES, options.gates, options.suite_table),
+        time.monotonic(),
+    )
+    check_words(gates.expectations)
+    if c.ERROR not in results.columns:
+        results = results.withColumn(c.ERROR, F.lit(None).cast("string"))
+    routed, rejected = (results.where(F.col(c.ERROR).isNull() == x) for x in (True, False))
+    skipped, notes = {"outcomes.waiting", "outcomes.stale"}, []  # these are about a lake's runs
+    if messages is None:
+        columns = [x for x in MESSAGES.names if x in results.columns]
+        messages = routed.select(*columns).distinct().union(rejected.select(*columns))
+        unknown = ["outcomes.lost", "outcomes.orphan"]
+        if not (semantics.shares_null_opens or {c.OPEN_ID, c.GROUP_ID} & {*columns}):
+            unknown += [] if routed.where(c.BOUND).isEmpty() else ["outcomes.binding"]
+        skipped.update(unknown)
+        notes.append(f"Not evaluated without the messages: {', '.join(unknown)}.")
+    if not is_first_batch:
+        notes.append("outcomes.shares skips weighted routes, because earlier batches affect them.")
+    if results.isEmpty():
+        notes.append("There are no outcomes to check.")
+    rejected = require(rejected, MESSAGES, [c.ERROR]).select(*MESSAGES.names, c.ERROR)
+    tables = {
+        MESSAGES.name: require(messages, MESSAGES),
+        OUTCOMES.name: routed.drop(c.ERROR),
+        REJECTED_MESSAGES.name: rejected.withColumn(c.REJECTED_AT, F.lit(None).cast("timestamp")),
+    }
+    source = MemoryTables.over(plans, tables)
+    accounts = account_for(source, semantics, F.lit(True), has_horizon=not is_first_batch)
+    rules = tuple(x for x in gates.rules if x.words.id not in skipped)
+    gates = replace(gates, rules=rules, notes=(*gates.notes, *notes))
+    return _judge_outcomes(source, accounts, gates, options, started)
+
+
+def _judge_outcomes(
+    source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
+) -> ValidationReport:
+    frames = outcome_tables(source, accounts)
     arrow = in_memory(frames, options.in_memory_rows)
     rows = SnapshotRows(arrow, frames)
-    judged = GateInput(lake, arrow, frames, outcome_views(), OUTCOME_INDEXES, reads_lake=True)
+    judged = GateInput(source, arrow, frames, outcome_views(), OUTCOME_INDEXES, reads_lake=True)
     with data_docs(options.data_docs) as keep:
-        results = results_of(gates, expected_tables(lake, rows, gates), judged, keep)
-    return recorded(
-        lake, report_of(Scope.OUTCOMES, "outcomes", results, started, notes_of(lake, gates))
-    )
+        results = results_of(gates, expected_tables(source, rows, gates), judged, keep)
+    return report_of(Scope.OUTCOMES, "outcomes", results, started, notes_of(source, gates))
 
 
 def judge_rows(
-    lake: Lake, rows: SnapshotRows, gates: Gates, keep: OnValidated = keep_nothing
+    lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = keep_nothing
 ) -> list[GateResult]:
     """What the gates say of a snapshot's rows, expectations first; nothing is written."""
     return results_of(gates, expected_tables(lake, rows, gates), snapshot_judged(lake, rows), keep)
@@ -154,7 +232,7 @@ def report_of(
     )
 
 
-def notes_of(lake: Lake, gates: Gates) -> list[str]:
+def notes_of(lake: TableSource, gates: Gates) -> list[str]:
     """List the user's gates that were not evaluated, or that had no rows to check."""
     readers: dict[str, list[str]] = {}
     for gate in gates.of_users:
@@ -178,7 +256,7 @@ def recorded(
     return report
 
 
-def expected_tables(lake: Lake, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
+def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
     """The tables that expectations are about: a snapshot's in memory if it fits."""
 
     def table_rows(name: str) -> TableRows:

@@ -19,7 +19,6 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.quality import logical_order
 from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.checks.quality.path_tables import PathTables
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
@@ -30,6 +29,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.for_everybody import SHOWS_IT
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.snapshots.snapshot import MOST_HELD
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import (
@@ -99,7 +99,7 @@ class SnapshotRows:
         return pandas_of(self.arrow[table])
 
 
-def read_rows(lake: Lake, snapshot_id: str, most_in_memory: int) -> SnapshotRows:
+def read_rows(lake: TableSource, snapshot_id: str, most_in_memory: int) -> SnapshotRows:
     """Read a snapshot's rows, into memory where no table has more than that many.
 
     Grain: as the tables.
@@ -141,7 +141,7 @@ def with_derived(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     }
 
 
-def _ordered(lake: Lake) -> pa.Table:
+def _ordered(lake: TableSource) -> pa.Table:
     """Messages put in logical order; grain as `logical_order.ordered_words`."""
     if logical_order.has_none(lake):
         return logical_order.SCHEMA.empty_table()
@@ -156,7 +156,7 @@ def _put_authority(authorities: pa.Table) -> pa.Table:
     return pa.Table.from_pylist([x._asdict() for x in grants], put_authority.SCHEMA)
 
 
-def _put_authority_frame(lake: Lake, frames: Mapping[str, DataFrame]) -> DataFrame:
+def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
     """The same for Spark: authority records are few, whatever else is many."""
     grants = _put_authority(to_arrow(frames[AUTHORITIES.name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
@@ -171,12 +171,12 @@ def application_findings(table: Callable[[str], pa.Table]) -> pa.Table:
     return pa.Table.from_pylist([x._asdict() for x in findings], applications.SCHEMA)
 
 
-def _application_findings_frame(lake: Lake, frames: Mapping[str, DataFrame]) -> DataFrame:
+def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
     rows = application_findings(lambda name: to_arrow(frames[name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in rows], applications.DDL)
 
 
-def _before(lake: Lake, snapshot_id: str, frames: Mapping[str, DataFrame]) -> DataFrame:
+def _before(lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]) -> DataFrame:
     """The status of queues in the valid snapshot before, less what was carried over from there.
 
     Grain: one row per (qmgr, queue).
@@ -192,7 +192,7 @@ def _before(lake: Lake, snapshot_id: str, frames: Mapping[str, DataFrame]) -> Da
 
 
 def _in_memory(
-    lake: Lake, snapshot_id: str, frames: Mapping[str, DataFrame], most: int
+    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame], most: int
 ) -> dict[str, pa.Table]:
     """A snapshot's rows; nothing where a table has more than so many."""
     tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], most) for x in frames}

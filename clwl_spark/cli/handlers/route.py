@@ -11,10 +11,10 @@ from clwl_spark.cli.commands.route import RouteWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Work, at_work
+from clwl_spark.pipeline.ledger.own_opens import own_opens_notes
 from clwl_spark.present.text.dispositions import disposition_lines
 from clwl_spark.present.text.route import hops_table, summary_table
 from clwl_spark.present.text.verdicts import verdict_lines
-from clwl_spark.routing.ledger.own_opens import own_opens_notes
 from clwl_spark.services.route import (
     FIRST_HOP_ONLY,
     QuarantinedSnapshot,

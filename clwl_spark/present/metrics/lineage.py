@@ -117,7 +117,7 @@ class _Emitter:
 
 def _versions(lake: Lake) -> Mapping[str, int | None]:
     """The newest version of each table, those of hops too; None = not there, or in a catalog."""
-    from clwl_spark.routing.hops.lakes import later_hops  # noqa: PLC0415  (all of routing)
+    from clwl_spark.pipeline.hops.lakes import later_hops  # noqa: PLC0415  (all of routing)
 
     if not lake.is_here:
         return dict.fromkeys(TABLES)

@@ -13,11 +13,11 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.intake.backlog import count_backlog
+from clwl_spark.pipeline.ledger.runs import DONE, newest_run
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.dispositions import count_dispositions
-from clwl_spark.routing.intake.backlog import count_backlog
-from clwl_spark.routing.ledger.runs import DONE, newest_run
-from clwl_spark.routing.maintenance.restate import all_stale_causes
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.parallel import run_parallel

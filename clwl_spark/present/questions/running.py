@@ -11,6 +11,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.place import name_in_catalog
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.pipeline.hops.dispositions import completed_tables
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.questions.texts import (
     Question,
@@ -20,7 +21,6 @@ from clwl_spark.present.questions.texts import (
     tables_of,
     views_of,
 )
-from clwl_spark.routing.hops.dispositions import completed_tables
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MOST_ROWS, to_arrow
 from clwl_spark.spark.parallel import run_parallel

@@ -12,9 +12,9 @@ from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import Algorithm, RejectError
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.present.report.findings import ChannelStory, Deviation, Failures, TrafficShift
 from clwl_spark.present.report.publications import Publication
-from clwl_spark.routing.hops.dispositions import DispositionCounts
 from clwl_spark.studies.conform.model import Conformity
 
 

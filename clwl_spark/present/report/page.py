@@ -9,6 +9,8 @@ from markupsafe import Markup
 from clwl_spark.checks.findings import Finding
 from clwl_spark.paths.model import HARMFUL
 from clwl_spark.paths.planned_put import listed
+from clwl_spark.pipeline.hops.dispositions import EXPECTED_NOTE, DispositionCounts, amount
+from clwl_spark.pipeline.ledger.own_opens import own_opens_notes
 from clwl_spark.present.conformity import parts as parts_seen
 from clwl_spark.present.report.data import Head, ReportData
 from clwl_spark.present.report.figure import Figure, headings
@@ -21,8 +23,6 @@ from clwl_spark.present.report.figures.shares import share_figures
 from clwl_spark.present.report.publications import Publication
 from clwl_spark.present.report.surprises import MOST, surprises
 from clwl_spark.present.report.words import count, counted, joined, moment, named, percent
-from clwl_spark.routing.hops.dispositions import EXPECTED_NOTE, DispositionCounts, amount
-from clwl_spark.routing.ledger.own_opens import own_opens_notes
 from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.studies.conform.wording import summary
 

@@ -10,6 +10,8 @@ from typing import Any, Final
 from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.engine import Paths
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.ledger.own_opens import own_opens
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.report import ladder as steps
 from clwl_spark.present.report.aggregate import Aggregate, aggregated
@@ -29,9 +31,7 @@ from clwl_spark.present.report.ways import (
     moves,
     shares,
 )
-from clwl_spark.routing.hops.dispositions import count_dispositions
 from clwl_spark.routing.hops.followed import paths_by_snapshot
-from clwl_spark.routing.ledger.own_opens import own_opens
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import snapshot_catalog

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, amount
 from clwl_spark.present.listing import listing
-from clwl_spark.routing.hops.dispositions import DispositionCounts, amount
 
 
 def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[RenderableType]:

@@ -9,8 +9,8 @@ from rich.text import Text
 
 from clwl_spark.delta.lake import Creation
 from clwl_spark.delta.upkeep import TableUpkeep
+from clwl_spark.pipeline.maintenance.upkeep import Upkeep
 from clwl_spark.present.listing import listing
-from clwl_spark.routing.maintenance.upkeep import Upkeep
 from clwl_spark.tables import TABLES
 
 _NUMBERS: Final = ("Files", "after", "Deleted", "Orphans", "Log files deleted", "Bytes freed")

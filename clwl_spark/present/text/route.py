@@ -6,8 +6,8 @@ from typing import Any
 from rich.table import Table
 
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.present.listing import count_table
-from clwl_spark.routing.ledger.run_record import RunSummary
 
 
 def summary_table(summary: RunSummary) -> Table:

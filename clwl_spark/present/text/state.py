@@ -5,8 +5,8 @@ from typing import Final
 
 from rich.table import Table
 
+from clwl_spark.pipeline.maintenance.memory_listing import QmgrMemory
 from clwl_spark.present.listing import listing
-from clwl_spark.routing.maintenance.memory_listing import QmgrMemory
 
 _NUMBERS: Final = (
     "Choices",

@@ -1,1 +1,1 @@
-"""All messages of a lake followed hop by hop; each hop is routed like the first put."""
+"""Follow one hop's outcomes to their dispositions, and to the messages of the next hop."""

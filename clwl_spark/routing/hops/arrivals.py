@@ -10,6 +10,7 @@ A message that was bound on open or on its group arrives with its destination as
 manager, so the destination does not choose again (SEMANTICS 6).
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from pyspark.sql import DataFrame, Window
@@ -26,8 +27,8 @@ _PER_BATCH: Final = 1 << 40
 """put_seq of an arrival = batch * this + its place within the batch."""
 
 
-def arrivals(rows: DataFrame, batch_id: int) -> DataFrame:
-    """Return the next hop's `messages` for one batch of `Followed.rows`."""
+def arrivals(rows: DataFrame, batch_id: int, passed: Sequence[str] = ()) -> DataFrame:
+    """Return the next hop's `messages`, with the `passed` columns, for `Followed.rows`."""
     # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
     in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
@@ -38,7 +39,7 @@ def arrivals(rows: DataFrame, batch_id: int) -> DataFrame:
     columns = {
         **{x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns},
         **{name: F.col(x) for name, x in NEXT_PUT.items()},
-        **{x: F.col(x) for x in (c.PUT_TIME, *CARRIED)},
+        **{x: F.col(x) for x in (c.PUT_TIME, *CARRIED, *passed)},
         c.PUT_SEQ: F.lit(batch_id * _PER_BATCH).cast("bigint") + F.row_number().over(order),
         c.MESSAGE_ID: ticket(F.col(NEXT_ARRIVAL)),
         c.BIND: F.lit(Bind.AS_Q_DEF.value),

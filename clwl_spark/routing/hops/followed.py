@@ -10,9 +10,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.local_frames import AtLeast
-from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.errors import UsageError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Row
 from clwl_spark.paths.network import Network, network_of
@@ -20,7 +18,6 @@ from clwl_spark.paths.put_plans import PutPlan, candidate_order
 from clwl_spark.paths.queues import DLH_LENGTH, XQH_LENGTH
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.routing.hops.legs import SETTLED, Leg, LegEnding, LegResult, evaluate, not_evaluated
 from clwl_spark.routing.hops.tickets import (
     ARRIVAL,
@@ -33,6 +30,7 @@ from clwl_spark.routing.hops.tickets import (
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.inspection import CONTENT
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import BROADCAST_ROWS
 from clwl_spark.tables import (
@@ -40,7 +38,6 @@ from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     HOPS,
     MESSAGE_CHANNELS,
-    MESSAGES,
     QUEUE_MANAGERS,
     QUEUES,
     ROUTE_CANDIDATES,
@@ -58,8 +55,8 @@ NEXT_ARRIVAL: Final = "next_arrival"
 CARRIED: Final = (c.GROUP_ID, c.LOGICAL_ORDER, c.MSG_LENGTH)
 """Columns of `messages` that travel with a message."""
 
-_OPTIONS: Final = (c.BIND, *CARRIED)
-_BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
+OPTIONS: Final = (c.BIND, *CARRIED)
+"""Columns of `messages` that decide how an outcome continues."""
 _LEG_ID: Final = "leg_id"
 _LIMITS_EXCEEDED: Final = "limits_exceeded"
 _LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
@@ -70,13 +67,26 @@ _RESULT_TYPES: Final = ", ".join(
         *(f"{x.name} {x.type}" for x in HOPS.columns if x.name in (*j.FINAL, j.ENDING_ID)),
     ]
 )
+_MOST_HOPS: Final = 64
 _OPEN_SNAPSHOTS: Final = 4
 _LEGS_AT_ONCE: Final = 50_000
 
 PathsOf = Callable[[str], Paths]
 
 
-def paths_by_snapshot(lake: Lake, ladder: Ladder) -> PathsOf:
+def check_hops(most_hops: int) -> None:
+    """Refuse a number of hops that cannot be followed.
+
+    Raises:
+        UsageError: not 1 to 64.
+    """
+    if not 1 <= most_hops <= _MOST_HOPS:
+        raise UsageError(
+            f"--hops {most_hops} is out of range: specify a number from 1 to {_MOST_HOPS}"
+        )
+
+
+def paths_by_snapshot(lake: TableSource, ladder: Ladder) -> PathsOf:
     """Return a function that opens a snapshot, and keeps the last few for the following hops."""
     # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
     opened: dict[str, Paths] = {}
@@ -127,24 +137,38 @@ class HopReader:
     """Follows outcomes of one hop, without writing.
 
     Attributes:
-        lake: of the first hop.
+        lake: has the snapshots, and the plans of this hop.
         paths_of: its snapshots.
         hop: from 1.
         is_last: routes that continue are cut off as LOOP or MORE_HOPS.
         expected: instead of routing later hops, use their expected shares in these snapshots.
     """
 
-    lake: Lake
+    lake: TableSource
     paths_of: PathsOf
     hop: int = 1
     is_last: bool = False
     expected: Collection[str] | None = None
 
-    def followed(self, outcomes: DataFrame) -> Followed:
-        """Add each outcome's disposition, and where its route ends or continues."""
-        keyed = self._with_origin(self._with_options(outcomes))
+    def followed(
+        self,
+        outcomes: DataFrame,
+        limits: Sequence[int] = (),
+        passed: Sequence[str] = (),
+        possible: DataFrame | None = None,
+    ) -> Followed:
+        """Add each outcome's disposition, and where its route ends or continues.
+
+        Args:
+            outcomes: with the `OPTIONS` of their messages.
+            limits: the `length_limits` that a message may exceed.
+            passed: other columns to keep.
+            possible: outcomes to evaluate instead, for a stream. Any other gets no disposition.
+        """
+        keyed = self._keyed(outcomes, limits)
         longest = F.max(c.MSG_LENGTH).alias(c.MSG_LENGTH)
-        distinct = keyed.groupBy(*_LEG_KEY).agg(longest).select(_leg_id(), *Leg._fields)
+        evaluated = keyed if possible is None else self._keyed(possible, limits)
+        distinct = evaluated.groupBy(*_LEG_KEY).agg(longest).select(_leg_id(), *Leg._fields)
         cells = zip(*(x.to_pylist() for x in to_arrow(distinct).columns), strict=True)
         ids = {Leg(*x[1:]): x[0] for x in cells}
         results, endings = self._tables((ids[x], x, y) for x, y in self._evaluated(ids))
@@ -152,13 +176,14 @@ class HopReader:
         legs = F.broadcast(legs) if len(results) <= BROADCAST_ROWS else legs
         place = place_hash(j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
         came_back = has_been_at(F.col(TRAIL), place, self.hop - 1)
-        rows = legs.join(keyed.withColumn(_LEG_ID, _leg_id()), _LEG_ID)
+        keyed = keyed.withColumn(_LEG_ID, _leg_id())
+        rows = legs.join(keyed, _LEG_ID) if possible is None else keyed.join(legs, _LEG_ID, "left")
         rows = rows.withColumns({j.HOP: F.lit(self.hop), j.CAME_BACK: came_back})
         rows = rows.withColumn(TRAIL, F.concat(F.col(TRAIL), place))
         if self.is_last:
             cut = F.when(F.col(j.CAME_BACK), j.End.LOOP.value).otherwise(j.End.MORE_HOPS.value)
             rows = rows.withColumn(j.ENDS, F.coalesce(j.ENDS, cut))
-        rows = rows.select(*HOPS.names, TRAIL, NEXT_ARRIVAL, *NEXT_PUT.values(), *CARRIED)
+        rows = rows.select(*HOPS.names, TRAIL, NEXT_ARRIVAL, *NEXT_PUT.values(), *CARRIED, *passed)
         return Followed(rows, endings, any(x[1] is None for x in results))
 
     def _evaluated(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
@@ -181,7 +206,7 @@ class HopReader:
                     yield from zip(part, results, strict=True)
 
     def _plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
-        here = lake_at(self.lake, self.hop)
+        here = self.lake
 
         def rows(table: str) -> list[Row]:
             found = here.few_in_memory(table, c.PLAN_ID, [*ids])
@@ -217,10 +242,22 @@ class HopReader:
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
         return rows, [*unique.values()]
 
-    def _with_origin(self, outcomes: DataFrame) -> DataFrame:
-        """Give outcomes the key of the first put, and the present one under other names."""
-        here = outcomes.withColumns({j.AT_QMGR: F.col(c.QMGR), j.AT_SEQ: F.col(c.PUT_SEQ)})
-        here = here.withColumn("in_group", F.col(c.GROUP_ID).isNotNull())
+    def _keyed(self, outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
+        """Add the rest of the leg's key, and the first put's key in place of the present one."""
+        length = F.col(c.MSG_LENGTH)
+        exceeded = F.when(length.isNull(), 0)
+        for count, limit in enumerate(limits):
+            exceeded = exceeded.when(length <= limit, count)
+        here = outcomes.withColumns(
+            {
+                j.AT_QMGR: F.col(c.QMGR),
+                j.AT_SEQ: F.col(c.PUT_SEQ),
+                "in_group": F.col(c.GROUP_ID).isNotNull(),
+                _LIMITS_EXCEEDED: exceeded.otherwise(len(limits)),
+            }
+        )
+        is_long = length > limits[0] if limits else F.lit(False)
+        here = here.withColumn(c.MSG_LENGTH, F.when(is_long, length))
         if self.hop > 1:
             here = here.withColumns(unpacked(F.col(c.MESSAGE_ID), self.hop))
             # An earlier release did not record whether the message got this far.
@@ -230,40 +267,7 @@ class HopReader:
         first = {TRAIL: no_trail(), ARRIVAL: F.lit(""), j.FIRST_PLAN_ID: F.col(c.PLAN_ID)}
         return here.withColumns(first)
 
-    def _with_options(self, outcomes: DataFrame) -> DataFrame:
-        """Add what only `messages` stores. Most messages need none of it, and are not joined."""
-        here, types = lake_at(self.lake, self.hop), {x.name: x.type for x in MESSAGES.columns}
-        blanks = {x: F.lit(None).cast(types[x]) for x in _OPTIONS} | {_LIMITS_EXCEEDED: F.lit(0)}
-        if not here.exists(MESSAGES.name):
-            return outcomes.withColumns(blanks)
-        (least,) = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME))).collect()
-        since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
-        messages = here.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
-        is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
-        ((has_any, longest),) = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH)).collect()
-        limits = [x for x in self._length_limits(outcomes) if x < longest] if longest else []
-        if not has_any and not limits:
-            return outcomes.withColumns(blanks)
-        length = F.col(c.MSG_LENGTH)
-        is_long = length > limits[0] if limits else F.lit(False)
-        # Only first puts can share a put_seq, and their message IDs differ.
-        own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail()) if self.hop == 1 else no_trail()
-        options = (
-            messages.where(is_wanted | is_long)
-            .withColumn(c.MSG_LENGTH, F.when(is_long, length))
-            .groupBy(c.QMGR, c.PUT_SEQ, own_id.alias("own_id"))
-            .agg(*(F.max(x).alias(x) for x in _OPTIONS))
-        )
-        exceeded = F.when(length.isNull(), 0)
-        for count, limit in enumerate(limits):
-            exceeded = exceeded.when(length <= limit, count)
-        return (
-            outcomes.withColumn("own_id", own_id)
-            .join(options, [c.QMGR, c.PUT_SEQ, "own_id"], "left")
-            .withColumn(_LIMITS_EXCEEDED, exceeded.otherwise(len(limits)))
-        )
-
-    def _length_limits(self, outcomes: DataFrame) -> list[int]:
+    def length_limits(self, outcomes: DataFrame) -> list[int]:
         """Return the lengths above which some object rejects a message, in ascending order."""
         ids = [x for (x,) in distinct_rows(outcomes, c.SNAPSHOT_ID) if x]
         tables = [x.name for x in (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS)]

@@ -1,1 +1,1 @@
-"""Messages in: which are new, which are rejected, and the blocks that they travel in."""
+"""Reject invalid messages, and pack the others into blocks."""

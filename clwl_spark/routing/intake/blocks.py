@@ -46,6 +46,12 @@ BIND_CODES: Final = {"AS_Q_DEF": 0, "ON_OPEN": 1, "NOT_FIXED": 2, "ON_GROUP": 3}
 KIND_MESSAGES: Final = "MESSAGES"
 KIND_REJECTS: Final = "REJECTS"
 KIND_FACTS: Final = "FACTS"
+KIND_INSTANCES: Final = "INSTANCES"
+"""A block whose payload lists the plans to copy from templates: (qmgr, plan_id, *OF_TEMPLATE)."""
+TEMPLATE: Final = "template_id"
+INSTANCE_NAME: Final = "instance_name"
+OF_TEMPLATE: Final = (TEMPLATE, INSTANCE_NAME)
+"""The plan to copy and the queue name to put into it; null for a message with its own plan."""
 
 
 GATHERED_ROWS: Final = 400_000
@@ -79,6 +85,7 @@ _BLOCK_ARROW: Final = pa.schema(
     ]
 )
 _KEY_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.PLAN_ID, c.BIND, c.OPEN_ID, c.GROUP_ID)
+_NOT_CARRIED: Final = frozenset({c.QMGR, REJECT, *_KEY_COLUMNS, *OF_TEMPLATE})
 _DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID)
 _AS_IT_IS: Final = pa.ipc.IpcWriteOptions()
 """Passed explicitly, because pyarrow otherwise reads environment variables on every call."""
@@ -148,7 +155,11 @@ def bucket_of(qmgr: str, buckets: int) -> str:
 
 
 def pack(
-    batches: Iterator[pa.RecordBatch], buckets: int, rows_per_byte: float = 0.0
+    batches: Iterable[pa.RecordBatch],
+    buckets: int,
+    rows_per_byte: float = 0.0,
+    *,
+    has_side_groups: bool = True,
 ) -> Iterator[pa.RecordBatch]:
     """Pack messages into blocks; runs in `mapInArrow`.
 
@@ -158,21 +169,26 @@ def pack(
     seen_qmgrs: set[str] = set()
     for table in gathered((pa.Table.from_batches([batch]) for batch in batches), buckets):
         routable, rejected = apart(table)
-        carried = _carried(routable)
+        carried = [x for x in table.column_names if x not in _NOT_CARRIED]
         blocks = [*message_blocks(routable, buckets, seen_qmgrs, carried, compress=True)]
+        if TEMPLATE in table.column_names:
+            blocks += _instance_blocks(routable, buckets)
         if rejected.num_rows:
             qmgr = rejected[c.QMGR][0].as_py() or ""
             bucket = bucket_of(qmgr, buckets)
-            parts = bounded_parts(rejected.select([REJECT]))
+            parts = bounded_parts(rejected.select([REJECT, *carried]))
             blocks += [reject_block(bucket, x, compress=True) for x in parts]
-        yield from block_rows(blocks, rows_per_byte)
+        yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
 
 
-def _carried(table: pa.Table) -> list[str]:
-    """The columns that blocks of messages that came through Spark pass along."""
-    return [
-        x for x in (c.MESSAGE_ID, DOCUMENT, WAS_ROUTED, *TOLD_TO_EXIT) if x in table.column_names
-    ]
+def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, object]]:
+    """Yield a KIND_INSTANCES block for each sender of messages that use templates."""
+    names = [c.QMGR, c.PLAN_ID, *OF_TEMPLATE]
+    rows = messages.select(names).filter(messages[TEMPLATE].is_valid())
+    distinct = rows.group_by(names).aggregate([])
+    for qmgr in pc.unique(distinct[c.QMGR]).to_pylist():
+        payload = to_ipc(distinct.filter(pc.field(c.QMGR) == qmgr))
+        yield {BUCKET: bucket_of(qmgr, buckets), KIND: KIND_INSTANCES, PAYLOAD: payload}
 
 
 def gathered(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
@@ -212,14 +228,14 @@ def apart(table: pa.Table) -> tuple[pa.Table, pa.Table]:
 
 
 def block_rows(
-    blocks: Sequence[dict[str, object]], rows_per_byte: float
+    blocks: Sequence[dict[str, object]], rows_per_byte: float, *, has_side_groups: bool = True
 ) -> Iterator[pa.RecordBatch]:
     """The blocks as rows of BLOCK_SCHEMA, each with its `empty_rows`; nothing for none."""
     rows: list[dict[str, object]] = []
     for block in blocks:
         data = [x for x in block.values() if isinstance(x, bytes)]
         group, size = str(block[BUCKET]), sum(map(len, data))
-        if size > _SIDE_BYTES:
+        if has_side_groups and size > _SIDE_BYTES and block[KIND] != KIND_INSTANCES:
             group = side_key(group, sum(map(zlib.crc32, data)) % _SIDE_GROUPS)
         rows.append({**block, BUCKET: group})
         rows.extend({BUCKET: group} for _ in range(empty_rows(size, rows_per_byte)))

@@ -59,6 +59,7 @@ def for_blocks(
     pins: Sequence[Pin],
     set_aside: DataFrame | None = None,
     carried: Sequence[str] = (),
+    amend: Callable[[DataFrame], DataFrame] | None = None,
 ) -> DataFrame:
     """The few columns that go into blocks; rejected messages are one JSON document each.
 
@@ -71,11 +72,13 @@ def for_blocks(
         set_aside: as in `DuplicateNotes`. Messages with these keys get WAS_ROUTED, and the
             DOCUMENT that is stored if they are rejected.
         carried: columns that are taken along as they are; message_id is in any case.
+        amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
 
     Grain: one row per message, before and after.
     """
     given = (F.col(name).alias(f"given_{name}") for name in _ALTERED)
     rows = with_requests(messages.select("*", *given), pins)
+    rows = rows if amend is None else amend(rows)
     put_time = F.when(_is_moment(), F.col(c.PUT_TIME))
     fields = [_reject_cell(x, put_time).alias(x) for x in MESSAGES.names]
     reject = F.to_json(F.struct(*fields, c.ERROR), JSON_OPTIONS)

@@ -31,6 +31,7 @@ from clwl_spark.routing.state.window import Payloads, Window, beside_equal
 from clwl_spark.tables import columns as c
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+TOLD: Final = "told"
 IS_TWICE: Final = "is_twice"
 ASKED: Final = pa.schema(
     [

@@ -1,1 +1,1 @@
-"""Routed blocks become files and rows."""
+"""Routed blocks become rows."""

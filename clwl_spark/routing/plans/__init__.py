@@ -1,1 +1,1 @@
-"""The plans of a batch: which it needs, made, kept in the lake, gathered for its buckets."""
+"""Make the plans that a batch needs, and gather them for its senders."""

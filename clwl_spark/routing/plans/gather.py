@@ -5,15 +5,12 @@ Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.local_tables import searchable
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.planning.facts import (
     PLAN_COLUMNS,
@@ -29,6 +26,7 @@ from clwl_spark.planning.facts_in_memory import (
 from clwl_spark.routing.plans.lines import Lines, PlanStep, ends_of
 from clwl_spark.routing.state.resets import resets_among
 from clwl_spark.snapshots.history_resets import neighbours
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     ROUTE_CANDIDATES,
@@ -49,12 +47,16 @@ class PlanScope:
         plan_ids: plans; none = all of its snapshots.
         by_factor: of the semantics that they were made by.
         lines: among the snapshots; None = of plans that take the place of others nothing is said.
+        has_history: `balance_history` lists every channel that a binding may still use.
+        available: as for `build_facts`.
     """
 
     snapshots: Sequence[str]
     plan_ids: frozenset[int] = frozenset()
     by_factor: bool = False
     lines: Lines | None = None
+    has_history: bool = True
+    available: Mapping[str, Any] | None = None
 
     @property
     def heads(self) -> Mapping[str, str]:
@@ -75,7 +77,7 @@ class PlanFacts:
     plan_ids: frozenset[int]
 
 
-def gather_facts(lake: Lake, in_use: PlanScope) -> PlanFacts:
+def gather_facts(lake: TableSource, in_use: PlanScope) -> PlanFacts:
     """Build the facts of a lake's plans, as an Arrow table."""
     of_plans = [*dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST))]
     # The plans that replace others along a line are not among `plan_ids`.
@@ -87,14 +89,16 @@ def gather_facts(lake: Lake, in_use: PlanScope) -> PlanFacts:
     steps, lacking = _complete(_steps(lake, in_use, plans), plans[c.PLAN_ID].to_pylist())
     plans = _used(plans, in_use, steps, lacking)
     snapshots = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
-    topology = {x: _topology_table(lake, x, snapshots) for x in SENDER_TABLES}
+    topology = {x: lake.scan(x, c.SNAPSHOT_ID, snapshots) for x in SENDER_TABLES}
     resets = resets_among(lake, neighbours(in_use.snapshots))
     step_rows = _step_rows(steps) if steps else None
     documents = [DOCUMENTS.empty_table()] if not plans.num_rows else []
     for group in sender_groups(plans):
         ids, senders = group[c.PLAN_ID].to_pylist(), pc.unique(group[c.QMGR]).to_pylist()
         candidates = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, ids, names=CANDIDATE_COLUMNS)
-        chosen = lake.in_memory(BALANCE_HISTORY.name, c.QMGR, senders, names=_CHOSEN)
+        chosen = None
+        if in_use.has_history:
+            chosen = lake.in_memory(BALANCE_HISTORY.name, c.QMGR, senders, names=_CHOSEN)
         documents.append(
             build_facts(
                 group,
@@ -103,13 +107,14 @@ def gather_facts(lake: Lake, in_use: PlanScope) -> PlanFacts:
                 chosen=chosen,
                 resets=resets,
                 steps=step_rows,
+                available=in_use.available,
                 by_factor=in_use.by_factor,
             )
         )
     return PlanFacts(pa.concat_tables(documents), frozenset(plans[c.PLAN_ID].to_pylist()))
 
 
-def _steps(lake: Lake, in_use: PlanScope, plans: pa.Table) -> list[PlanStep]:
+def _steps(lake: TableSource, in_use: PlanScope, plans: pa.Table) -> list[PlanStep]:
     """Which plans take the place of those in use, and when.
 
     Args:
@@ -155,17 +160,6 @@ def _used(
     heads = [in_use.heads.get(x, x) for x in plans[c.SNAPSHOT_ID].to_pylist()]
     at = plans.schema.get_field_index(c.SNAPSHOT_ID)
     return plans.set_column(at, c.SNAPSHOT_ID, pa.array(heads, pa.string()))
-
-
-def _topology_table(lake: Lake, name: str, snapshot_ids: Sequence[str]) -> Dataset | DataFrame:
-    """Return a table of some snapshots; as a DataFrame only where this process cannot read it."""
-    table = lake.dataset(name, c.SNAPSHOT_ID, snapshot_ids)
-    if table is None:
-        rows = lake.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids)
-        if rows is None:
-            return lake.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids)
-        table = dataset(rows)
-    return searchable(table, c.SNAPSHOT_ID, snapshot_ids)
 
 
 def _step_rows(steps: Sequence[PlanStep]) -> pa.Table:

@@ -17,12 +17,12 @@ from typing import Any, Final, NamedTuple
 
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.snapshots.catalog import Pin
 from clwl_spark.snapshots.history_resets import AVAILABLE
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import CHANNEL_STATUS, ROUTE_CANDIDATES, SNAPSHOT_CHANGES
 from clwl_spark.tables import columns as c
@@ -116,7 +116,7 @@ class Lines:
         pins: the run's.
     """
 
-    lake: Lake
+    lake: TableSource
     pins: Sequence[Pin]
 
     @cached_property
@@ -189,7 +189,7 @@ class Lines:
         return by_snapshot
 
 
-def ends_of(lake: Lake, plan_ids: Iterable[int]) -> dict[int, set[End]]:
+def ends_of(lake: TableSource, plan_ids: Iterable[int]) -> dict[int, set[End]]:
     """The ends of the candidates of plans, by plan_id."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*plan_ids], names=names)

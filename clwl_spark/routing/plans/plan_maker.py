@@ -12,7 +12,6 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.planning.patch import STATUS_EDITS, VARIANTS, copied, patched
@@ -27,8 +26,9 @@ from clwl_spark.snapshots.channels import channels_in_view
 from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.history_resets import neighbours, resets
 from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
+from clwl_spark.snapshots.table_source import WritableSource
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, in_clusters, viewers
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
@@ -42,7 +42,7 @@ _EPOCHS: Final = f"{c.QMGR} string, {c.SNAPSHOT_ID} string, {c.RESET_EPOCH} bigi
 class PlanMaker:
     """Makes the plans that the lake lacks, with what they need of the topology read once."""
 
-    def __init__(self, lake: Lake, pins: Sequence[Pin], ladder: Ladder) -> None:
+    def __init__(self, lake: WritableSource, pins: Sequence[Pin], ladder: Ladder) -> None:
         """Plan into `lake`.
 
         Args:
@@ -114,7 +114,7 @@ class PlanMaker:
         if not (is_same_content(topology, earlier, snapshot) and has_current_plans(lake, earlier)):
             return False
         candidates = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*ids])
-        lake.append(ROUTE_CANDIDATES.name, under_new_ids(candidates, ids))
+        lake.add_rows(ROUTE_CANDIDATES.name, under_new_ids(candidates, ids))
         copies = frame_from_arrow(lake.spark, under_new_ids(plans, ids)).drop(c.RESET_EPOCH)
         copies = copies.withColumn(c.SNAPSHOT_ID, F.lit(snapshot))
         self._write_plans(copies, new.values(), fitting(len(new)))
@@ -154,7 +154,7 @@ class PlanMaker:
 
     def _write(self, planned: Plans, requests: Iterable[Request], keep: Materialize) -> None:
         """Append plans, after their candidates."""
-        self._append(ROUTE_CANDIDATES.name, planned.candidates)
+        self._lake.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
         self._write_plans(planned.plans, requests, keep)
 
     def _write_plans(
@@ -162,13 +162,7 @@ class PlanMaker:
     ) -> None:
         plans = keep(self._with_epochs(plans, requests))
         refuse_changed(self._lake, self._read_snapshots)
-        self._append(ROUTE_PLANS.name, plans)
-
-    def _append(self, table: str, frame: DataFrame) -> None:
-        """Append rows that are worked out; without Spark, where they fit in memory."""
-        lake = self._lake
-        is_unknown = lake.is_here and not lake.is_embedded and rows_at_hand(frame) is None
-        lake.append(table, frame, None, frame.count() if is_unknown else None)
+        self._lake.add_rows(ROUTE_PLANS.name, plans)
 
     def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
         """The topology of these snapshots, read once per run; it is small beside messages.
@@ -211,7 +205,7 @@ class PlanMaker:
         with differences.topology.planning(len(new)):
             rows = resets(pairs, differences, keep)
         refuse_changed(self._lake, self._read_snapshots)
-        self._lake.append(SNAPSHOT_RESETS.name, rows, None, len(new))
+        self._lake.add_rows(SNAPSHOT_RESETS.name, keep(rows))
 
     def _make_resets_along(
         self, head: str, may: Sequence[tuple[str, str, str, frozenset[End]]]
@@ -236,7 +230,9 @@ class PlanMaker:
             for qmgr, later, earlier, ends in may
         ]
         refuse_changed(self._lake, self._read_snapshots)
-        self._lake.append(SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, judged))
+        self._lake.add_rows(
+            SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, judged)
+        )
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
         """Add `reset_epoch`: resets of the queue manager up to the plan's snapshot."""
@@ -275,14 +271,6 @@ class PlanMaker:
     def _position(self) -> dict[str, int]:
         return {pin.snapshot_id: at for at, pin in enumerate(self._pins)}
 
-    def drop_candidates_without_plan(self) -> None:
-        """A run that was killed between the two writes of `plan` left candidates only."""
-        candidates = self._lake.read(ROUTE_CANDIDATES.name).select(c.PLAN_ID).distinct()
-        plans = self._lake.read(ROUTE_PLANS.name).select(c.PLAN_ID)
-        rows = candidates.join(plans, c.PLAN_ID, "left_anti").collect()
-        if rows:
-            self._lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *(row[c.PLAN_ID] for row in rows))
-
 
 def shared_id(plan_id: int) -> LakeStateError:
     """Two requests have one id."""
@@ -303,6 +291,14 @@ def by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
         if requests.setdefault(plan_id, request) != request:
             raise shared_id(plan_id)
     return requests
+
+
+def requests_in(rows: DataFrame) -> dict[int, Request]:
+    """Requests by plan_id, of rows (plan_id, *REQUEST)."""
+    table = to_arrow(rows)
+    columns = (table[x].to_pylist() for x in REQUEST)
+    requests = (Request(*x) for x in zip(*columns, strict=True))
+    return by_plan_id(zip(table[c.PLAN_ID].to_pylist(), requests, strict=True))
 
 
 def after_steps(bases: DraftPlans, steps: Sequence[PlanStep], keep: Materialize) -> DraftPlans:

@@ -9,7 +9,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import RUNS, SNAPSHOTS
@@ -17,7 +17,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.version import __version__
 
 
-def has_current_plans(lake: Lake, snapshot_id: str) -> bool:
+def has_current_plans(lake: TableSource, snapshot_id: str) -> bool:
     """Whether every run since the snapshot was written used this release's rules and no exit."""
     heads = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     if not heads or (written := heads[0][c.LOADED_AT]) is None:

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import OtherWriterError
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
 
@@ -12,7 +12,7 @@ Written = dict[str, dict[str, Any]]
 """By snapshot, when it was written and whether that goes on; nothing of one that is not there."""
 
 
-def as_written(lake: Lake, snapshot_ids: Iterable[str]) -> Written:
+def as_written(lake: TableSource, snapshot_ids: Iterable[str]) -> Written:
     """What table `snapshots` says of some now."""
     names = (c.SNAPSHOT_ID, c.LOADED_AT, c.BEING_WRITTEN)
     wanted = [*snapshot_ids]
@@ -21,7 +21,7 @@ def as_written(lake: Lake, snapshot_ids: Iterable[str]) -> Written:
     return {x: rows.get(x, {}) for x in wanted}
 
 
-def refuse_changed(lake: Lake, read: Written) -> None:
+def refuse_changed(lake: TableSource, read: Written) -> None:
     """Refuse to write what comes of snapshots that are not as they were read: it stays for good.
 
     Raises:

@@ -8,6 +8,7 @@ are worked out by columns, since a large cluster has hundreds of thousands.
 Source: SEMANTICS R5, 7, P14, P16, P24.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -20,9 +21,10 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.transmit import now
 from clwl_spark.mq.vocabulary import PlanKind, Reason
+from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.routing.intake.blocks import to_ipc
 from clwl_spark.routing.intake.numbering import Numbering
-from clwl_spark.routing.state.bucket_plans import BucketPlans
+from clwl_spark.routing.state.bucket_plans import BucketPlans, read_facts
 from clwl_spark.tables import columns as c
 
 _WORDS: Final = pa.dictionary(pa.int32(), pa.string())
@@ -265,6 +267,23 @@ class Answers:
             self._known = tables.unify_dictionaries().combine_chunks()
             self._all = None
         return rows
+
+
+def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
+    """Return the answer of every route in the facts, and of every choice that has none."""
+    documents = {x[c.QMGR]: read_document(x[FACTS]) for x in facts.to_pylist()}
+    if not documents:
+        return with_words(ANSWER_SCHEMA.empty_table())
+    plans = read_facts(documents, snapshots)
+    routes = np.diff(plans.first_route)
+    choice = np.repeat(np.arange(len(routes)), np.maximum(routes, 1))
+    plan = np.repeat(np.arange(len(plans.copies), dtype=np.int32), plans.copies)[choice]
+    chosen, has_route = np.full(len(choice), NOT_CHOSEN), routes[choice] > 0
+    first = plans.first_own_route[plans.sender[plan[has_route]]]
+    chosen[has_route] = np.arange(len(first)) - first
+    coder, is_bound = AnswerCodes(plans), np.zeros(len(plan), np.bool_)
+    codes = coder.codes(plan, choice - plans.first_choice[plan], chosen, is_bound)
+    return with_words(coder.answers(codes))
 
 
 def with_words(answers: pa.Table) -> pa.Table:

@@ -17,7 +17,7 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
-from clwl_spark.planning.facts import PLANS, read_document
+from clwl_spark.planning.facts import AVAILABLE, PLANS, read_document
 from clwl_spark.routing.intake.blocks import WITH_IDS, BlockForm, to_ipc
 from clwl_spark.routing.intake.duplicates import DuplicateFilter, RoutedKeys
 from clwl_spark.routing.output.block_results import (
@@ -30,6 +30,7 @@ from clwl_spark.routing.output.block_results import (
     RoutedBlock,
 )
 from clwl_spark.routing.state.answers import Answers
+from clwl_spark.routing.state.availability import Availability
 from clwl_spark.routing.state.bindings import BindingRules, Bindings, BoundTo
 from clwl_spark.routing.state.bucket_plans import read_facts
 from clwl_spark.routing.state.history import (
@@ -101,20 +102,23 @@ class Bucket:
         self._plan_ids.update(table[c.PLAN_ID].combine_chunks().dictionary.to_pylist())
 
     def route(
-        self, facts: Mapping[str, str], earlier: RoutedKeys | None = None
+        self, facts: Mapping[str, str | Mapping[str, Any]], earlier: RoutedKeys | None = None
     ) -> Iterator[RoutedBlock]:
         """Route all messages taken.
 
         Where a plan is missing, or what is known of duplicates, nothing is routed nor remembered.
 
         Args:
-            facts: documents of `planning.facts`, by queue manager.
+            facts: documents of `planning.facts`, as text or parsed, by queue manager.
             earlier: what `DuplicateFilter` is told; None = duplicates are kept.
         """
         try:
             if not self._spool.blocks:
                 return
-            documents = {qmgr: read_document(facts[qmgr]) for qmgr in sorted(facts)}
+            documents = {
+                qmgr: read_document(x) if isinstance(x, str) else x
+                for qmgr, x in sorted(facts.items())
+            }
             missing = self._plan_ids.difference(*(x[PLANS][c.PLAN_ID] for x in documents.values()))
             if missing:
                 ids = pa.table({c.PLAN_ID: pa.array(sorted(missing), pa.int64())})
@@ -151,6 +155,9 @@ class _BucketBatch:
         message_exit: MessageExit | None,
     ) -> None:
         snapshots = [x.snapshot_id for x in pins]
+        self._available = [Availability(pins, x.get(AVAILABLE) or ()) for x in documents.values()]
+        for qmgr, available in zip(documents, self._available, strict=True):
+            available.resume(memories[qmgr])
         stored = {x: StoredBindings.of(memories[x].bindings) for x in documents}
         restored = {qmgr: x.routes() for qmgr, x in stored.items()}
         plans = self._plans = read_facts(documents, snapshots, restored)
@@ -324,6 +331,7 @@ class _BucketBatch:
         sender = self._senders[at]
         if sender.has_routed:
             sender.remember()
+            self._available[at].record(memory)
             oldest = sender.newest - BINDINGS_KEPT_FOR * self._ttl
             memory.bindings = self._bindings.remaining(at, oldest, continues=continues)
 

@@ -31,11 +31,14 @@ from clwl_spark.tables.moments import FIRST
 
 STATE_SCHEMA: Final = "version int, payload binary"
 VERSION: Final = 2
+FORM: Final = 1
+"""The version of a payload: one queue manager's memory as `to_bytes` gives it."""
 _OF_ONE_QMGR: Final = 1
 """The version of which a state was one queue manager's, and named by it."""
 _LENGTH_BYTES: Final = 8
 _META: Final = b"clwl"
 _BROUGHT: Final = b"brought"
+_AVAILABLE: Final = b"available"
 _MOST_LISTED: Final = 100
 """A longer list of snapshots is compressed, and stored under `_BROUGHT`."""
 _SEAL: Final = b"seal"
@@ -84,6 +87,8 @@ class Memory:
         balance: (dest_qmgr, channel) -> (dest_seq_number, dest_seq_factor).
         bindings: key -> (route, greatest put_time in microseconds).
         span: for `saved_states`; no choice depends on it.
+        available: its `available_channels` at its latest put; None in a lake, which keeps all of
+            its snapshots.
     """
 
     counter: int = 0
@@ -92,6 +97,7 @@ class Memory:
     balance: dict[tuple[str, str], tuple[int, int]] = field(default_factory=dict)
     bindings: Mapping[Key, tuple[Route, int]] = field(default_factory=StoredBindings)
     span: Span = field(default=Span(), compare=False)
+    available: bytes | None = None
 
 
 def to_state(memories: Mapping[str, bytes]) -> tuple[int, bytes]:
@@ -133,7 +139,7 @@ def to_bytes(memory: Memory, chosen: pa.Table | None = None) -> bytes:
     meta: dict[str, Any] = {"counter": memory.counter, "highest_put_seq": memory.highest_put_seq}
     if memory.span != Span():
         meta["span"] = memory.span
-    packed = {}
+    packed = {} if memory.available is None else {_AVAILABLE: memory.available}
     if len(memory.brought) <= _MOST_LISTED:
         meta["brought"] = sorted(memory.brought)
     else:
@@ -241,6 +247,7 @@ def _from_bytes(payload: bytes) -> Memory:
         balance={(to, channel): (number, factor) for to, channel, number, factor in rows},
         bindings=StoredBindings.from_bytes(pa.py_buffer(payload).slice(min(end, len(payload)))),
         span=Span(*meta.get("span", ())),
+        available=history.schema.metadata.get(_AVAILABLE),
     )
 
 

@@ -12,7 +12,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
@@ -21,7 +21,7 @@ Pair = tuple[str, str]
 """A snapshot and the valid one before it."""
 
 
-def resets_among(lake: Lake, neighbours: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
+def resets_among(lake: TableSource, neighbours: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
     """Return by queue manager the snapshots that reset its history, among some pairs."""
     rows = lake.in_memory(SNAPSHOT_RESETS.name)
     rows = _among(rows.filter(rows[c.IS_RESET]), [*neighbours])
@@ -31,7 +31,7 @@ def resets_among(lake: Lake, neighbours: Iterable[Pair]) -> Mapping[str, Sequenc
 
 
 def unrecorded(
-    lake: Lake, neighbours: Sequence[Pair], reached: Mapping[str, int]
+    lake: TableSource, neighbours: Sequence[Pair], reached: Mapping[str, int]
 ) -> list[tuple[str, str, str]]:
     """Return the (queue manager, snapshot, previous snapshot) that have no row yet, in order.
 
@@ -50,7 +50,7 @@ def unrecorded(
     return [(qmgrs[x], *neighbours[y]) for x, y in np.argwhere(is_missing).tolist()]
 
 
-def recorded(lake: Lake, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
+def recorded(lake: TableSource, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
     """Return the (queue manager, snapshot, previous snapshot) of these snapshots' rows."""
     rows = lake.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
     columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))

@@ -19,8 +19,8 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.paths.put_plans import CANDIDATE_ORDER
+from clwl_spark.pipeline.maintenance.verify import first_memories
 from clwl_spark.planning.facts import PLAN_COLUMNS, senders
-from clwl_spark.routing.maintenance.verify import first_memories
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.state.history import Memory
 from clwl_spark.routing.state.plan_steps import SnapshotSchedule, in_force

@@ -23,8 +23,8 @@ from clwl_spark.paths.model import Place
 from clwl_spark.paths.planned_put import PlannedPut
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.paths.readers import applications_near, reader_warnings, readers_of
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.dispositions import count_dispositions
 from clwl_spark.routing.hops.followed import paths_by_snapshot
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.contradictions import consistent_topology

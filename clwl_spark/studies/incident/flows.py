@@ -12,7 +12,7 @@ from clwl_spark.paths.model import MOST_HOPS, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.routing.hops.dispositions import DispositionCounts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.studies.fixes import FixCheck, after_commands, commands_in, worst_of
 from clwl_spark.studies.incident.model import IncidentPut, IncidentWay, WaitingMessages
 from clwl_spark.tables import QUEUE_STATUS

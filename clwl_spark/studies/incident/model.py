@@ -9,7 +9,7 @@ from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.readers import InstanceReaders
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.routing.hops.dispositions import DispositionCounts
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.studies.fixes import FixCheck
 from clwl_spark.studies.reallocate.who_waits import UP
 

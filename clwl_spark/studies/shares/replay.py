@@ -17,10 +17,10 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Row
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.write import Snapshot, snapshot_row, write_topology
-from clwl_spark.routing.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.run import route
 from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.limits import setting

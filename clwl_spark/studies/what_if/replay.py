@@ -16,12 +16,12 @@ from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.paths.changes.changed_tables import Sides
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.write import Snapshot, snapshot_row, write_topology
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.plan_maker import PlanMaker
-from clwl_spark.routing.run import route
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.inspection import CONTENT
 from clwl_spark.spark.files import refuse_lasting
@@ -51,7 +51,7 @@ def replay(
         lake: where the messages are.
         sides: the topology before and after.
         flows: those of the messages.
-        options: how to route, by the lake's semantics (`routing.engines.batch.of_lake`).
+        options: how to route, by the lake's semantics (`routing.options.of_lake`).
         progress: called with (stage, done, total).
 
     Raises:

@@ -20,10 +20,10 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import Edition, PlanKind, Via
 from clwl_spark.paths.causes import causes_of
 from clwl_spark.paths.planned_put import PlannedPut, topic_string
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.routing.hops.followed import paths_by_snapshot
-from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.caveats import OBJECT_CHECKS, caveats_of, sender_channels
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at

@@ -8,7 +8,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.hops.lakes import lake_at
+from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.routing.hops.tickets import unpacked
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.reallocate.waiting import ORDER, outcomes_now

@@ -15,7 +15,7 @@ from typing import Final
 
 from clwl_spark.mq.traffic import beginnings, text_of
 from clwl_spark.mq.traffic.cuts import Bytes
-from clwl_spark.routing.engines.workers import workers
+from clwl_spark.pipeline.engines.workers import workers
 from clwl_spark.text.encoding import decode, marked, unmarked
 from clwl_spark.traffic.records.rows import RecordedRows, recorded
 from clwl_spark.traffic.spool import memory_map

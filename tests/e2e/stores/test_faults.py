@@ -21,7 +21,7 @@ from clwl_spark.delta.local_writes import append_rows, merge_rows
 from clwl_spark.delta.opening import delta_table
 from clwl_spark.delta.protocol import opened, rows_of
 from clwl_spark.errors import StorageError
-from clwl_spark.routing.ledger.one_runner import HEARTBEAT
+from clwl_spark.pipeline.ledger.one_runner import HEARTBEAT
 from clwl_spark.storage import access
 from clwl_spark.storage.access import Storage
 from clwl_spark.storage.files import delete_folder, is_file
@@ -153,7 +153,7 @@ def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_it
 
 
 def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
-    monkeypatch.setattr("clwl_spark.routing.ledger.heartbeat.SILENT_BEATS", 1)
+    monkeypatch.setattr("clwl_spark.pipeline.ledger.heartbeat.SILENT_BEATS", 1)
     first, _ = in_its_batch
     first.kill()
     first.wait()

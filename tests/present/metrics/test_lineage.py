@@ -9,9 +9,9 @@ from deltalake import write_deltalake
 
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.present.metrics import lineage
 from clwl_spark.present.metrics.lineage import lineage_of
-from clwl_spark.routing.hops.lakes import lake_at
 from clwl_spark.tables import MESSAGES
 
 TOLD = ("--set", "lineage=true", "--quiet")

@@ -10,10 +10,10 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.present.questions.running import prepared
 from clwl_spark.present.questions.texts import Question, all_questions, all_views
-from clwl_spark.routing.hops.journeys import follow_messages
-from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.tables import TABLES
 
 

@@ -20,12 +20,12 @@ from present.report.report_worlds import (
 from clwl_spark.checks.diagnosis.result import Diagnosis, Examined
 from clwl_spark.checks.findings import Finding
 from clwl_spark.paths.model import Ending
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.present.report.aggregate import bucket_width
 from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.page import page
 from clwl_spark.present.report.surprises import surprises
 from clwl_spark.present.report.words import counted, lasting, named, percent, told_apart
-from clwl_spark.routing.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.tables.journeys import Disposition
 from clwl_spark.tables.moments import LAST
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.maintenance.followers import BEFORE_ALL, Follower, followers
+from clwl_spark.pipeline.maintenance.followers import BEFORE_ALL, Follower, followers
 
 
 def before(version: int, **other) -> dict:

@@ -23,9 +23,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.routing.hops.hop_batches import last_batch
-from clwl_spark.routing.maintenance import permissions
-from clwl_spark.routing.maintenance.upkeep import maintain, read_keep
+from clwl_spark.pipeline.hops.hop_batches import last_batch
+from clwl_spark.pipeline.maintenance import permissions
+from clwl_spark.pipeline.maintenance.upkeep import maintain, read_keep
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, TABLES
 
 AT = datetime(2026, 9, 14, 6, tzinfo=UTC)

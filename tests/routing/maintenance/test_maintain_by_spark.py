@@ -11,9 +11,9 @@ from deltalake import DeltaTable
 from clwl_spark.cli import main
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.upkeep import Permission
-from clwl_spark.routing.maintenance import permissions
-from clwl_spark.routing.maintenance.by_spark import maintain_by_spark
-from clwl_spark.routing.maintenance.upkeep import maintain
+from clwl_spark.pipeline.maintenance import permissions
+from clwl_spark.pipeline.maintenance.by_spark import maintain_by_spark
+from clwl_spark.pipeline.maintenance.upkeep import maintain
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 

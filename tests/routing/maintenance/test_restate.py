@@ -12,11 +12,11 @@ from seed import SEED
 from shared_lakes import play_pipeline
 
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
+from clwl_spark.pipeline.ledger.one_runner import one_runner
+from clwl_spark.pipeline.maintenance import restate
+from clwl_spark.pipeline.maintenance.expiry import read_expiry
+from clwl_spark.pipeline.run import RouteOptions, follow
 from clwl_spark.present.metrics.reading import read_figures
-from clwl_spark.routing.ledger.one_runner import one_runner
-from clwl_spark.routing.maintenance import restate
-from clwl_spark.routing.maintenance.expiry import read_expiry
-from clwl_spark.routing.run import RouteOptions, follow
 
 
 def routed(spark, folder, first_snapshot=0, days=4, **options):

@@ -7,7 +7,7 @@ import json
 import sys
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.local_settings import SMALL_WORK
 

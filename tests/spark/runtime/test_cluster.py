@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 from standalone import standalone_cluster
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.synthetic import GenerateSpec, messages, topology
 from clwl_spark.tables import (
     BALANCE_HISTORY,

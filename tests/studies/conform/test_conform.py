@@ -30,8 +30,8 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
-from clwl_spark.routing.maintenance.memory_file import export_memory, import_memory
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.maintenance.memory_file import export_memory, import_memory
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.studies.conform import find, match
 from clwl_spark.studies.conform.find import conform
 from clwl_spark.studies.conform.match import RecordFilter, SkipReason

@@ -18,10 +18,10 @@ from clwl_spark.delta.local_writes import append_rows
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.semantics import SemanticsOptions as WantedSemantics
 from clwl_spark.mq.vocabulary import Edition
+from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.text.where import render_message
-from clwl_spark.routing.hops.journeys import follow_messages
-from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.studies.reallocate.explain import explain_message
 from clwl_spark.studies.where.find import UnknownMessageError, where_is
 from clwl_spark.studies.where.message_query import MessageQuery, wanted_message

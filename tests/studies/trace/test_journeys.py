@@ -24,13 +24,13 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
-from clwl_spark.routing.hops.following import HopFollower
-from clwl_spark.routing.hops.hop_batches import claim, last_batch, newest_claim, next_batch
-from clwl_spark.routing.hops.journeys import follow_messages, hop_figures
-from clwl_spark.routing.hops.lakes import lake_at
-from clwl_spark.routing.maintenance.repair import repair
-from clwl_spark.routing.maintenance.verify import verify
-from clwl_spark.routing.run import RouteOptions, route
+from clwl_spark.pipeline.hops.following import HopFollower
+from clwl_spark.pipeline.hops.hop_batches import claim, last_batch, newest_claim, next_batch
+from clwl_spark.pipeline.hops.journeys import follow_messages, hop_figures
+from clwl_spark.pipeline.hops.lakes import lake_at
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.studies.where.find import where_is
 from clwl_spark.studies.where.message_query import wanted_message
@@ -282,7 +282,7 @@ def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):
 def any_size(request):
     with pytest.MonkeyPatch.context() as patched:
         if request.param == "large batches":
-            patched.setattr("clwl_spark.routing.hops.following.rows_at_hand", lambda _: None)
+            patched.setattr("clwl_spark.pipeline.hops.following.rows_at_hand", lambda _: None)
         yield
 
 

@@ -9,9 +9,9 @@ from studies.trace.way_files import definitions, lake_of
 
 from clwl_spark.cli import main
 from clwl_spark.paths.model import Place
+from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.present.report.page import page
 from clwl_spark.present.report.reading import read_report
-from clwl_spark.routing.run import RouteOptions, route
 from clwl_spark.studies.topics.design import TopicQuestion, design_of
 from clwl_spark.studies.trace.trace import TraceRequest, trace
 

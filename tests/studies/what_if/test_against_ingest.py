@@ -17,11 +17,11 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.paths.changes.change_mqsc import NothingHitError
 from clwl_spark.paths.changes.change_parser import understood
 from clwl_spark.paths.changes.changed_tables import changed_by_words, changed_to
+from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.run import route
 from clwl_spark.snapshots.inspection import STATE
 from clwl_spark.studies.what_if.new_hosts import hosts_added
 from clwl_spark.studies.what_if.replay import replay

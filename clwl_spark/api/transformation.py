@@ -1,0 +1,346 @@
+"""Routing as a Spark transformation: `topology`, `route` and `check`. They need no lake."""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from types import TracebackType
+from typing import Literal, Self, Unpack, overload
+
+from pyspark.sql import DataFrame, SparkSession
+
+from clwl_spark.api.arguments import Paths, RoutingOptions, as_paths, checked
+from clwl_spark.api.document import ValidationResult, validation_result
+from clwl_spark.api.sessions import configured, opened_session, settings_for
+from clwl_spark.errors import UsageError
+from clwl_spark.routing.hops.followed import check_hops
+from clwl_spark.routing.intake.user_frames import UserFrame
+from clwl_spark.routing.options import route_options
+from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.routing.state.state_frames import StateFrame
+from clwl_spark.services import topologies
+from clwl_spark.services.context import Context
+from clwl_spark.services.dataframes import Frame
+from clwl_spark.services.files import Files
+from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+from clwl_spark.time_options import Moment, moment_of
+
+
+class Topology:
+    """The snapshots of a cluster configuration that messages are routed under.
+
+    Create one with `clwl_spark.topology` or `OpenLake.topology`. It keeps the plans that routing
+    has made, so reuse it for several batches.
+
+    `plans`, `candidates` and `clwl_spark.check` use the rules of the latest call of `route` with
+    this topology, or else those of the settings.
+    """
+
+    def __init__(
+        self, context: Context, snapshots: Snapshots, close: Callable[[], None] = lambda: None
+    ) -> None:
+        self._context, self._snapshots, self._close = context, snapshots, close
+        self._latest: Router | None = None
+        self._has_continued = False
+
+    @property
+    def spark(self) -> SparkSession:
+        """The session. Create the messages' DataFrame in it."""
+        return self._context.source.spark
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        *earlier, last = self._snapshots.pins
+        return f"<topology {last.snapshot_id}{f' and {len(earlier)} earlier' if earlier else ''}>"
+
+    def close(self) -> None:
+        """Stop the session, if it was started for this topology."""
+        self._close()
+
+    def snapshots(self) -> DataFrame:
+        """Return each `snapshot_id`, with its period from `valid_from` to `valid_until`."""
+        return topologies.periods(self._snapshots)
+
+    @checked
+    def validate(
+        self, snapshot: str | None = None, *, gates: Paths = (), suite_table: str | None = None
+    ) -> ValidationResult:
+        """Run the quality gates on the snapshots. Nothing is stored or quarantined.
+
+        >>> topology.validate().raise_if_failed()
+
+        Args:
+            snapshot: Validate only this one.
+            gates: Files or folders with your own gates.
+            suite_table: Table for Great Expectations' own suite files. Defaults to their names.
+
+        Returns:
+            The result of the first snapshot that fails, or else of the newest.
+        """
+        report = topologies.validate(self._snapshots, snapshot, as_paths(gates), suite_table)
+        return validation_result(report, failed=report.failed)
+
+    @checked
+    def plans(self, outcomes: DataFrame | None = None) -> DataFrame:
+        """Return how each kind of put is resolved, with the columns of `route_plans`.
+
+        >>> outcomes.join(topology.plans().select("plan_id", "resolution_path"), "plan_id")
+
+        Args:
+            outcomes: Stored outcomes or hops of these snapshots, to plan for again. Without them,
+                you get the plans made so far or, before any routing, of every possible put.
+        """
+        return topologies.plans(self._router(), outcomes)
+
+    @checked
+    def candidates(self, outcomes: DataFrame | None = None) -> DataFrame:
+        """Return each plan's possible destinations, with the columns of `route_candidates`.
+
+        `eliminated_by` and `rule` are the number and the name of the rule that eliminated one.
+
+        Args:
+            outcomes: As for `plans`.
+        """
+        return topologies.candidates(self._router(), outcomes)
+
+    def endings(self) -> DataFrame:
+        """Return the details and fixes for each `ending_id` of the hops routed so far.
+
+        The columns are those of `hop_endings`.
+        """
+        return frame_from_rows(self.spark, [*self._snapshots.endings.values()], HOP_ENDINGS.schema)
+
+    def _router(self, **options: object) -> Router:
+        """Return a router with these options; without any, the latest one."""
+        if self._latest is not None and not options:
+            return self._latest
+        context = configured(self._context, **options)
+        return Router(self._snapshots, route_options(context.settings), context.semantics())
+
+
+@checked
+def topology(  # noqa: PLR0913
+    source: Paths | Mapping[str, Frame],
+    *,
+    spark: SparkSession | None = None,
+    name: str | None = None,
+    valid_from: Moment | None = None,
+    after: Topology | None = None,
+    observer: str | None = None,
+    encoding: str | None = None,
+    member: str | Sequence[str] = (),
+    config: str | Path | None = None,
+    settings: Mapping[str, object] | None = None,
+) -> Topology:
+    """Read a cluster configuration, for `route`.
+
+    >>> topology = cw.topology("exports/", spark=spark)
+
+    Args:
+        source: Files or folders of MQSC, dumps or DISPLAY output that the driver can read. Or
+            DataFrames by table name, as `OpenLake.ingest_frames` takes them.
+        spark: Spark session to use. Defaults to the active one. If there is none, the embedded
+            engine is started, and stopped by `close` or at the end of the `with` block.
+        name: The `snapshot_id` in the results. Defaults to a hash of the configuration.
+        valid_from: Messages put before this time are rejected. Defaults to 1970.
+        after: A topology that applies until `valid_from`, for messages on both sides of a change.
+        observer: Queue manager for files that do not name one.
+        encoding: Character encoding of the files. Detected by default.
+        member: As for `OpenLake.ingest`.
+        config: TOML settings file, as for `clwl --config`.
+        settings: Settings by name, as for `clwl --set`.
+
+    Raises:
+        IngestError: The files cannot be read, or contain no MQ objects.
+        TopologyError: A DataFrame has an invalid value, or a key twice.
+    """
+    start = None if valid_from is None else moment_of("valid_from", valid_from)
+    if isinstance(source, Mapping):
+        given: Files | Mapping[str, Frame] = source
+        spark = spark or next(
+            (x.sparkSession for x in source.values() if isinstance(x, DataFrame)), None
+        )
+    else:
+        members = [member] if isinstance(member, str) else member
+        given = Files(as_paths(source), observer, encoding, members)
+    earlier = None if after is None else _checked_topology(after)._snapshots  # noqa: SLF001
+    spark = spark or (None if after is None else after.spark)
+    context, close = opened_session(settings_for("", "", None, config, settings), spark)
+    with ExitStack() as on_error:
+        on_error.callback(close)
+        snapshots = topologies.read(context.source.spark, given, name, start, earlier)
+        on_error.pop_all()
+    return Topology(Context(snapshots.source, context.settings), snapshots, close)
+
+
+@overload
+def route(
+    messages: DataFrame,
+    topology: Topology,
+    *,
+    hops: int = 0,
+    state: DataFrame | None = None,
+    return_state: Literal[False] = False,
+    senders: str | Sequence[str] = (),
+    plan_for: DataFrame | None = None,
+    earlier: DataFrame | None = None,
+    algorithm: str | None = None,
+    exit_function: str | None = None,
+    **options: Unpack[RoutingOptions],
+) -> DataFrame: ...
+
+
+@overload
+def route(
+    messages: DataFrame,
+    topology: Topology,
+    *,
+    hops: int = 0,
+    state: DataFrame | None = None,
+    return_state: Literal[True],
+    earlier: DataFrame | None = None,
+    algorithm: str | None = None,
+    exit_function: str | None = None,
+    **options: Unpack[RoutingOptions],
+) -> tuple[DataFrame, DataFrame]: ...
+
+
+@checked
+def route(  # noqa: PLR0913
+    messages: DataFrame,
+    topology: Topology,
+    *,
+    hops: int = 0,
+    state: DataFrame | None = None,
+    return_state: bool = False,
+    senders: str | Sequence[str] = (),
+    plan_for: DataFrame | None = None,
+    earlier: DataFrame | None = None,
+    algorithm: str | None = None,
+    exit_function: str | None = None,
+    **options: Unpack[RoutingOptions],
+) -> DataFrame | tuple[DataFrame, DataFrame]:
+    """Predict where each message of a batch or a stream goes.
+
+    >>> outcomes = cw.route(messages, topology)
+    >>> outcomes, state = cw.route(messages, topology, state=state, return_state=True)
+
+    Args:
+        messages: Needs the columns `qmgr`, `put_seq`, `put_time` and `object_name`, and can have
+            the others of the `messages` table. Your own columns pass through.
+        topology: From `clwl_spark.topology` or `OpenLake.topology`.
+        hops: Follow each message for up to this many hops, and return the columns of `hops`. A
+            stream returns the first hop, with the disposition that is expected after it.
+        state: The state that an earlier batch returned, or a lake's `router_memory` table.
+        return_state: Route the batch now, and also return the state after it.
+        senders: For a stream, plan only the puts of these queue managers.
+        plan_for: For a stream, a batch of messages whose puts are planned too, such as yesterday's.
+        earlier: With `duplicates="reject"`, the outcomes of earlier batches.
+        algorithm: v9 or v7.
+        exit_function: Cluster workload exit, as `module:function`.
+        options: Other settings to override for this call.
+
+    Returns:
+        The columns of `outcomes` or `hops`, then `error`, then your own. `error` says why a message
+        was not routed, and is otherwise null.
+
+    Raises:
+        UsageError: The messages have no `put_seq`, or an option does not apply to them.
+        MissingColumnsError: Another required column is missing, or has the wrong type.
+        InputError: One of your columns has the name of a result column, or the state is invalid.
+    """
+    if hops:
+        check_hops(hops)
+    given = UserFrame.of(messages, HOPS if hops else OUTCOMES)
+    _check_session(messages, _checked_topology(topology))
+    router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
+    is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"
+    if is_live and (return_state or earlier is not None):
+        raise UsageError(
+            "return_state and earlier apply only to a batch; a stream has a checkpoint"
+        )
+    if not is_live and (senders or plan_for is not None):
+        raise UsageError("senders and plan_for apply only to a stream; a batch is planned exactly")
+    if not is_live and rejects != (earlier is not None) and (state is not None or not rejects):
+        raise UsageError(
+            "to reject the messages of earlier batches, pass both duplicates='reject' and their "
+            "outcomes as earlier=..."
+        )
+    frame = StateFrame(messages.sparkSession, state, is_returned=return_state)
+    if is_live:
+        examples = None if plan_for is None else UserFrame.of(plan_for).messages
+        names = [senders] if isinstance(senders, str) else senders
+        rows = router.route_stream(given, hops, frame, names, examples)
+    else:
+        rows = router.route_batch(given, hops, frame, earlier)
+    topology._latest = router  # noqa: SLF001
+    topology._has_continued |= is_live or state is not None  # noqa: SLF001
+    return (rows, frame.after()) if return_state else rows
+
+
+@checked
+def check(  # noqa: PLR0913
+    outcomes: DataFrame,
+    topology: Topology,
+    *,
+    messages: DataFrame | None = None,
+    gates: Paths = (),
+    suite_table: str | None = None,
+    algorithm: str | None = None,
+    exit_function: str | None = None,
+    **options: Unpack[RoutingOptions],
+) -> ValidationResult:
+    """Run the outcome gates, and your own, on a batch of outcomes. Nothing is stored.
+
+    >>> cw.check(outcomes, topology).raise_if_failed()
+
+    Args:
+        outcomes: What `route` returned without `hops`, or a stored copy.
+        topology: The topology that they were routed under.
+        messages: The input of `route`. The gates that find lost and extra rows need it.
+        gates: Files or folders with your own gates or Great Expectations suites.
+        suite_table: Table for Great Expectations' own suite files. Defaults to their names.
+        algorithm: As for `route`. The options default to those of the topology's latest `route`.
+        exit_function: As for `route`.
+        options: As for `route`.
+
+    Returns:
+        Whether a gate `failed`, and the `findings`.
+    """
+    named = {"algorithm": algorithm, "exit_function": exit_function, **options}
+    given = {x: y for x, y in named.items() if y is not None}
+    router = _checked_topology(topology)._router(**given)  # noqa: SLF001
+    is_first = topology._latest is not None and not topology._has_continued  # noqa: SLF001
+    files = as_paths(gates)
+    report = topologies.check(
+        router, outcomes, messages, files, suite_table, is_first_batch=is_first
+    )
+    return validation_result(report, failed=report.failed)
+
+
+def _checked_topology(value: object) -> Topology:
+    if not isinstance(value, Topology):
+        kind = type(value).__name__
+        raise UsageError(f"expected a Topology, got {kind}. Use cw.topology() or lake.topology()")
+    return value
+
+
+def _check_session(messages: DataFrame, topology: Topology) -> None:
+    if is_embedded(messages.sparkSession) != is_embedded(topology.spark):
+        raise UsageError(
+            "the messages and the topology belong to different engines. Pass your session to "
+            "cw.topology(..., spark=spark)"
+        )
+    if messages.isStreaming and is_embedded(topology.spark):
+        raise UsageError("the embedded engine routes only batches; use Apache Spark for a stream")

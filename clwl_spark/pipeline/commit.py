@@ -1,0 +1,163 @@
+"""The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
+
+The order is outcomes, rejected messages, saved states, balancing history, routing state, and last
+the run's row. Every write is idempotent, so a batch that is killed anywhere is routed and committed
+again. A restatement replaces its period in one commit per table, where other batches append.
+"""
+
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, replace
+from typing import Final, Protocol, TypeAlias
+
+import pyarrow as pa
+from pyarrow.dataset import Dataset
+from pyspark.sql import DataFrame
+
+from clwl_spark.delta.commits import DataFile
+from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.periods import Period
+from clwl_spark.delta.protocol import Transaction
+from clwl_spark.delta.transactions import repeating
+from clwl_spark.pipeline.ledger.losses import ends_before, may_have_expired
+from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
+from clwl_spark.pipeline.ledger.runs import finish
+from clwl_spark.pipeline.ledger.staleness import with_earlier_releases
+from clwl_spark.pipeline.output.outcome_files import PARQUET_SETTINGS
+from clwl_spark.pipeline.state.memory_table import history_of, memory_rows
+from clwl_spark.pipeline.state.saved_states import starting_states
+from clwl_spark.routing.state.history import NO_PUT_SEQ, position_of
+from clwl_spark.spark.conf import with_settings
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    ROUTER_MEMORY,
+    SAVED_STATES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import FIRST, LAST
+
+_RESULTS: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
+Results: TypeAlias = DataFrame | Dataset | list[DataFile]
+"""Rows, or files that are in the table's folder but not yet in its log."""
+
+
+class RoutedBatch(Protocol):
+    """What an engine supplies. Rows are requested only if they have to be written."""
+
+    @property
+    def summary(self) -> RunSummary:
+        """The batch's counts, and its duration so far."""
+
+    def outcomes(self, *, missing_only: bool) -> Results:
+        """Return the outcomes, or only those whose keys the table lacks."""
+
+    def rejected(self, *, missing_only: bool) -> Results:
+        """Return the rejected messages, or only those whose keys the table lacks."""
+
+    def saved_states(self) -> DataFrame | Dataset | pa.Table | None:
+        """Return the rows for `saved_states`; None if no sender started a new day."""
+
+    def history(self) -> DataFrame | pa.Table:
+        """Return the senders' rows for `balance_history`."""
+
+    def states(self) -> DataFrame | pa.Table:
+        """Return the senders' rows for `router_memory`."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Write:
+    """A table's transaction, and whether the table may already have some of the rows."""
+
+    once: Transaction
+    missing_only: bool
+
+
+def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
+    """Write a batch and finish its run.
+
+    Args:
+        lake: the lake.
+        run: which has claimed the batch.
+        batch: the routed messages.
+        may_grow: a killed attempt may have committed fewer messages under the same transactions.
+    """
+    for table in _RESULTS:
+        once = _unused(lake, run, table) if may_grow else run.once(table)
+        write = _Write(once, may_grow or may_have_expired(lake, run, table))
+        _write_results(lake, run, batch, table, write)
+    run = _write_state(lake, run, batch, is_repeated=may_grow)
+    summary = batch.summary
+    finish(lake, run if run.restates else with_earlier_releases(lake, run), summary)
+    return summary
+
+
+def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
+    """Write a finished batch again, to the tables that have lost it."""
+    for table in (x for x in _RESULTS if x in lost):
+        # Checking keys would also drop a message that was put twice, so it is avoided if possible.
+        write = _Write(_unused(lake, run, table), not ends_before(lake, run, table))
+        _write_results(lake, run, batch, table, write)
+    if ROUTER_MEMORY.name in lost:
+        _write_state(lake, run, batch, is_repeated=True)
+
+
+def _unused(lake: Lake, run: Run, table: str) -> Transaction:
+    """Return the batch's transaction, or a second one if the table has that already."""
+    once = run.once(table)
+    if not lake.has_transaction(table, once):
+        return once
+    return replace(once, application=repeating(once.application, lake.version(table)))
+
+
+def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
+    summary = batch.summary
+    count, supply = summary.rejected, batch.rejected
+    if table == OUTCOMES.name:
+        count, supply = summary.outcomes, batch.outcomes
+    if not count:
+        if run.restates is not None:
+            lake.delete_period(table, run.restates)
+        return
+    if lake.has_transaction(table, write.once):
+        return
+    rows = supply(missing_only=write.missing_only and run.restates is None)
+    if isinstance(rows, list):
+        lake.add_files(table, rows, write.once, run.restates)
+        return
+    is_outcomes = table == OUTCOMES.name
+    with with_settings(lake.spark, PARQUET_SETTINGS if is_outcomes else {}):
+        if run.restates is None:
+            lake.append(table, rows, write.once, None if is_outcomes else count)
+        else:
+            lake.replace_period(table, rows, run.restates, write.once)
+
+
+def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool) -> Run:
+    """Write the senders' states. A state that is saved twice does no harm."""
+    if run.restates is not None:
+        run = _rewind(lake, run, run.restates, starting_states(lake, run))
+
+    def once(table: str) -> Transaction | None:
+        # The transaction outlives a rewind or a RESTORE, and would make Delta skip the write.
+        return None if is_repeated or run.restates is not None else run.once(table)
+
+    if (saved := batch.saved_states()) is not None:
+        lake.append(SAVED_STATES.name, saved, once(SAVED_STATES.name))
+    if batch.summary.outcomes:
+        lake.merge(BALANCE_HISTORY.name, batch.history())
+        lake.merge(ROUTER_MEMORY.name, batch.states(), once(ROUTER_MEMORY.name))
+    return run
+
+
+def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -> Run:
+    """Reset the state tables to the period's start, since senders may have no puts left in it."""
+    lake.delete_period(SAVED_STATES.name, None if period.since is None else period)
+    if states:
+        lake.replace(BALANCE_HISTORY.name, history_of(lake, states), c.QMGR, states)
+        lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id, states))
+    # From now on, this run also answers for the outcomes that it kept (`ledger.staleness`).
+    unknown = FIRST if period.since is None else period.since - 1
+    spans = (span for seq, span in map(position_of, states.values()) if seq != NO_PUT_SEQ)
+    kept = (unknown if x.newest == FIRST else x.newest for x in spans)
+    return replace(run, newest_put_time=max([run.newest_put_time, *kept]), stale_from=LAST)

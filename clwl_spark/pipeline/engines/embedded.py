@@ -1,0 +1,354 @@
+"""A batch routed by this process and its workers: files in, files out, and no Java.
+
+The parts are those of the other engines (intake, blocks, buckets, kernel, writers).
+"""
+
+import time
+import uuid
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, ClassVar, Final
+
+import pyarrow as pa
+from pyarrow.dataset import Dataset, dataset
+
+from clwl_spark.delta.commits import DataFile
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import LakeStateError
+from clwl_spark.logs import OnProgress
+from clwl_spark.mq.algorithm import choose
+from clwl_spark.mq.algorithm.compiled import INTERPRETED_STEPS
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.pipeline.commit import Results, commit_batch
+from clwl_spark.pipeline.engines.batch_results import distinct_requests, memories_of, rejected_of
+from clwl_spark.pipeline.engines.counts import counted, with_put_times
+from clwl_spark.pipeline.engines.facts_cache import FactsCache
+from clwl_spark.pipeline.engines.fitness import HERE_ROWS
+from clwl_spark.pipeline.engines.input_compaction import put_together
+from clwl_spark.pipeline.engines.portions import bucket_tasks, grouped, spread
+from clwl_spark.pipeline.engines.provide import drop_candidates_without_plan
+from clwl_spark.pipeline.engines.tasks import (
+    BucketTask,
+    BytesFile,
+    PackResult,
+    PackTask,
+    RouteResult,
+    RouteTask,
+    WriteTask,
+    pack,
+    route,
+    write,
+)
+from clwl_spark.pipeline.engines.workers import Workers
+from clwl_spark.pipeline.intake.pending_messages import PendingMessages, pending_messages
+from clwl_spark.pipeline.intake.routed_before import routed_in_parts
+from clwl_spark.pipeline.ledger.run_record import UNKNOWN, Run, RunSummary
+from clwl_spark.pipeline.ledger.runs import claim, write_again
+from clwl_spark.pipeline.output.missing_rows import (
+    missing_outcomes,
+    missing_rejects,
+)
+from clwl_spark.pipeline.state.memory_table import memory_rows
+from clwl_spark.pipeline.state.saved_states import starting_states
+from clwl_spark.planning.facts import FACTS
+from clwl_spark.planning.plans import Ladder
+from clwl_spark.routing.intake.blocks import carried_for, from_ipc
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.output.unpack import DATA
+from clwl_spark.routing.plans.gather import PlanScope, gather_facts
+from clwl_spark.routing.plans.plan_maker import PlanMaker
+from clwl_spark.routing.state.bucket import SAVED_SCHEMA
+from clwl_spark.routing.transform import binding_rules
+from clwl_spark.storage.places import absolute
+from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES
+from clwl_spark.tables import columns as c
+
+_TASK_ROWS: Final = 1_000_000
+"""Rows of a task at the most, and of a file of outcomes."""
+_LEAST_ROWS: Final = 100_000
+"""Rows of a task at the least, if there are so many."""
+_INTERPRETED_ROWS: Final = INTERPRETED_STEPS // choose.STEPS_PER_MESSAGE
+"""A batch with more messages than this is certain to need the compiled routing loop."""
+_TASKS_A_WORKER: Final = 4
+"""Tasks of buckets for each worker, so that none waits long for another one."""
+
+
+@dataclass(frozen=True, slots=True)
+class EmbeddedEngine:
+    """This process and its workers.
+
+    Attributes:
+        workers: of this machine.
+        facts_cache: holds the facts of the last batch.
+    """
+
+    workers: Workers
+    facts_cache: FactsCache
+    name: ClassVar[str] = "embedded"
+
+    def route(
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
+    ) -> RunSummary:
+        """Route what no batch has taken, as the run's batch.
+
+        Args:
+            lake: in folders of this machine, its tables created.
+            run: that has begun; it is written down here.
+            options: how to route.
+            ladder: the rules.
+            on_progress: is told (stage, done, of).
+
+        Raises:
+            LakeStateError: files or memory are not what they have to be; another run is faster.
+            WorkerLostError: a worker was ended from outside.
+        """
+        started = time.time()
+        pending = self._pending(lake, run)
+        if not pending.splits and not run.resumed and run.restates is None:
+            return RunSummary(run.run_id, engine=self.name)
+        run = replace(run, taken=pending.before, upto=pending.upto, checkpoint="")
+        if run.resumed:
+            write_again(lake, run)
+        else:
+            claim(lake, run)
+        pending = put_together(pending, self.workers)
+        batch = _EmbeddedBatch(self, lake, run, options, started)
+        result = batch.route(pending, ladder, on_progress)
+        figures = (x for one in result.routed for x in one.figures)
+        run = with_put_times(run, figures, is_onward=options.is_onward)
+        # By key, a resumed batch may have more messages than it had when it was killed.
+        may_grow = run.resumed and pending.before.version == UNKNOWN
+        return commit_batch(lake, run, result, may_grow=may_grow)
+
+    def route_again(
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
+    ) -> "EmbeddedResult":
+        """Route a batch that is done from the memory before it, and write nothing but its plans.
+
+        Args:
+            lake: in folders of this machine, its tables created.
+            run: of the batch, as its row of `runs` says.
+            options: how it was routed.
+            ladder: the rules.
+            on_progress: is told (stage, done, of).
+
+        Raises:
+            LakeStateError: which messages were routed, or the memory, is not known any more.
+            WorkerLostError: a worker was ended from outside.
+        """
+        pending = put_together(self._pending(lake, run), self.workers)
+        batch = _EmbeddedBatch(self, lake, run, options, time.time())
+        return batch.route(pending, ladder, on_progress)
+
+    def _pending(self, lake: Lake, run: Run) -> PendingMessages:
+        pending = pending_messages(lake, run, self.workers.folder)
+        if pending is None:
+            raise LakeStateError(
+                f"the embedded engine cannot determine which messages of lake {lake.root} are "
+                "already routed, because that is recorded only in the Spark checkpoint; use "
+                "--engine spark"
+            )
+        return pending
+
+
+@dataclass(frozen=True, slots=True)
+class EmbeddedResult:
+    """A routed batch in temporary files: a `commit.RoutedBatch`."""
+
+    batch: "_EmbeddedBatch"
+    pending: PendingMessages
+    packed: Sequence[PackResult]
+    routed: Sequence[RouteResult]
+
+    @property
+    def summary(self) -> RunSummary:
+        """The batch's counts."""
+        return self.batch.summary(self.packed, self.routed)
+
+    @property
+    def memories(self) -> dict[str, bytes]:
+        """The senders' states after the batch."""
+        return memories_of(self.routed)
+
+    @property
+    def _scratch(self) -> Path:
+        return self.batch.engine.workers.folder
+
+    def outcomes(self, *, missing_only: bool) -> Results:
+        """Write the files of outcomes."""
+        files = self.batch.write_files(self.pending, self.routed)
+        return missing_outcomes(self.batch.lake, files, self._scratch) if missing_only else files
+
+    def rejected(self, *, missing_only: bool) -> Results:
+        """Return the rejected messages."""
+        file = str(self._scratch / "rejected")
+        rows = rejected_of(self.packed, self.routed, self.batch.run.started_at, file)
+        return missing_rejects(self.batch.lake, rows, self._scratch) if missing_only else rows
+
+    def saved_states(self) -> Dataset | None:
+        """Return the saved states in a file, since a backfill has one per sender and day."""
+        blocks, file = [x for one in self.routed for x in one.saved], str(self._scratch / "saved")
+        if not blocks:
+            return None
+        with pa.ipc.new_file(file, SAVED_SCHEMA) as writer:
+            for block in blocks:
+                writer.write_table(from_ipc(block.read()[DATA]))
+        return dataset(file, format="ipc")
+
+    def history(self) -> pa.Table:
+        """Return the rows for `balance_history`."""
+        wanted = self.batch.lake.arrow_schema(BALANCE_HISTORY.name)
+        return pa.concat_tables(x.cast(wanted) for one in self.routed for x in one.history)
+
+    def states(self) -> pa.Table:
+        """Return the rows for `router_memory`."""
+        return memory_rows(self.batch.lake, self.batch.run.batch_id, self.memories)
+
+
+@dataclass(frozen=True, slots=True)
+class _EmbeddedBatch:
+    engine: EmbeddedEngine
+    lake: Lake
+    run: Run
+    options: RouteOptions
+    started: float
+
+    def route(
+        self, pending: PendingMessages, ladder: Ladder, on_progress: OnProgress
+    ) -> EmbeddedResult:
+        """Pack, plan and route; of the lake's tables only those of plans are written."""
+        on_progress("planning", 0, 1)
+        memories = starting_states(self.lake, self.run)
+        maker = PlanMaker(self.lake, self.run.pins, ladder)
+        if self.run.resumed:
+            drop_candidates_without_plan(self.lake)
+        tasks, here = self._pack_tasks(pending), self._is_small(pending.rows)
+        # While workers load their libraries: the first messages tell most of the requests.
+        goes_ahead = not here and len(tasks) > 1 and self.engine.workers.start_loading()
+        packed = [pack(tasks.pop(0))] if goes_ahead else []
+        maker.make_in_parts(distinct_requests(packed))
+        packed += self.engine.workers.do(pack, tasks, here=here)
+        facts = self._facts(distinct_requests(packed), maker)
+        on_progress("routing", 0, 1)
+        routed = self._route(packed, facts, memories, pending.rows)
+        return EmbeddedResult(self, pending, packed, routed)
+
+    def _is_small(self, rows: int) -> bool:
+        return rows <= HERE_ROWS
+
+    def _buckets(self, rows: int) -> int:
+        """How many buckets there are: one where so few rows are routed within this process."""
+        return 1 if self._is_small(rows) else self.run.buckets
+
+    def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
+        """What puts the messages into blocks."""
+        run = self.run
+        how = (uuid.uuid4().hex, run.pins, self._buckets(pending.rows), self.lake.left_out)
+        carried = carried_for(self.options.message_exit, rejects_duplicates=run.rejects_duplicates)
+        return [
+            PackTask(splits, *how, self._file(f"pack-{at}"), carried)
+            for at, splits in enumerate(grouped(pending.splits, self._rows_a_task(pending.rows)))
+        ]
+
+    def _rows_a_task(self, rows: int) -> int:
+        share = rows // (self.engine.workers.processes * _TASKS_A_WORKER)
+        return min(_TASK_ROWS, max(share, _LEAST_ROWS))
+
+    def _facts(self, requests: Mapping[int, Request], maker: PlanMaker) -> dict[str, str]:
+        """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
+        lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
+        facts: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
+        if facts is None:
+            maker.make_in_parts(requests)
+            snapshots = [x.snapshot_id for x in run.pins]
+            used = frozenset(requests) | facts_cache.plan_ids(run)
+            in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.lines)
+            gathered = gather_facts(lake, in_use)
+            facts_cache.keep(lake, run, gathered)
+            facts = gathered.facts
+        return dict(zip(facts[c.QMGR].to_pylist(), facts[FACTS].to_pylist(), strict=True))
+
+    def _route(
+        self,
+        packed: Sequence[PackResult],
+        facts: Mapping[str, str],
+        memories: Mapping[str, bytes],
+        rows: int,
+    ) -> list[RouteResult]:
+        """Route buckets; those that ask for duplicates once more, when it is known of them."""
+        buckets = bucket_tasks(self.run, self._buckets(rows), packed, facts, memories)
+        routed = self._route_buckets(buckets, rows, "route")
+        asking = {bucket for one in routed for bucket in one.suspects}
+        if not asking:
+            return routed
+        keys = (x for one in routed for parts in one.suspects.values() for x in parts)
+        limits = (self.options.worker_memory_mib, self._file("routed-keys"))
+        earlier = routed_in_parts(self.lake, self.run, keys, *limits)
+        again = [
+            replace(x, earlier_keys={y: earlier[y] for y in x.facts if y in earlier})
+            for x in buckets
+            if x.bucket in asking
+        ]
+        return [*routed, *self._route_buckets(again, rows, "again")]
+
+    def _route_buckets(
+        self, buckets: Sequence[BucketTask], rows: int, name: str
+    ) -> list[RouteResult]:
+        if self._is_small(rows) and rows > _INTERPRETED_ROWS:
+            choose.load()  # otherwise the loop is interpreted for half a second before it is loaded
+        binding = binding_rules(self.options, self.run.semantics)
+        how, exit_ = (
+            (self.run.pins, binding, self.options.worker_memory_mib),
+            self.options.message_exit,
+        )
+        shares = spread(buckets, self.engine.workers.processes * _TASKS_A_WORKER)
+        tasks = [
+            RouteTask(share, *how, self._file(f"{name}-{at}"), exit_)
+            for at, share in enumerate(shares)
+        ]
+        return [*self.engine.workers.do(route, tasks, here=self._is_small(rows))]
+
+    def write_files(
+        self, pending: PendingMessages, routed: Iterable[RouteResult]
+    ) -> list[DataFile]:
+        """Write files of outcomes that are not part of the table yet."""
+        blocks: dict[str, list[BytesFile]] = defaultdict(list)
+        for one in routed:
+            for split, stored in one.blocks.items():
+                blocks[split] += stored
+        routed_splits = [x for x in pending.splits if x.name in blocks]
+        folder = absolute(self.lake.path(OUTCOMES.name))
+        attempt = uuid.uuid4().hex  # an earlier attempt at this batch may have committed its files
+        tasks = [
+            WriteTask(
+                tuple((x.name, tuple(blocks[x.name])) for x in splits),
+                folder,
+                f"part-{at:05}-{attempt}.snappy.parquet",
+                self.run.run_id,
+            )
+            for at, splits in enumerate(grouped(routed_splits, _TASK_ROWS))
+        ]
+        return [*self.engine.workers.do(write, tasks, here=self._is_small(pending.rows))]
+
+    def summary(self, packed: Sequence[PackResult], routed: Sequence[RouteResult]) -> RunSummary:
+        """What the batch comes to, as far as it is known by now."""
+        peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
+        unfit = sum(x.messages for one in packed for x in one.rejected)
+        duplicates = (x for one in routed for x in one.duplicates.values())
+        rejected = unfit + sum(x.num_rows for tables in duplicates for x in tables)
+        messages = sum(x.messages for one in packed for x in one.blocks)
+        summary = counted(self.run, [x for one in routed for x in one.figures])
+        return replace(
+            summary,
+            messages=messages + unfit,
+            rejected=rejected,
+            snapshots=[x.snapshot_id for x in self.run.pins],
+            seconds=round(time.time() - self.started, 3),
+            worker_peak_mib=round(max(peaks, default=0.0), 1),
+            engine=self.engine.name,
+        )
+
+    def _file(self, name: str) -> str:
+        return str(self.engine.workers.folder / name)

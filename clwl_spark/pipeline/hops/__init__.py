@@ -1,0 +1,1 @@
+"""Route and store the later hops of a lake's messages."""

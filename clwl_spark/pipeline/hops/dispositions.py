@@ -1,0 +1,213 @@
+"""Count the final dispositions of routed messages.
+
+They come from `hops` for each snapshot whose messages `route --hops` has followed completely. For
+the others, the first hop is the routed one and the later hops have their expected shares.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import ranked
+from clwl_spark.paths.model import Ending, Place, Row, unknown
+from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_about, verdict_of
+from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
+from clwl_spark.planning.plans import Ladder
+from clwl_spark.routing.hops.followed import HopReader, PathsOf, paths_by_snapshot
+from clwl_spark.routing.hops.legs import CUT_OFF_CAUSES, NO_STATUS
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import journeys as j
+from clwl_spark.tables.journeys import Disposition
+
+MOST_EXPECTED: Final = 10
+"""Later hops are planned for this many of the newest snapshots. Older messages are `unknown`."""
+_MOST_FLOWS: Final = 50_000
+EXPECTED_NOTE: Final = (
+    "Counts after the first hop are expected shares. `clwl route --hops N` routes every hop."
+)
+
+
+class EndingCount(NamedTuple):
+    """The messages, or copies, of one snapshot that end in one way.
+
+    Attributes:
+        snapshot_id: the snapshot.
+        ending: how they end, or a doubt about their path.
+        put: their first put; None for messages that arrive or were not routed.
+        messages: how many; 0 for a doubt.
+    """
+
+    snapshot_id: str
+    ending: Ending
+    put: Place | None
+    messages: float
+
+
+@dataclass(frozen=True)
+class DispositionCounts:
+    """How messages end. `is_expected` means that some counts rest on expected shares."""
+
+    counts: Sequence[EndingCount] = ()
+    is_expected: bool = False
+
+    @cached_property
+    def endings(self) -> list[tuple[Ending, float]]:
+        """The endings and doubts, problems first, each with its messages."""
+        sums: dict[Ending, float] = defaultdict(float)
+        for x in self.counts:
+            if x.ending.cause != NO_STATUS:
+                sums[x.ending] += x.messages
+        return ranked({x: round(y, 6) for x, y in sums.items()})
+
+    @property
+    def problems(self) -> list[tuple[Ending, float]]:
+        """The harmful and unknown part of `endings`."""
+        return [(x, y) for x, y in self.endings if x.is_harm or x.is_unknown]
+
+    @property
+    def totals(self) -> dict[Disposition, float]:
+        """The messages with each disposition that occurs."""
+        sums = {x: sum(n for y, n in self.endings if y.disposition == x) for x in Disposition}
+        return {x: round(y, 6) for x, y in sums.items() if y}
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict on these messages."""
+        verdict, totals = verdict_of([x for x, _ in self.problems]), self.totals
+        if not totals:
+            return Assessment(Verdict.UNKNOWN, "there are no messages to follow.")
+        total = amount(sum(totals.values()))
+        if verdict == Verdict.OK:
+            arrived = amount(sum(y for x, y in self.endings if x.has_arrived))
+            verb = "are expected to arrive" if self.is_expected else "arrive"
+            text = f"{arrived} of {total} messages {verb}"
+            if Disposition.NO_SUBSCRIBER in totals:
+                text += ", and the rest are publications without a subscriber"
+            unread = (x for x, _ in self.endings if x.disposition == Disposition.NO_READER)
+            if queues := listed(f"{x.queue} on {x.qmgr}" for x in unread):
+                text += f", but nothing reads {queues}"
+            assumed = (x.ending.qmgr for x in self.counts if x.ending.cause == NO_STATUS)
+            return Assessment(verdict, f"{text}.", assumption_about(assumed))
+        worst, count = self.problems[0]
+        if verdict == Verdict.UNKNOWN:
+            some = totals.get(Disposition.UNKNOWN)
+            which = f"{amount(some)} of {total}" if some else "all"
+            return Assessment(
+                verdict, f"cannot confirm that {which} messages arrive: {worst.detail}."
+            )
+        lost = amount(sum(y for x, y in self.problems if x.is_harm))
+        verb = "are not expected to arrive" if self.is_expected else "do not arrive"
+        why = ": ".join(filter(None, (worst.phrase, worst.detail)))
+        return Assessment(verdict, f"{lost} of {total} messages {verb}; {amount(count)} are {why}.")
+
+    def to_json(self) -> Row:
+        """The verdict, and the keys `dispositions`, `dispositions_expected` and `problems`."""
+        return {
+            **self.assessment.to_json(),
+            "dispositions": [
+                {j.DISPOSITION: x.value, "messages": y} for x, y in self.totals.items()
+            ],
+            "dispositions_expected": self.is_expected,
+            "problems": [{**x.to_json(), "messages": y} for x, y in self.problems],
+        }
+
+
+def amount(messages: float) -> str:
+    """Format a number of messages. Expected numbers need not be whole."""
+    return f"{messages:.2g}" if messages < 1 else f"{messages:,.0f}"
+
+
+def expected_dispositions(paths: Paths, traffic: Mapping[Place, float]) -> DispositionCounts:
+    """Count how messages that were not routed are expected to end in one snapshot."""
+    sums: dict[Ending, float] = defaultdict(float)
+    puts = sorted(traffic, key=lambda x: (-traffic[x], x))
+    for flow in paths.each_flow(puts[:_MOST_FLOWS]):
+        assumed = (Ending(Disposition.UNKNOWN, x, cause=NO_STATUS) for x in flow.assumed)
+        doubts = (x for x in (*flow.problems, *assumed) if x.is_unknown)
+        for ending, share in {**dict.fromkeys(doubts, 0.0), **flow.endings}.items():
+            sums[ending] += share * traffic[flow.put]
+    why = (f"only the {_MOST_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
+    for put in puts[_MOST_FLOWS:]:
+        sums[unknown(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
+    counts = [EndingCount(paths.network.snapshot_id, x, None, y) for x, y in sums.items()]
+    return DispositionCounts(counts, is_expected=True)
+
+
+def completed_tables(
+    lake: Lake, ladder: Ladder, condition: Column | None = None, paths_of: PathsOf | None = None
+) -> tuple[DataFrame, DataFrame]:
+    """Return `hops` and `hop_endings`, with expected endings for messages that were not followed.
+
+    Args:
+        lake: with outcomes.
+        ladder: the rules for later hops.
+        condition: selects messages by qmgr, put_seq, message_id, put_time, snapshot_id or
+            first_plan_id.
+        paths_of: the snapshots, if the caller has them open.
+    """
+    outcomes, hops, endings = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS, HOP_ENDINGS))
+    if condition is not None:
+        outcomes = outcomes.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+        outcomes, hops = outcomes.where(condition), hops.where(condition)
+    missing = _not_followed(outcomes, hops)
+    is_missing = F.coalesce(c.SNAPSHOT_ID, F.lit("")).isin(missing)
+    if not missing:
+        return hops, endings
+    paths_of = paths_of or paths_by_snapshot(lake, ladder)
+    reader = HopReader(lake, paths_of, expected=missing[-MOST_EXPECTED:])
+    found = follow_stored(lake, reader, outcomes.where(is_missing))
+    # Nothing follows these rows, so the endings of a cut-off count.
+    rows = found.rows.withColumn(j.ENDS, F.coalesce(j.ENDS, F.lit(j.End.MORE_HOPS.value)))
+    more = frame_from_rows(lake.spark, found.endings, HOP_ENDINGS.schema)
+    return (
+        hops.where(~is_missing).select(*HOPS.names).union(rows.select(*HOPS.names)),
+        endings.select(*HOP_ENDINGS.names).union(more).distinct(),
+    )
+
+
+def _not_followed(outcomes: DataFrame, hops: DataFrame) -> list[str]:
+    """Return the snapshots that have messages without a stored disposition, oldest first."""
+    count = F.count(F.lit(1))
+    routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(c.PUT_TIME))).collect()
+    recent = hops.where(F.col(j.FIRST_PLAN_ID).isNotNull()).groupBy(c.SNAPSHOT_ID, j.HOP)
+    owed = Counter({(x[0], 1): x[1] for x in routed})
+    for snapshot_id, hop, rows, ended in recent.agg(count, F.count(j.ENDS)).collect():
+        owed[snapshot_id, hop] -= rows
+        owed[snapshot_id, hop + 1] += rows - ended
+    missing = {x for x, _ in +owed}
+    return [x[0] or "" for x in sorted(routed, key=lambda x: x[2] or 0) if x[0] in missing]
+
+
+def count_dispositions(
+    lake: Lake, ladder: Ladder, condition: Column | None = None, paths_of: PathsOf | None = None
+) -> DispositionCounts:
+    """Count how the lake's routed messages end. The arguments are those of `completed_tables`."""
+    hops, endings = completed_tables(lake, ladder, condition, paths_of)
+    is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
+    plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)
+    groups = hops.groupBy(c.SNAPSHOT_ID, j.ENDING_ID, j.ENDS, plan).count()
+    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *names)
+    rows = to_arrow(groups.join(endings, j.ENDING_ID).join(plans, c.PLAN_ID, "left"))
+    order = (c.SNAPSHOT_ID, j.ENDING_ID, j.ORDINAL, c.PLAN_ID)
+    counts, is_expected = [], False
+    for row in rows.sort_by([(x, "ascending") for x in order]).to_pylist():
+        if row[j.CAUSE] in CUT_OFF_CAUSES and not (row[j.ENDS] or row[j.SUBSCRIPTION]):
+            continue  # A later run followed more hops.
+        values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
+        values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
+        ending = Ending(Disposition(values.pop(j.DISPOSITION)), **values)
+        put = Place(*(row[x] for x in names)) if row[c.QMGR] else None
+        counts.append(EndingCount(row[c.SNAPSHOT_ID], ending, put, row["count"] * row[j.COPIES]))
+        is_expected |= row[j.IS_EXPECTED]
+    return DispositionCounts(counts, is_expected)

@@ -1,0 +1,43 @@
+"""Follow outcomes that a lake stores. Their messages' options are in another table."""
+
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.local_frames import AtLeast
+from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.routing.hops.followed import OPTIONS, Followed, HopReader
+from clwl_spark.routing.hops.tickets import no_trail
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
+
+_BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
+_OWN_ID: Final = "own_id"
+
+
+def follow_stored(here: Lake, reader: HopReader, outcomes: DataFrame) -> Followed:
+    """Follow outcomes of the hop `here`. Most messages have no options, and are not joined."""
+    types = {x.name: x.type for x in MESSAGES.columns}
+    plain = outcomes.withColumns({x: F.lit(None).cast(types[x]) for x in OPTIONS})
+    if not here.exists(MESSAGES.name):
+        return reader.followed(plain)
+    (least,) = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME))).collect()
+    since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
+    messages = here.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
+    is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
+    ((has_any, longest),) = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH)).collect()
+    limits = [x for x in reader.length_limits(outcomes) if x < longest] if longest else []
+    if not has_any and not limits:
+        return reader.followed(plain)
+    is_long = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
+    # Only first puts can share a put_seq, and their message IDs differ.
+    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail()) if reader.hop == 1 else no_trail()
+    options = (
+        messages.where(is_wanted | is_long)
+        .groupBy(c.QMGR, c.PUT_SEQ, own_id.alias(_OWN_ID))
+        .agg(*(F.max(x).alias(x) for x in OPTIONS))
+    )
+    rows = outcomes.withColumn(_OWN_ID, own_id).join(options, [c.QMGR, c.PUT_SEQ, _OWN_ID], "left")
+    return reader.followed(rows, limits)

@@ -1,0 +1,1 @@
+"""Find the messages of a lake that are not routed yet, and read them."""

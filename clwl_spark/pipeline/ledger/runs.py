@@ -1,0 +1,392 @@
+"""The `runs` table: what a run uses is written down before it routes, its counts afterwards.
+
+A run that was killed is found again as RUNNING; the next run then uses the same snapshots for the
+same micro-batch, so that its outcomes are those that the killed one would have given.
+"""
+
+import platform
+import uuid
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cache
+from importlib import metadata
+from typing import Any, Final
+
+import pyarrow as pa
+import pyspark
+
+from clwl_spark.delta.history import is_made_after
+from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.periods import Period
+from clwl_spark.delta.protocol import Transaction
+from clwl_spark.errors import LakeBusyError, LakeStateError
+from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
+from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.pipeline.ledger.memory_imports import imported_semantics
+from clwl_spark.pipeline.ledger.run_record import (
+    UNKNOWN,
+    IntakeMark,
+    Run,
+    RunSummary,
+    first_checkpoint,
+)
+from clwl_spark.pipeline.snapshots.run_snapshots import (
+    hash_of,
+    omissible,
+    omits_start_of,
+    snapshots_of,
+)
+from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
+from clwl_spark.snapshots.semantics import semantics_in
+from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import FIRST, LAST, moment_at
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OMITTED_SNAPSHOTS, RESTATES
+from clwl_spark.version import __version__
+
+BUCKETS: Final = 256
+"""Buckets of a new lake: enough for the cores of a large cluster, and few enough for fat blocks."""
+RUNNING: Final = "RUNNING"
+DONE: Final = "DONE"
+_PACKAGES: Final = ("delta-spark", "pyarrow", "pandas", "numba")
+_BATCH: Final = "batch_id"
+_CHECKPOINT: Final = "checkpoint"
+_STREAM: Final = "stream"
+_EXIT: Final = "exit_function"
+
+
+def begin(
+    lake: Lake, wanted: SemanticsOptions = ANY, duplicates: Duplicates = Duplicates.KEEP
+) -> Run:
+    """Begin a run, or go on with the one that was killed, as it was begun; nothing is written.
+
+    Args:
+        lake: which has `outcomes` already.
+        wanted: the semantics that are asked for.
+        duplicates: what becomes of messages that were routed before.
+
+    Raises:
+        LakeStateError: the lake was routed with other semantics.
+    """
+    runs_version = lake.version(RUNS.name)
+    last = newest_run(lake)
+    if last is None:
+        imported = imported_semantics(lake)
+        if imported is not None:
+            _refuse_other(lake, imported, wanted)
+        used = imported or wanted.or_those(NEWEST)
+        router_id = f"{BUCKETS}-{uuid.uuid4().hex}"
+        run = Run(uuid.uuid4().hex, 0, (), used, router_id, datetime.now(UTC))
+    else:
+        _refuse_other(lake, semantics_in(last), wanted)
+        if last[c.STATUS] == RUNNING:
+            return _resumed(lake, last)
+        run = next_run(lake, last)
+    pins = snapshot_catalog(lake).pins
+    return replace(
+        run,
+        pins=pins,
+        omitted_snapshots=0 if last is None else omissible(last, _names(pins)),
+        memory_version=lake.version(ROUTER_MEMORY.name),
+        outcomes_version=lake.version(OUTCOMES.name) if duplicates == Duplicates.REJECT else None,
+        runs_version=runs_version,
+    )
+
+
+def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
+    """As `after`, with what is taken of the table `messages` that is there now."""
+    run = after(last)
+    return replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
+
+
+def still_taken(
+    lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
+) -> IntakeMark | None:
+    """What was taken, unless `messages` is an older copy that was appended to again.
+
+    The commit that a version of a table is made by came before the run that took it ended.
+
+    Args:
+        lake: the lake.
+        taken: as the run's row says.
+        finished_at: when the run ended; None = it has not.
+
+    Returns:
+        With version UNKNOWN where the table is another one by now.
+    """
+    if taken is None or taken.version < 0 or finished_at is None:
+        return taken
+    is_other = is_made_after(lake, MESSAGES.name, taken.version, finished_at)
+    return replace(taken, version=UNKNOWN) if is_other else taken
+
+
+def after(row: Mapping[str, Any]) -> Run:
+    """The run that comes after one that is done, as its row of `runs` says; it has no pins yet."""
+    return Run(
+        uuid.uuid4().hex,
+        row[_BATCH] + 1,
+        (),
+        semantics_in(row),
+        row["router_id"],
+        datetime.now(UTC),
+        taken=_upto(row),
+        checkpoint=_checkpoint_of(row),
+        is_first_here=row.get("memory_version") is None,
+        exit_function=row.get(_EXIT),
+        knows_times=row.get(NEWEST_PUT_TIME) is not None,
+    )
+
+
+def without_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
+    """Let the batch after one that is done begin with the lake's memory, not with Spark's.
+
+    Raises:
+        LakeStateError: which messages are routed is known to Spark's checkpoint alone.
+    """
+    if _upto(row) is None:
+        raise LakeStateError(
+            f"cannot determine which messages of lake {lake.root} are already routed, because "
+            "that is recorded only in the Spark checkpoint. Run `clwl route` once to record it "
+            "in the lake, then retry"
+        )
+    if row[_CHECKPOINT] is not None:
+        _write(lake, {**row, _CHECKPOINT: None})
+
+
+def _upto(row: Mapping[str, Any]) -> IntakeMark | None:
+    """What is taken after a run's batch, as its row says."""
+    version = row.get("messages_version")
+    return None if version is None else IntakeMark(row["messages_id"], version)
+
+
+def _checkpoint_of(row: Mapping[str, Any]) -> str:
+    """The checkpoint that knows a run's batch; '' = none does."""
+    is_older = row.get("memory_version") is None
+    return first_checkpoint(row["router_id"]) if is_older else row[_CHECKPOINT] or ""
+
+
+def claim(lake: Lake, run: Run) -> None:
+    """Write down what a run uses; one that is gone on with is there already.
+
+    Raises:
+        LakeStateError: another run has claimed the batch in the meantime.
+    """
+    if run.resumed:
+        return
+    once = Transaction(f"clwl-{RUNS.name}", run.runs_version)
+    lake.append(RUNS.name, _row(lake, run, RunSummary(run.run_id), RUNNING), once)
+    claimed = lake.in_memory(RUNS.name, _BATCH, [run.batch_id], names=[c.RUN_ID])[0].to_pylist()
+    if claimed != [run.run_id]:
+        if run.run_id in claimed:  # a third one's commit gave the two different transactions
+            abandon(lake, run)
+        raise routed_elsewhere(lake)
+
+
+def written_end(lake: Lake, run: Run) -> IntakeMark | None:
+    """With what a run's batch ends, as its row says by now; None = it has written nothing."""
+    return next(map(_upto, _rows_of(lake, run)), None)
+
+
+def _rows_of(lake: Lake, run: Run) -> list[dict[str, Any]]:
+    """A run's row, if it has one; looked for by its batch, as any file may have a random id."""
+    return [x for x in lake.rows(RUNS.name, _BATCH, [run.batch_id]) if x[c.RUN_ID] == run.run_id]
+
+
+def write_end(lake: Lake, run: Run) -> None:
+    """Write down with what a batch ends, before any of it: for a run without its checkpoint.
+
+    Raises:
+        LakeStateError: another run took this one for killed, and the batch has other messages.
+    """
+    end = written_end(lake, run)
+    if end is None:
+        write_again(lake, run)
+    elif end != run.upto:
+        raise routed_elsewhere(lake)
+
+
+def write_again(lake: Lake, run: Run) -> None:
+    """Write down what a run that has begun uses instead."""
+    _merge(lake, _row(lake, run, RunSummary(run.run_id), RUNNING))
+
+
+def routed_elsewhere(lake: Lake) -> LakeBusyError:
+    """Another run routes the lake at this moment."""
+    return LakeBusyError(
+        f"lake {lake.root} is being routed by another run of `clwl route` or `clwl restate`. Wait "
+        "for it to finish. If it was killed, run the command again to resume its work"
+    )
+
+
+def _refuse_other(lake: Lake, first: Semantics, wanted: SemanticsOptions) -> None:
+    """Refuse semantics that are not the lake's."""
+    if wanted.or_those(first) != first:
+        raise LakeStateError(
+            f"lake {lake.root} was first routed with {first}, and cannot switch to {wanted}, "
+            "because new results would be inconsistent with the earlier ones. Use the original "
+            "setting, or start again in a new lake"
+        )
+
+
+def previous(lake: Lake, run: Run) -> Run:
+    """The run before this one: its batch was written, but the checkpoint does not know.
+
+    Raises:
+        LakeStateError: there is none.
+    """
+    return run_of_batch(lake, run.batch_id - 1)
+
+
+def run_of_batch(lake: Lake, batch_id: int) -> Run:
+    """The run that has routed a batch, or has begun to, with the snapshots that it began with.
+
+    Raises:
+        LakeStateError: there is none.
+    """
+    rows = lake.rows(RUNS.name, _BATCH, [batch_id])
+    if not rows:
+        raise LakeStateError(
+            f"the log of routing runs (table runs) has no row for batch {batch_id}, which other "
+            "tables refer to. Restore the table from a backup"
+        )
+    return _resumed(lake, rows[0])
+
+
+def newest_run(lake: Lake) -> dict[str, Any] | None:
+    """The row of the newest batch; None = no run was ever written down."""
+    rows = lake.greatest(RUNS.name, _BATCH)
+    return rows[0] if rows else None
+
+
+def last_restatement(lake: Lake) -> int:
+    """Return the last finished batch that restated, or 0. It supersedes all batches before it."""
+    rows = lake.in_memory(RUNS.name, names=[_BATCH, c.STATUS, RESTATES])
+    restating = rows.filter(rows[RESTATES].is_valid()).to_pylist()
+    return max((int(x[_BATCH]) for x in restating if x[c.STATUS] == DONE), default=0)
+
+
+def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
+    """Go on with a run, with the snapshots that it began with."""
+    pins = snapshot_catalog(lake).pins_of(snapshots_of(lake, row))
+    omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _names(pins)) else None
+    before, upto = row["messages_from"], _upto(row)
+    memory_version = row["memory_version"]
+    return Run(
+        row[c.RUN_ID],
+        row[_BATCH],
+        pins,
+        semantics_in(row),
+        row["router_id"],
+        row["started_at"],
+        lake.version(ROUTER_MEMORY.name) if memory_version is None else memory_version,
+        None if before is None else IntakeMark(row["messages_id"], before),
+        upto,
+        _checkpoint_of(row),
+        row["outcomes_version"],
+        is_first_here=memory_version is None,
+        resumed=True,
+        written=row["messages"] if row[c.STATUS] == DONE else None,
+        exit_function=row.get(_EXIT),
+        omitted_snapshots=omitted or 0,
+        restates=Period.from_text(row[RESTATES]) if row.get(RESTATES) else None,
+    )
+
+
+def _names(pins: Iterable[Pin]) -> list[str]:
+    return [x.snapshot_id for x in pins]
+
+
+def finish(lake: Lake, run: Run, summary: RunSummary) -> None:
+    """Write the run's counts, once all tables of its batch are written."""
+    _merge(lake, _row(lake, run, summary, DONE))
+
+
+def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
+    """Add what Spark says of the stream to a run that is done; it is told when its batch is over.
+
+    A process that is killed in between leaves null, and nothing else.
+    """
+    if figures:
+        (row,) = _rows_of(lake, run)
+        _write(lake, {**row, _STREAM: list(figures.items())})
+
+
+def _write(lake: Lake, row: Mapping[str, Any]) -> None:
+    _merge(lake, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
+
+
+def _merge(lake: Lake, row: pa.Table) -> None:
+    """Replace a run's row, without reading the files of earlier batches."""
+    lake.merge(RUNS.name, row, None, _BATCH)
+
+
+def summary_of(lake: Lake, run: Run) -> RunSummary:
+    """What a run did, as `finish` has written it; nothing, if it did not."""
+    row = _rows_of(lake, run)[0]
+    if row[c.STATUS] != DONE:
+        return RunSummary(run.run_id)
+    own = {name: row[name] for name in RunSummary.__slots__ if row.get(name) is not None}
+    own |= {"by_reason": dict(sorted(own["by_reason"])), "snapshots": _names(run.pins)}
+    return RunSummary(**own)
+
+
+def abandon(lake: Lake, run: Run) -> None:
+    """Take back a run that found nothing to route."""
+    lake.delete(RUNS.name, "run_id", run.run_id)
+
+
+def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
+    end = run.upto or run.taken
+    names, omitted = _names(run.pins), run.omitted_snapshots
+    row = (
+        run.run_id,
+        run.started_at,
+        datetime.now(UTC) if status == DONE else None,
+        status,
+        run.batch_id,
+        names[omitted:],
+        summary.messages,
+        summary.outcomes,
+        summary.rejected,
+        summary.out_of_order,
+        list(summary.by_reason.items()),
+        summary.seconds,
+        summary.worker_peak_mib,
+        run.semantics.algorithm.value,
+        run.semantics.edition.value,
+        run.router_id,
+        list(_versions().items()),
+        summary.engine if status == DONE else None,
+        end.table_id if end else None,
+        run.taken.version if run.taken else None,
+        run.upto.version if run.upto else None,
+        run.memory_version,
+        run.checkpoint or None,
+        run.outcomes_version,
+        run.semantics.null_open_id.value if run.semantics.shares_null_opens else None,
+        summary.own_opens,
+        None,
+        run.exit_function,
+        omitted or None,
+        hash_of(names[:omitted]),
+        None if run.newest_put_time == FIRST else moment_at(run.newest_put_time),
+        None if run.stale_from == LAST else moment_at(run.stale_from),
+        run.restates and run.restates.to_text(),
+    )
+    return lake.arrow_rows(RUNS.name, [row])
+
+
+@cache
+def _versions() -> dict[str, str]:
+    versions = {
+        "python": platform.python_version(),
+        "clwl-spark": __version__,
+        "pyspark": pyspark.__version__,
+    }
+    for package in _PACKAGES:
+        try:
+            versions[package] = metadata.version(package)
+        except metadata.PackageNotFoundError:
+            versions[package] = "not installed"
+    return versions

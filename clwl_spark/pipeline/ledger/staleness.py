@@ -1,0 +1,139 @@
+"""Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
+
+Every `route` asks, so the answer comes from the small tables. Only runs of releases that recorded
+no put times need a scan of `outcomes`, and the next run stores its result.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from itertools import accumulate
+from typing import Any, Final, NamedTuple
+
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.pipeline.ledger.changes import recorded
+from clwl_spark.pipeline.ledger.losses import BATCH
+from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.pipeline.ledger.runs import DONE
+from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
+from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at, moment_text
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, RESTATES, STALE_FROM, ChangeKind
+
+_COLUMNS: Final = (BATCH, c.STATUS, "outcomes", NEWEST_PUT_TIME, STALE_FROM, RESTATES)
+Row = dict[str, Any]
+
+
+class StaleCause(NamedTuple):
+    """A reason to restate the puts from a time on."""
+
+    since: datetime
+    reason: str
+
+    def to_json(self) -> dict[str, str]:
+        """Return its part of the documents of `clwl route` and `clwl restate`."""
+        return {"since": moment_text(self.since), "reason": self.reason}
+
+
+def stale_causes(lake: Lake) -> list[StaleCause]:
+    """Return the causes that no restatement has dealt with, earliest first."""
+    marks = recorded(lake, ChangeKind.STALE, ChangeKind.RESTATING)
+    causes = {StaleCause(x.put_time, x.reason) for x in marks}
+    if runs := _answerable_runs(lake):
+        if _need_audit(runs) and (since := _audit(lake, snapshot_catalog(lake).pins)[1]) < LAST:
+            runs[-1][STALE_FROM] = moment_at(since)
+        late = _late(runs, "messages or snapshots arrived after later puts were routed")
+        causes.update(late, _changed_snapshots(lake, runs), _covered_rejects(lake))
+    return sorted(causes)
+
+
+def late_arrivals(lake: Lake) -> list[StaleCause]:
+    """Return the cause that a later hop adds: it orders the messages of all senders by time."""
+    return _late(_answerable_runs(lake), "messages reached a later hop after newer ones")
+
+
+def with_earlier_releases(lake: Lake, run: Run) -> Run:
+    """Let the first run after an upgrade record the put times that earlier runs did not."""
+    if run.knows_times or not run.batch_id or not _need_audit(_answerable_runs(lake)):
+        return run
+    newest, stale = _audit(lake, run.pins)
+    newest, stale = max(newest, run.newest_put_time), min(stale, run.stale_from)
+    return replace(run, newest_put_time=newest, stale_from=stale)
+
+
+def _answerable_runs(lake: Lake) -> list[Row]:
+    """Return the finished runs from the last restatement on, in order."""
+    rows = lake.in_memory(RUNS.name, names=_COLUMNS).sort_by(BATCH).to_pylist()
+    done = [x for x in rows if x[c.STATUS] == DONE]
+    return done[max((at for at, x in enumerate(done) if x[RESTATES]), default=0) :]
+
+
+def _need_audit(runs: Sequence[Row]) -> bool:
+    routing = [x for x in runs if x["outcomes"] or x[NEWEST_PUT_TIME]]
+    return bool(routing) and routing[-1][NEWEST_PUT_TIME] is None
+
+
+def _audit(lake: Lake, pins: Sequence[Pin]) -> tuple[int, int]:
+    """Derive `newest_put_time` and `stale_from` from the outcomes that name no run."""
+    time = F.unix_micros(c.PUT_TIME)
+    outcomes = lake.read_or_empty(OUTCOMES.name).where(F.col(c.RUN_ID).isNull() & time.isNotNull())
+    spans = outcomes.groupBy(c.SNAPSHOT_ID).agg(
+        F.min(time), F.max(time), F.min(F.when(F.col(c.OUT_OF_ORDER), time))
+    )
+    newest, stale = 0, []
+    for snapshot_id, first, last, late in spans.collect():
+        newest = max(newest, last)
+        following = bisect_right(pins, first, key=lambda x: x.valid_from)
+        if not following or pins[following - 1].snapshot_id != snapshot_id:
+            stale.append(first)
+        stale += [x.valid_from for x in pins[following : following + 1] if x.valid_from <= last]
+        stale += [] if late is None else [late]
+    return newest, min(stale, default=LAST)
+
+
+def _late(runs: Sequence[Row], reason: str) -> list[StaleCause]:
+    """Return one cause per day, because a cause before the horizon must not hide later ones."""
+    times = sorted((x[STALE_FROM] for x in runs if x[STALE_FROM]), reverse=True)
+    return [StaleCause(x, reason) for x in {x.date(): x for x in times}.values()]
+
+
+def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
+    """Yield the snapshots that became valid or invalid after a run routed puts of their time."""
+    catalog = snapshot_catalog(lake)
+    newest = {x[BATCH]: micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
+    for known in known_snapshots(lake, runs[0][BATCH]):
+        # The newest put_time of the runs that knew exactly n, and at most n, of these snapshots.
+        exactly = [FIRST] * (len(known.names) + 1)
+        for batch, count in known.counts.items():
+            exactly[count] = max(exactly[count], newest.get(batch, FIRST))
+        at_most = [*accumulate(exactly, max)]
+        places = {name: at for at, name in enumerate(known.names)}
+        for head in catalog.ordered:
+            at = places.get(head.snapshot_id, len(known.names))
+            reached = at_most[at] if head.is_valid else max(exactly[at + 1 :], default=FIRST)
+            if head.valid_from is not None and reached > FIRST and head.valid_from <= reached:
+                change = "arrived" if head.is_valid else "was withdrawn"
+                reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
+                yield StaleCause(moment_at(head.valid_from), reason)
+
+
+def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
+    pins = snapshot_catalog(lake).pins
+    if not pins or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
+        return
+    time, start = F.unix_micros(c.PUT_TIME), pins[0].valid_from
+    is_covered = (F.col(c.ERROR) == RejectError.NO_SNAPSHOT.value) & (time >= start)
+    rejected = lake.read_from(REJECTED_MESSAGES.name, {c.PUT_TIME: start})
+    if (covered := rejected.where(is_covered)).isEmpty():
+        return
+    # No restatement could clear the rejection of a message that the user has deleted since.
+    covered = covered.join(lake.read(MESSAGES.name), [c.QMGR, c.PUT_SEQ, c.PUT_TIME], "left_semi")
+    ((first,),) = covered.agg(F.min(time)).collect()
+    if first is not None:
+        yield StaleCause(moment_at(first), "a snapshot now covers messages that were rejected")

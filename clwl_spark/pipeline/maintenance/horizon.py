@@ -1,0 +1,76 @@
+"""The horizon: the put time before which a lake's messages were expired or deleted."""
+
+from collections.abc import Mapping
+from datetime import datetime
+
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.intake.backlog import count_backlog
+from clwl_spark.pipeline.ledger.changes import recorded
+from clwl_spark.pipeline.state.saved_states import Chain, chains
+from clwl_spark.routing.state.history import Span
+from clwl_spark.spark.frames import with_one_of
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at
+from clwl_spark.tables.runs import RESTATES, ChangeKind
+
+
+def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime | None:
+    """Return the horizon; None if the lake still has its first routed message.
+
+    Args:
+        lake: the lake.
+        states: its `chains`, if the caller has read them.
+    """
+    expired = max((micros(x.put_time) for x in recorded(lake, ChangeKind.EXPIRED)), default=FIRST)
+    deleted = _deleted_before(lake, expired, chains(lake) if states is None else states)
+    return None if expired == deleted == FIRST else moment_at(max(expired, deleted))
+
+
+def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> int:
+    """Detect that a user deleted the oldest messages; FIRST if nobody did.
+
+    The saved states know the time of each sender's first put of each day.
+    """
+    spans = [x.span for chain in states.values() for x in chain[1:]]
+    known = {x.oldest for x in spans if x.oldest > FIRST and x.oldest >= expired}
+    spans = spans or ([Span()] if lake.count(OUTCOMES.name) else [])
+    has_unknown = expired == FIRST and any(x.oldest == FIRST for x in spans)
+    if not has_unknown and (not known or _are_intact(lake)):
+        return FIRST
+    messages = lake.read_or_empty(MESSAGES.name)
+    in_order = lake.read_or_empty(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))
+    unloaded = [micros(x.put_time) for x in recorded(lake, ChangeKind.STALE)]
+    first_message, first_outcome = (
+        min([first_put_time(messages), *unloaded]),
+        first_put_time(in_order),
+    )
+    # A message that arrives late does not bring back the deleted ones around it.
+    kept = max(first_message, first_outcome)
+    is_deleted = first_outcome < first_message
+    if not is_deleted and (probes := sorted(x for x in known if x < min([kept, *unloaded]))):
+        times = messages.select(F.unix_micros(c.PUT_TIME).alias(c.PUT_TIME))
+        is_deleted = with_one_of(times, c.PUT_TIME, probes).distinct().count() < len(probes)
+    if not is_deleted and has_unknown:
+        is_deleted = not _are_intact(lake) and not _are_intact(lake, OUTCOMES.name)
+    if not is_deleted:
+        return FIRST
+    return kept if kept < LAST else max(x.newest for x in spans) + 1
+
+
+def first_put_time(rows: DataFrame) -> int:
+    """Return the earliest put_time in microseconds; LAST if there is none."""
+    ((first,),) = rows.agg(F.unix_micros(F.min(c.PUT_TIME))).collect()
+    return LAST if first is None else int(first)
+
+
+def _are_intact(lake: Lake, table: str = MESSAGES.name) -> bool:
+    """Whether `messages` or `outcomes` has all the rows that runs have counted."""
+    runs = lake.in_memory(RUNS.name, names=[table, RESTATES])
+    counted = pc.sum(runs.filter(runs[RESTATES].is_null())[table]).as_py() or 0
+    waiting = count_backlog(lake) if table == MESSAGES.name else 0
+    return waiting is not None and lake.count(table) == counted + waiting

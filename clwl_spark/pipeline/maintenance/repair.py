@@ -1,0 +1,323 @@
+"""What tables have lost of batches that are done, routed again to the same rows.
+
+A batch is routed from the messages, the snapshots and the memory that its row of `runs` says, and
+compared with what is known of it before a row is written.
+"""
+
+from collections.abc import Mapping
+from collections.abc import Set as AbstractSet
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from typing import Any, Final
+
+import pyarrow as pa
+from deltalake.exceptions import DeltaError
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
+from clwl_spark.logs import OnProgress
+from clwl_spark.pipeline.commit import commit_lost
+from clwl_spark.pipeline.engines.choose import unfit_embedded
+from clwl_spark.pipeline.engines.embedded import EmbeddedEngine, EmbeddedResult
+from clwl_spark.pipeline.engines.facts_cache import FactsCache
+from clwl_spark.pipeline.engines.workers import workers
+from clwl_spark.pipeline.hops.hop_batches import forget_versions
+from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.ledger.losses import (
+    BATCH,
+    NO_BATCH,
+    Losses,
+    done_after,
+    losses,
+    may_have_expired,
+    remembered_batch,
+)
+from clwl_spark.pipeline.ledger.memory_imports import imported_before
+from clwl_spark.pipeline.ledger.one_runner import one_runner
+from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.pipeline.ledger.runs import (
+    RUNNING,
+    newest_run,
+    run_of_batch,
+    summary_of,
+    write_again,
+)
+from clwl_spark.pipeline.ledger.source_offsets import newest
+from clwl_spark.pipeline.run import WRITTEN
+from clwl_spark.pipeline.state.memory_table import (
+    PAYLOAD,
+    current_rows,
+    damaged_memories,
+    history_of,
+    memories_in,
+    memory_rows,
+    rows_before,
+)
+from clwl_spark.pipeline.state.saved_states import starting_states
+from clwl_spark.planning.plans import Ladder
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.state.history import from_bytes, is_damaged
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.catalog import apart
+from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY
+from clwl_spark.tables import columns as c
+
+_COMPARED: Final = ("messages", "outcomes", "rejected", "out_of_order", "by_reason")
+_GONE: Final = (EngineError, DeltaError, OSError, pa.ArrowException)
+_RESTORE: Final = "restore the lake from a backup, or start again in a new lake"
+
+
+@dataclass(frozen=True, slots=True)
+class RepairedBatch:
+    """A batch that was routed again.
+
+    Attributes:
+        batch_id: the batch.
+        messages: that were routed.
+        tables: that had lost it.
+    """
+
+    batch_id: int
+    messages: int
+    tables: tuple[str, ...]
+
+    def to_json(self) -> dict[str, Any]:
+        """Its part of the document of `clwl state repair --json`."""
+        return {**asdict(self), "tables": list(self.tables)}
+
+
+def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[RepairedBatch]:
+    """Route again what tables have lost of batches that are done, in order, hop by hop.
+
+    The table `balance_history` is brought in line with the memory, too.
+
+    Args:
+        lake: whose tables they are.
+        options: how the batches were routed: nothing but their `binding_ttl` and exits is not
+            known any more.
+        on_progress: told (stage, done, of).
+
+    Returns:
+        What was routed again; nothing where nothing was lost.
+
+    Raises:
+        EngineError: the lake is not in folders of this machine, or needs Spark.
+        LakeStateError: what a batch was routed from is not there any more, or does not lead to
+            what is known of it.
+    """
+    repaired = _of_hop(lake, lake, options, on_progress)
+    for here in later_hops(lake):
+        repaired += _of_hop(lake, here, replace(options, is_onward=True), on_progress)
+    return repaired
+
+
+def _of_hop(
+    first: Lake, lake: Lake, options: RouteOptions, on_progress: OnProgress
+) -> list[RepairedBatch]:
+    """As `repair`, of the lake as one hop sees it; `first` is that of the first hop."""
+    lake.create(WRITTEN)
+    _refuse_elsewhere(lake)
+    with one_runner(lake), workers() as pool:
+        lost = losses(lake)
+        if lost.outcomes:
+            forget_versions(first, lake)
+        engine = EmbeddedEngine(pool, FactsCache())
+        repaired = [_repair(lake, engine, lost, x, options, on_progress) for x in lost.batches]
+        for batch_id, qmgrs in damaged_memories(lake).items():
+            repaired.append(_mend(lake, engine, batch_id, qmgrs, (options, on_progress)))
+        _align_history(lake)
+        if repaired:
+            _renew_run_in_hand(lake)
+    return repaired
+
+
+def _renew_run_in_hand(lake: Lake) -> None:
+    """Let a batch that was killed before it wrote its memory begin with what was repaired."""
+    last = newest_run(lake)
+    if last is None or last[c.STATUS] != RUNNING or last.get("memory_version") is None:
+        return
+    if remembered_batch(lake) < last[BATCH]:
+        run = run_of_batch(lake, last[BATCH])
+        write_again(lake, replace(run, memory_version=lake.version(ROUTER_MEMORY.name)))
+
+
+def _mend(
+    lake: Lake,
+    engine: EmbeddedEngine,
+    batch_id: int,
+    qmgrs: AbstractSet[str],
+    how: tuple[RouteOptions, OnProgress],
+) -> RepairedBatch:
+    """Route a batch again, and write what some queue managers remember after it.
+
+    Raises:
+        LakeStateError: no batch wrote it, or the batch cannot be routed again.
+    """
+    if batch_id == NO_BATCH:
+        raise LakeStateError(
+            f"the routing state that was imported for {', '.join(sorted(qmgrs))} is damaged "
+            "(table router_memory). Import it again with `clwl state import FILE --replace`"
+        )
+    again, run = _reroute(lake, engine, batch_id, *how)
+    written = (starting_states(lake, run) if run.restates else {}) | again.memories
+    memories = {x: written[x] for x in qmgrs if x in written}
+    if memories.keys() != qmgrs:
+        raise LakeStateError(
+            f"cannot repair the routing state of queue manager {min(qmgrs - memories.keys())}: "
+            f"routing batch {run.batch_id} of the messages again did not recreate it; {_RESTORE}"
+        )
+    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, memories))
+    return RepairedBatch(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
+
+
+def _refuse_elsewhere(lake: Lake) -> None:
+    if why := unfit_embedded(lake):
+        raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
+
+
+def _repair(
+    lake: Lake,
+    engine: EmbeddedEngine,
+    lost: Losses,
+    batch_id: int,
+    options: RouteOptions,
+    on_progress: OnProgress,
+) -> RepairedBatch:
+    """Route one batch again, compare it, and write what is lost of it."""
+    again, run = _reroute(lake, engine, batch_id, options, on_progress)
+    lacking = [x for x, batches in lost.by_table().items() if batch_id in batches]
+    commit_lost(lake, run, again, lacking)
+    tables = tuple(map(lake.name_of, lacking))
+    return RepairedBatch(batch_id, again.summary.messages, tables)
+
+
+def _reroute(
+    lake: Lake,
+    engine: EmbeddedEngine,
+    batch_id: int,
+    options: RouteOptions,
+    on_progress: OnProgress,
+) -> tuple[EmbeddedResult, Run]:
+    """Route one batch again, and compare it with what is known of it.
+
+    Raises:
+        LakeStateError: what it was routed from is gone, or does not lead to what is known of it.
+    """
+    run = _with_outcomes(lake, _with_memory(lake, run_of_batch(lake, batch_id)))
+    _refuse_unknown_messages(lake, run)
+    ladder = Ladder(run.semantics, load_exit(options.exit_function), options.is_onward)
+    if ladder.exit_function is not None:
+        run = replace(run, pins=apart(run.pins))
+    try:
+        again = engine.route_again(lake, run, options, ladder, on_progress)
+    except (LostMessagesError, OSError, pa.ArrowException) as error:
+        raise _refusal(run, "the data files that held its messages are missing") from error
+    _refuse_other(lake, run, again)
+    return again, run
+
+
+def _refusal(run: Run, why: str) -> LakeStateError:
+    return LakeStateError(
+        f"the repair failed, because batch {run.batch_id} of the messages cannot be routed again: "
+        f"{why}; {_RESTORE}"
+    )
+
+
+def _refuse_unknown_messages(lake: Lake, run: Run) -> None:
+    """Refuse a batch of which it is not known which messages it took.
+
+    Raises:
+        LakeStateError: its row does not say it, or says it of another table.
+    """
+    now = newest(lake)
+    if run.taken is None or run.upto is None:
+        raise _refusal(
+            run, "the log of routing runs (table runs) does not record which messages were in it"
+        )
+    if now is None or now.table_id != run.upto.table_id:
+        raise _refusal(run, "the messages table has been replaced since")
+
+
+def _with_memory(lake: Lake, run: Run) -> Run:
+    """The run with the version of `router_memory` that is of the batch before it.
+
+    Raises:
+        LakeStateError: there is none any more.
+    """
+    if remembered_batch(lake) < run.batch_id:
+        # The batches before are there, or were repaired just now, in versions of their own.
+        run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
+    try:
+        table = rows_before(lake, run)
+    except _GONE as error:
+        raise _refusal(
+            run,
+            "the files with the round-robin counters that it started from (table router_memory) "
+            "are missing",
+        ) from error
+    batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
+    between = [x for x in done_after(lake, batch) if x < run.batch_id]
+    if batch >= run.batch_id or between:
+        raise _refusal(
+            run,
+            f"the round-robin counters that it started from (version {run.memory_version} of "
+            "table router_memory) have been replaced",
+        )
+    return run
+
+
+def _with_outcomes(lake: Lake, run: Run) -> Run:
+    """The run with a version of `outcomes` that has the batches before it, and not itself.
+
+    Where the table has lost the batch, that is the one that it has now.
+    """
+    newest = lake.newest_transaction(OUTCOMES.name, run.once(OUTCOMES.name).application)
+    if (
+        run.rejects_duplicates
+        and newest < run.batch_id
+        and not may_have_expired(lake, run, OUTCOMES.name)
+    ):
+        return replace(run, outcomes_version=lake.version(OUTCOMES.name))
+    return run
+
+
+def _refuse_other(lake: Lake, run: Run, again: EmbeddedResult) -> None:
+    """Refuse what does not lead to what is known of the batch.
+
+    Raises:
+        LakeStateError: to other counts, or to another memory.
+    """
+    was, now = (_counts(x) for x in (summary_of(lake, run), again.summary))
+    rows = [x for x in _rows_after(lake, run).to_pylist() if x[BATCH] == run.batch_id]
+    memories = {x[c.QMGR]: x[PAYLOAD] for x in rows if not is_damaged(x[PAYLOAD])}
+    both = memories.keys() & again.memories.keys()
+    differ = [name for name in _COMPARED if was[name] != now[name]]
+    if any(from_bytes(memories[x]) != from_bytes(again.memories[x]) for x in both):
+        differ.append(ROUTER_MEMORY.name)
+    if differ:
+        raise LakeStateError(
+            f"the repair failed: routing batch {run.batch_id} again gave different results from "
+            f"the first time ({', '.join(differ)} differ). Set binding_ttl, exit and message_exit "
+            "to the values that they had then, or restore the tables from a backup"
+        )
+
+
+def _rows_after(lake: Lake, run: Run) -> pa.Table:
+    """Table `router_memory` before later batches replaced the run's rows; else as it is."""
+    if imported_before(lake) <= run.batch_id < remembered_batch(lake):
+        following = run_of_batch(lake, run.batch_id + 1)
+        with suppress(*_GONE):
+            return rows_before(lake, following)
+    return current_rows(lake)
+
+
+def _counts(summary: Any) -> Mapping[str, Any]:  # noqa: ANN401
+    return {name: getattr(summary, name) for name in _COMPARED}
+
+
+def _align_history(lake: Lake) -> None:
+    """Write the rows of `balance_history` that the memory has otherwise."""
+    wanted = history_of(lake, memories_in(current_rows(lake)))
+    existing = lake.in_memory(BALANCE_HISTORY.name)
+    differ = wanted.join(existing, wanted.column_names, join_type="left anti")
+    lake.merge(BALANCE_HISTORY.name, differ.select(wanted.column_names).cast(wanted.schema))

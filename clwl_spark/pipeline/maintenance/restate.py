@@ -1,0 +1,293 @@
+"""Restate: route past messages again, so that the results equal those of a fresh lake.
+
+A restatement is a batch like any other, with a row in `runs`, so any run resumes it after a kill.
+It starts from `saved_states`, and replaces a `Period` of the results. Later hops need one batch
+each, and a row in `data_changes` stays until all of them are done.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+import pyarrow as pa
+from deltalake.exceptions import DeltaError
+from pyspark.errors import PySparkException
+from pyspark.sql import Window
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.periods import PERIOD_COLUMNS, Period
+from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.pipeline.hops.following import HopFollower, replace_hops
+from clwl_spark.pipeline.hops.hop_batches import followed_hops
+from clwl_spark.pipeline.hops.journeys import follow_messages, onward_options, routed_paths
+from clwl_spark.pipeline.hops.lakes import lake_at, later_hops
+from clwl_spark.pipeline.intake.backlog import count_backlog
+from clwl_spark.pipeline.ledger.changes import forget, record, recorded
+from clwl_spark.pipeline.ledger.memory_imports import imported_before
+from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
+from clwl_spark.pipeline.ledger.source_offsets import newest
+from clwl_spark.pipeline.ledger.staleness import StaleCause, late_arrivals, stale_causes
+from clwl_spark.pipeline.maintenance.horizon import horizon
+from clwl_spark.pipeline.run import WRITTEN, resume, route, route_again
+from clwl_spark.pipeline.state.saved_states import (
+    Chain,
+    chains,
+    earliest_after,
+    initial_states,
+    last_before,
+)
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import DAY, FIRST, SECOND, micros, moment_at, moment_text
+from clwl_spark.tables.runs import ChangeKind
+
+
+@dataclass(frozen=True, slots=True)
+class Restatement:
+    """What was restated, or would be in a dry run.
+
+    Attributes:
+        causes: why outcomes were stale.
+        period: the puts that are routed again; None if nothing needs restating.
+        messages: their number.
+        summary: the counts of the first hop; None if nothing was routed again.
+        new_messages: messages that were waiting, and are routed first.
+    """
+
+    causes: Sequence[StaleCause] = ()
+    period: Period | None = None
+    messages: int = 0
+    summary: RunSummary | None = None
+    new_messages: int = 0
+
+
+def all_stale_causes(lake: Lake) -> list[StaleCause]:
+    """Return why the results of any hop are stale, earliest first."""
+    first = stale_causes(lake)
+    later = {x for here in later_hops(lake) for x in late_arrivals(here)}
+    return sorted([*first, *(x for x in later if not first or x.since < first[0].since)])
+
+
+def preview(lake: Lake, since: datetime | None = None) -> Restatement:
+    """Return what `restate` would route again, and write nothing."""
+    lake.expect(MESSAGES.name)
+    causes = all_stale_causes(lake)
+    period, _ = _plan(lake, causes, since)
+    count = 0 if period is None else lake.read_period(MESSAGES.name, period).count()
+    return Restatement(causes, period, count, new_messages=count_backlog(lake) or 0)
+
+
+def restate(
+    lake: Lake,
+    options: RouteOptions,
+    since: datetime | None = None,
+    progress: OnProgress = ignore_progress,
+) -> Restatement:
+    """Route the waiting messages, then everything that is stale or was put from `since` on.
+
+    Raises:
+        LakeBusyError: a routing run did not finish in time.
+        LakeStateError: the period starts before the horizon, or before an imported state.
+    """
+    lake.expect(MESSAGES.name)
+    lake.create(WRITTEN)
+    with exclusively(lake, PATIENCE):
+        finish_restatement(lake, options, progress)
+        upto = newest(lake)
+        waiting = route(lake, options, progress).messages
+        depth, limit = followed_hops(lake)
+        if depth:
+            follow_messages(lake, options, limit, progress)
+        causes = all_stale_causes(lake)
+        period, oldest = _plan(lake, causes, since)
+        if period is None:
+            return Restatement(new_messages=waiting)
+        summary = _restate(lake, options, period, oldest, upto, progress)
+        forget(lake, recorded(lake, ChangeKind.STALE))
+    return Restatement(causes, period, summary.messages, summary, waiting)
+
+
+def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
+    """Complete a restatement of several hops that was killed. Nothing else may be routed first."""
+    if not recorded(lake, ChangeKind.RESTATING):
+        return
+    with exclusively(lake):
+        for mark in recorded(lake, ChangeKind.RESTATING):
+            resume(lake, options)
+            for here in later_hops(lake):
+                resume(here, onward_options(lake, options))
+            oldest = horizon(lake)
+            _restate_hops(lake, options, Period(_or_none(micros(mark.put_time))), oldest, progress)
+
+
+def _restate(
+    lake: Lake,
+    options: RouteOptions,
+    period: Period,
+    oldest: datetime | None,
+    upto: IntakeMark | None,
+    progress: OnProgress,
+) -> RunSummary:
+    has_hops = followed_hops(lake)[0] > 0
+    if has_hops:
+        start = moment_at(FIRST if period.start is None else period.start)
+        record(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
+    # Otherwise the duplicates that `route --duplicates reject` rejected would now be routed.
+    checked = lake.in_memory(RUNS.name, names=["outcomes_version"])[0]
+    if checked.null_count < len(checked):
+        options = replace(options, duplicates=Duplicates.REJECT)
+    summary = route_again(lake, options, period, upto, progress)
+    if has_hops:
+        _restate_hops(lake, options, Period(period.start), oldest, progress)
+    return summary
+
+
+def _restate_hops(
+    lake: Lake, options: RouteOptions, period: Period, oldest: datetime | None, progress: OnProgress
+) -> None:
+    """Restate hop after hop, and then replace the period in `hops` with one commit."""
+    depth, limit = followed_hops(lake)
+    lake.create([HOPS])  # adds the columns that an earlier release lacks
+    followers, paths_of = [], routed_paths(lake, options)
+    for hop in range(1, depth + 1):
+        progress("hops", hop - 1, depth)
+        here = lake_at(lake, hop)
+        if hop > 1:
+            own = _period(here, chains(here), period.start, oldest, is_forced=True)
+            route_again(here, onward_options(lake, options), own, newest(here), ignore_progress)
+            period = Period(own.start)
+        period = _before_backdated(here, period, oldest)
+        followers.append(
+            HopFollower(lake, here, hop, is_last=hop == limit, hop_limit=limit, paths_of=paths_of)
+        )
+        followers[-1].replace_arrivals(period)
+    replace_hops(followers, period)
+    forget(lake, recorded(lake, ChangeKind.RESTATING))
+    if depth < limit:  # the new paths may be longer than any before
+        follow_messages(lake, options, limit, progress)
+
+
+def _before_backdated(lake: Lake, period: Period, oldest: datetime | None) -> Period:
+    """Move a period's start back until no earlier put was sent after one of the period's.
+
+    Such a put reaches the next hop among the period's messages, so it is numbered with them.
+    """
+    states, start, searched = chains(lake), period.since, None
+    first_day = FIRST if oldest is None else micros(oldest) // DAY * DAY
+    time = F.unix_micros(c.PUT_TIME)
+    sent = F.max(time).over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ))
+    while start is not None and start != searched:
+        searched = start
+        times = [earliest_after(x, last_before(x, start)) for x in states.values()]
+        bound = max(first_day, min([start, *times]))
+        if bound >= start:
+            break
+        rows = lake.read_period(OUTCOMES.name, Period(_or_none(bound)))
+        puts = rows.select(time.alias("put"), sent.alias("sent"))
+        backdated = puts.where(F.col("put") < F.least("sent", F.lit(start)))
+        spans = backdated.groupBy(F.floor(F.col("put") / SECOND)).agg(F.max("sent"), F.min("put"))
+        for last, first in sorted((x[1:] for x in spans.collect()), reverse=True):
+            if last >= start:
+                start = min(start, first)
+    return Period(start)
+
+
+def _plan(
+    lake: Lake, causes: Sequence[StaleCause], since: datetime | None
+) -> tuple[Period | None, datetime | None]:
+    """Return the period to restate, if there is one, and the horizon."""
+    if (since is None and not causes) or not lake.count(RUNS.name):
+        return None, None
+    states = chains(lake)
+    oldest = horizon(lake, states)
+    first_day = FIRST if oldest is None else micros(oldest) // DAY * DAY
+    times = [micros(x.since) for x in causes]
+    if since is not None:  # the user accepts that causes before the horizon cannot be corrected
+        times = [micros(since), *(x for x in times if x >= first_day)]
+    if oldest is not None and min(times) < first_day:
+        raise _before_horizon(min(times), oldest, causes[0].reason if since is None else "")
+    return _period(lake, states, min(times), oldest, is_forced=since is not None), oldest
+
+
+def _period(
+    lake: Lake,
+    states: Mapping[str, Chain],
+    time: int | None,
+    oldest: datetime | None,
+    *,
+    is_forced: bool,
+) -> Period:
+    """Return the shortest period from a time on that starts at a saved state of every sender.
+
+    Args:
+        lake: as one hop sees it.
+        states: its `chains`.
+        time: in microseconds; None = the beginning.
+        oldest: the horizon.
+        is_forced: leave out stragglers from before the horizon's day, instead of failing.
+    """
+    # The first release kept its state only in Spark's checkpoint.
+    if time is None or time < FIRST + DAY or not states:
+        if oldest is not None and lake.count(OUTCOMES.name):
+            raise _before_horizon(time or FIRST, oldest, "there is no saved routing state")
+        return _whole(lake)
+    since = time // DAY * DAY
+    kept = FIRST if oldest is None else micros(oldest)
+    first_day, first_puts = kept // DAY * DAY, _first_put_seqs(lake, since)
+    stragglers, start = [], since
+    for qmgr, chain in sorted(states.items()):
+        at = last_before(chain, since, first_puts.get(qmgr))
+        earliest = earliest_after(chain, at)
+        if oldest is not None and earliest < kept:
+            is_straggler = FIRST < earliest < first_day <= chain[at + 1].span.newest
+            if not (is_forced and is_straggler):
+                raise _before_horizon(time, oldest, f"{qmgr} has no later saved routing state")
+        if earliest == FIRST:
+            return _whole(lake)
+        if earliest < since:
+            stragglers.append((qmgr, chain[at].put_seq))
+            start = min(start, max(earliest, first_day))
+    return Period(since, tuple(stragglers), start if stragglers else None)
+
+
+def _first_put_seqs(lake: Lake, since: int) -> dict[str, int]:
+    """Return each sender's lowest put_seq from a time on, including unloaded messages."""
+    messages, outcomes = (
+        lake.read_period(x.name, Period(since)).select(*PERIOD_COLUMNS)
+        for x in (MESSAGES, OUTCOMES)
+    )
+    rows = messages.union(outcomes).groupBy(F.make_valid_utf8(c.QMGR)).agg(F.min(c.PUT_SEQ))
+    return {x[0]: x[1] for x in rows.collect()}
+
+
+def _whole(lake: Lake) -> Period:
+    """Return the period of all puts, if the state before the first one is known."""
+    try:
+        initial_states(lake)
+        is_known = not imported_before(lake)
+    except (EngineError, DeltaError, PySparkException, OSError, pa.ArrowException):
+        is_known = False
+    if not is_known:
+        raise LakeStateError(
+            f"cannot restate lake {lake.root} that far back, because its routing state was "
+            "imported and the state at that time is not stored. Route the messages in a new lake"
+        )
+    return Period()
+
+
+def _or_none(time: int) -> int | None:
+    return None if time == FIRST else time
+
+
+def _before_horizon(time: int, oldest: datetime, reason: str) -> LakeStateError:
+    why = f" ({reason})" if reason else ""
+    return LakeStateError(
+        f"cannot restate from {moment_text(moment_at(time))}{why}: that needs messages from before "
+        f"the lake's horizon, {moment_text(oldest)}, which were expired or deleted. Specify a "
+        "later time with --from, or load all the messages into a new lake"
+    )

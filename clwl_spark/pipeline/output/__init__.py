@@ -1,0 +1,1 @@
+"""Write outcomes as files of a lake's table."""

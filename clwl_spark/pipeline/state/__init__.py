@@ -1,0 +1,1 @@
+"""The routing state in a lake's tables."""

@@ -1,0 +1,390 @@
+"""Route a user's DataFrame, batch or stream, without a lake."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial, reduce
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark import StorageLevel
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+from pyspark.sql.types import StructField, StructType
+
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.request import REQUEST, Request
+from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.vocabulary import Bind, DefBind, Duplicates, RejectError
+from clwl_spark.paths.model import ANY_QUEUE, Row
+from clwl_spark.planning.facts import FACTS
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import Ladder, plan_id
+from clwl_spark.routing.hops.arrivals import arrivals
+from clwl_spark.routing.hops.followed import OPTIONS, HopReader, PathsOf, paths_by_snapshot
+from clwl_spark.routing.hops.tickets import no_trail, unpacked
+from clwl_spark.routing.intake.blocks import (
+    BIND_CODES,
+    INSTANCE_NAME,
+    KIND,
+    OF_TEMPLATE,
+    TEMPLATE,
+    carried_for,
+)
+from clwl_spark.routing.intake.by_spark import distinct_requests, for_blocks, routable_requests
+from clwl_spark.routing.intake.user_frames import PASSED, UserFrame
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.output.block_results import KIND_MEMORY
+from clwl_spark.routing.output.unpack import DATA, GROUP, group_results, results_schema
+from clwl_spark.routing.plans.held_plans import HeldPlans, requests_ahead
+from clwl_spark.routing.plans.plan_maker import by_plan_id, requests_in
+from clwl_spark.routing.plans.templates import ignores_name
+from clwl_spark.routing.state.answers import possible_answers
+from clwl_spark.routing.state.history import MEMORY
+from clwl_spark.routing.state.message_exit import load_message_exit
+from clwl_spark.routing.state.state_frames import StateFrame, state_rows
+from clwl_spark.routing.transform import BucketOptions, Unpack, binding_rules, routed_blocks
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.catalog import Pin, apart
+from clwl_spark.snapshots.snapshot import Memo
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.parallel import cores
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, QUEUE_MANAGERS, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import journeys as j
+
+NOT_PLANNED: Final = "NOT_PLANNED"
+"""The `error` of a stream's put that was not planned ahead."""
+_REJECTED: Final = "rejected"
+_STREAM_BUCKETS: Final = 64
+"""A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
+_MESSAGES_PER_TASK: Final = 100_000
+"""Starting another task costs about as much as routing this many messages."""
+_MESSAGE_TYPES: Final = {x.name: x.type for x in MESSAGES.columns}
+_Amend = Callable[[DataFrame], DataFrame]
+
+
+@dataclass(frozen=True)
+class Snapshots:
+    """A sequence of snapshots, and what routing has derived from them so far.
+
+    Attributes:
+        source: has their rows.
+        pins: their names and start times, in order.
+        plans: a `HeldPlans` for each set of rules.
+        endings: the rows of `hop_endings` that hops refer to, by key.
+    """
+
+    source: TableSource
+    pins: tuple[Pin, ...]
+    plans: Memo = field(default_factory=Memo)
+    endings: dict[tuple[int, int], Row] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Router:
+    """Routes messages under some snapshots, with one set of options."""
+
+    snapshots: Snapshots
+    options: RouteOptions
+    semantics: Semantics
+
+    def __post_init__(self) -> None:
+        load_message_exit(self.options.message_exit)  # fails here, and not later in a worker
+
+    @cached_property
+    def pins(self) -> tuple[Pin, ...]:
+        """The snapshots. An exit may look at anything, so with one they share no plans."""
+        pins = self.snapshots.pins
+        return apart(pins) if self.options.exit_function else pins
+
+    def plans(self, hop: int = 1) -> HeldPlans:
+        """Return the plans of first puts, or of messages that are on their way."""
+        name, source = self.options.exit_function, self.snapshots.source
+        return self.snapshots.plans.get(
+            (self.semantics, name, hop > 1),
+            lambda: HeldPlans(source, Ladder(self.semantics, load_exit(name), hop > 1)),
+        )
+
+    def route_batch(
+        self, given: UserFrame, hops: int, state: StateFrame, earlier: DataFrame | None = None
+    ) -> DataFrame:
+        """Return a batch's outcomes, or its hops if `hops` is not 0, and update `state`.
+
+        `earlier` has the outcomes of previous batches, for rejecting duplicates.
+        """
+        rejects = self.options.duplicates == Duplicates.REJECT
+        amend = partial(_mark_duplicates, earlier) if rejects else None
+        if not hops:
+            rows = self._route_hop(given.messages, given.passed, 1, state, amend)
+            return given.result(rows, OUTCOMES)
+        parts, messages, paths_of = [], given.messages, self._paths_of()
+        options = [x for x in OPTIONS if x in given.columns]
+        for hop in range(1, hops + 1):
+            messages, passed = _with_options(messages, options, given.passed)
+            rows = self._route_hop(messages, passed, hop, state, amend, is_reread=True)
+            reader = HopReader(self.plans(hop).tables, paths_of, hop, is_last=hop == hops)
+            routed = _options_restored(rows.where(F.col(c.ERROR).isNull()))
+            limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
+            found = reader.followed(routed, limits, [*given.passed, c.ERROR])
+            self._keep_endings(found.endings)
+            unrouted = _unrouted_hops(rows.where(F.col(c.ERROR).isNotNull()), hop)
+            parts += [given.result(x, HOPS) for x in (found.rows, unrouted)]
+            if hop == hops or not found.continues:
+                break
+            messages = checkpoint(arrivals(found.rows, state.batch_id, given.passed))
+            amend = None
+        return reduce(DataFrame.union, parts)
+
+    def _route_hop(
+        self,
+        messages: DataFrame,
+        passed: Sequence[str],
+        hop: int,
+        state: StateFrame,
+        amend: _Amend | None,
+        *,
+        is_reread: bool = False,
+    ) -> DataFrame:
+        spark = messages.sparkSession
+        counted = to_arrow(routable_requests(messages, self.pins).groupBy(*REQUEST).count())
+        requests = _by_id(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
+        facts = self.plans(hop).facts(requests, self.pins, has_state=state.is_used)
+        buckets = 1 + (pc.sum(counted["count"]).as_py() or 0) // _MESSAGES_PER_TASK
+        if buckets > self.options.state_partitions:
+            buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
+        rows = for_blocks(messages, self.pins, None, self._carried(passed), amend)
+        known = _with_memories(frame_from_arrow(spark, facts), state.memories(hop))
+        options, unpack = self._bucket_options(self.pins, buckets), _unpack(messages, passed)
+        if not (is_reread or state.is_returned):
+            return _ungrouped(routed_blocks(rows, known, options, unpack))
+        # With MEMORY_AND_DISK, Spark would read a busy sender's partition back in one piece.
+        blocks = checkpoint(routed_blocks(rows, known, options), StorageLevel.DISK_ONLY)
+        state.update(hop, state_rows(blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)))
+        return _ungrouped(blocks.mapInArrow(*unpack))
+
+    def route_stream(
+        self,
+        given: UserFrame,
+        hops: int,
+        state: StateFrame,
+        senders: Collection[str] = (),
+        examples: DataFrame | None = None,
+    ) -> DataFrame:
+        """Return a stream's outcomes, or its first hops with the expected dispositions.
+
+        Args:
+            given: the stream.
+            hops: 0 for outcomes.
+            state: to start from, for senders that the checkpoint does not know.
+            senders: plan only for these queue managers; empty = all.
+            examples: a batch of messages whose puts are also planned, in every snapshot.
+        """
+        if self.options.duplicates == Duplicates.REJECT:
+            raise UsageError(
+                "a stream cannot look up which messages were routed before. Instead of "
+                "duplicates='reject', call dropDuplicatesWithinWatermark on qmgr, put_seq and "
+                "message_id before routing"
+            )
+        spark, pins, plans = given.messages.sparkSession, apart(self.pins), self.plans()
+        requests = self.requests_ahead(given.columns, senders, examples)
+        facts = plans.facts(requests, pins, has_state=True)
+        planned = plans.tables.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests])
+        options = [x for x in OPTIONS if hops and x in given.columns]
+        messages, passed = _with_options(given.messages, options, given.passed)
+        amend = partial(_mark_unplanned, self._planned(planned))
+        rows = for_blocks(messages, pins, None, [*self._carried(passed), *OF_TEMPLATE], amend)
+        known = _with_memories(frame_from_arrow(spark, facts), state.memories(1))
+        known = known.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
+        how = self._bucket_options(pins, _STREAM_BUCKETS)
+        outcomes = _ungrouped(routed_blocks(rows, known, how, _unpack(messages, passed)))
+        if not hops:
+            return given.result(outcomes, OUTCOMES)
+        return given.result(self._expected_hops(outcomes, given, facts, planned), HOPS)
+
+    def requests_ahead(
+        self, columns: Collection[str], senders: Collection[str], examples: DataFrame | None = None
+    ) -> dict[int, Request]:
+        """Return what the senders can open and what the examples opened, in every snapshot."""
+        pins = self.pins
+        requests = requests_ahead(self.snapshots.source, pins, columns, senders)
+        if examples is not None:
+            at_any_time = [pins[0]._replace(valid_from=-(2**63))]
+            seen = requests_in(distinct_requests(examples, at_any_time)).values()
+            wanted = (x for x in seen if not senders or x.qmgr in senders)
+            requests += (x._replace(snapshot_id=y.snapshot_id) for x in wanted for y in pins)
+        return _by_id(requests)
+
+    def _planned(self, plans: pa.Table) -> DataFrame:
+        """Return the plans' IDs, and whether each can be a template."""
+        source = self.snapshots.source
+        # An exit sees the queue's name, and so does resolution within a queue-sharing group.
+        groups = source.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR, c.QSGNAME])
+        members = {*groups.filter(pc.field(c.QSGNAME) != "")[c.QMGR].to_pylist()}
+        columns = [c.PLAN_ID, c.QMGR, c.OBJECT_NAME, c.KIND, c.REASON]
+
+        def is_template(plan: Row) -> bool:
+            is_free = not self.options.exit_function and plan[c.QMGR] not in members
+            return is_free and plan[c.OBJECT_NAME] == ANY_QUEUE and ignores_name(plan)
+
+        rows = ((x[c.PLAN_ID], is_template(x)) for x in plans.select(columns).to_pylist())
+        return frame_from_rows(source.spark, rows, "planned_id bigint, is_template boolean")
+
+    def _expected_hops(
+        self, outcomes: DataFrame, given: UserFrame, facts: pa.Table, plans: pa.Table
+    ) -> DataFrame:
+        """Join a stream's outcomes with the expected ending of every route that was planned."""
+        spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.pins]
+        reader = HopReader(self.plans().tables, self._paths_of(), expected=names)
+        answers = possible_answers(facts, names).filter(pc.field(c.OBJECT_NAME) != ANY_QUEUE)
+        possible = _options_restored(_completed(frame_from_arrow(spark, answers), OUTCOMES.schema))
+        limits = reader.length_limits(possible) if c.MSG_LENGTH in given.columns else []
+        if limits:  # one length of each class
+            lengths = F.array(*map(F.lit, [*limits, limits[-1] + 1]))
+            possible = possible.withColumn(c.MSG_LENGTH, F.explode(lengths))
+        if given.columns & {c.BIND, c.GROUP_ID}:
+            binds = F.array(F.lit(Bind.ON_OPEN.value), F.lit(Bind.NOT_FIXED.value))
+            possible = possible.withColumn(c.BIND, F.explode(binds))
+        defaults = F.broadcast(frame_from_arrow(spark, plans.select([c.PLAN_ID, c.BIND_DEFAULT])))
+        live, possible = (
+            _bind_resolved(x, defaults) for x in (_options_restored(outcomes), possible)
+        )
+        found = reader.followed(live, limits, [*given.passed, c.ERROR], possible)
+        self._keep_endings(found.endings)
+        is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()
+        return found.rows.withColumns(
+            {
+                j.ENDS: F.when(is_routed, F.coalesce(j.ENDS, F.lit(j.End.MORE_HOPS.value))),
+                j.DISPOSITION: F.coalesce(j.DISPOSITION, _unrouted_disposition()),
+                j.CAUSE: F.when(is_routed & ~is_known, "NOT_FOLLOWED").otherwise(F.col(j.CAUSE)),
+            }
+        )
+
+    def _paths_of(self) -> PathsOf:
+        return paths_by_snapshot(self.snapshots.source, self.plans().ladder)
+
+    def _keep_endings(self, rows: Sequence[Row]) -> None:
+        self.snapshots.endings.update({(x[j.ENDING_ID], x[j.ORDINAL]): x for x in rows})
+
+    def _carried(self, passed: Sequence[str]) -> list[str]:
+        return [*carried_for(self.options.message_exit, rejects_duplicates=False), *passed]
+
+    def _bucket_options(self, pins: Sequence[Pin], buckets: int) -> BucketOptions:
+        options = self.options
+        how = BucketOptions(
+            pins, binding_rules(options, self.semantics), buckets, options.worker_memory_mib
+        )
+        return replace(how, message_exit=options.message_exit, operator=options.operator)
+
+
+def _by_id(requests: Iterable[Request]) -> dict[int, Request]:
+    return by_plan_id((spark_hash(x), x) for x in requests)
+
+
+def _unpack(messages: DataFrame, passed: Sequence[str]) -> Unpack:
+    fields = [StructField(x, messages.schema[x].dataType) for x in passed]
+    return partial(group_results, [*passed]), results_schema(fields)
+
+
+def _ungrouped(results: DataFrame) -> DataFrame:
+    return results.select("*", F.inline(GROUP)).drop(GROUP)
+
+
+def _with_memories(facts: DataFrame, memories: DataFrame | None) -> DataFrame:
+    if memories is None:
+        return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
+    return facts.unionByName(memories, allowMissingColumns=True)
+
+
+def _with_options(
+    messages: DataFrame, options: Sequence[str], passed: Sequence[str]
+) -> tuple[DataFrame, list[str]]:
+    """Copy the options that later hops need into columns that routing passes through."""
+    copies = {PASSED + x: F.col(x) for x in options}
+    return messages.withColumns(copies) if copies else messages, [*passed, *copies]
+
+
+def _options_restored(outcomes: DataFrame) -> DataFrame:
+    """Undo `_with_options`. An option that the input lacked is null."""
+
+    def option(name: str) -> Column:
+        is_passed = PASSED + name in outcomes.columns
+        return F.col(PASSED + name) if is_passed else F.lit(None).cast(_MESSAGE_TYPES[name])
+
+    return outcomes.withColumns({x: option(x) for x in OPTIONS})
+
+
+def _completed(rows: DataFrame, schema: StructType) -> DataFrame:
+    absent = (x for x in schema if x.name not in rows.columns)
+    return rows.withColumns({x.name: F.lit(None).cast(x.dataType) for x in absent})
+
+
+def _bind_resolved(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
+    """Reduce the bind options to ON_OPEN and NOT_FIXED, so that few routes need evaluating."""
+    given, default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.col(c.BIND_DEFAULT)
+
+    def binds(option: Bind, by_default: DefBind) -> Column:
+        return (given == option.value) | (given == Bind.AS_Q_DEF.value) & (
+            default == by_default.value
+        )
+
+    by_group = binds(Bind.ON_GROUP, DefBind.GROUP) & F.col(c.GROUP_ID).isNotNull()
+    is_fixed = F.col(c.BOUND) | binds(Bind.ON_OPEN, DefBind.OPEN) | by_group
+    return outcomes.join(defaults, c.PLAN_ID, "left").withColumns(
+        {
+            c.BIND: F.when(is_fixed, Bind.ON_OPEN.value).otherwise(Bind.NOT_FIXED.value),
+            c.BOUND: F.lit(False),
+            c.GROUP_ID: F.lit(None).cast("binary"),
+        }
+    )
+
+
+def _unrouted_hops(rows: DataFrame, hop: int) -> DataFrame:
+    """Return a row of `hops` for each message that has an `error`."""
+    columns = {j.AT_QMGR: F.col(c.QMGR), j.AT_SEQ: F.col(c.PUT_SEQ), j.HOP: F.lit(hop)}
+    origin: Mapping[str, Column] = unpacked(F.col(c.MESSAGE_ID), hop) if hop > 1 else {}
+    rows = rows.withColumns({**columns, j.DISPOSITION: _unrouted_disposition()})
+    return rows.withColumns({**origin}) if origin else rows
+
+
+def _unrouted_disposition() -> Column:
+    is_invalid = F.col(c.ERROR) != NOT_PLANNED
+    return F.when(is_invalid, _REJECTED).otherwise(j.Disposition.UNKNOWN.value)
+
+
+def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
+    """Give each request of a stream its own plan, a template to copy, or the error NOT_PLANNED."""
+    templates = planned.where("is_template").select(F.col("planned_id").alias(TEMPLATE))
+    any_queue = F.xxhash64(*(F.lit(ANY_QUEUE) if x == c.OBJECT_NAME else F.col(x) for x in REQUEST))
+    lacks_plan = F.col("planned_id").isNull()
+    rows = requests.join(F.broadcast(planned), plan_id() == F.col("planned_id"), "left")
+    wanted = F.when(lacks_plan, any_queue)
+    rows = rows.join(F.broadcast(templates), wanted == F.col(TEMPLATE), "left")
+    is_unplanned = lacks_plan & F.col(TEMPLATE).isNull()
+    is_copy = F.col(TEMPLATE).isNotNull() & F.col(c.ERROR).isNull()
+    return rows.withColumns(
+        {
+            INSTANCE_NAME: F.when(is_copy, F.col(c.OBJECT_NAME)),
+            c.ERROR: F.coalesce(c.ERROR, F.when(is_unplanned, NOT_PLANNED)),
+        }
+    )
+
+
+def _mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame:
+    """Reject each message whose key was routed before, earlier in this batch or in `earlier`."""
+    key = (c.QMGR, c.PUT_SEQ, "own_id")
+    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
+    rows, was_routed = requests.withColumn("own_id", own_id), F.lit(False)
+    if earlier is not None:
+        routed = earlier.where(F.col(c.ERROR).isNull()) if c.ERROR in earlier.columns else earlier
+        keys = routed.withColumn("own_id", own_id).select(*key).distinct()
+        rows = rows.join(keys.withColumn("was_routed", F.lit(True)), [*key], "left")
+        was_routed = F.col("was_routed").isNotNull()
+    bind = F.coalesce(*(F.when(F.col(c.BIND) == x, code) for x, code in BIND_CODES.items()))
+    # Valid messages first, then the order of routing (SEMANTICS P25).
+    order = (F.col(c.ERROR).isNotNull(), c.PUT_TIME, plan_id(), bind, c.OPEN_ID, c.GROUP_ID)
+    is_repeated = F.row_number().over(Window.partitionBy(*key).orderBy(*order)) > 1
+    duplicate = F.when(was_routed | is_repeated, RejectError.DUPLICATE.value)
+    return rows.withColumn(c.ERROR, F.coalesce(c.ERROR, duplicate))

@@ -1,0 +1,229 @@
+"""`cw.route` against the reference router: one batch, chained batches, streams and a lake.
+
+CLWL_SEED repeats a run.
+"""
+
+import os
+import random
+from collections import Counter
+from itertools import pairwise
+
+import pytest
+from random_clusters import SNAPSHOTS, merged_tables
+from reference import Reference
+from seed import SEED
+from worlds import World, comparable, frame, random_cases
+
+import clwl_spark as cw
+from clwl_spark.routing.router import NOT_PLANNED
+from clwl_spark.tables import HOPS, TABLES
+
+CASES = int(os.environ.get("CLWL_CASES", "60"))
+ON_SPARK = max(4, CASES // 10)
+VALID = sorted((x for x in SNAPSHOTS if x["status"] == "VALID"), key=lambda x: x["valid_from"])
+
+
+class Expected:
+    """The reference router over several cases, whose names all differ."""
+
+    def __init__(self, cases, **options):
+        self.reference = Reference(merged_tables(cases), **{"edition": 2, **options})
+        self.outcomes = Counter()
+
+    def route(self, *batches):
+        for batch in batches:
+            self.outcomes.update(map(comparable, self.reference.route(batch)))
+        return self
+
+    def assert_equal(self, rows):
+        found = Counter(comparable(x) for x in rows if x["error"] is None)
+        assert self.outcomes
+        assert not found - self.outcomes, (SEED, [*(found - self.outcomes)][:3])
+        assert not self.outcomes - found, (SEED, [*(self.outcomes - found)][:3])
+        rejected = [x for x in rows if x["error"] not in (None, NOT_PLANNED)]
+        assert Counter(map(_rejection, rejected)) == Counter(
+            map(_rejection, self.reference.rejected)
+        ), SEED
+
+
+def _rejection(row):
+    return row["qmgr"], row["put_seq"], row["error"]
+
+
+def _rows(result):
+    return result.toArrow().to_pylist()
+
+
+def _world(spark, folder, cases, algorithm="v9"):
+    return World.made(spark, folder, random_cases(SEED, cases, 2, paths=True), algorithm, 2)
+
+
+def _open(world):
+    return cw.lake(world.lake.root, spark=world.spark)
+
+
+def _batches(world):
+    return [world.batch(at) for at in world.batches()]
+
+
+def _chained(topologies, batches, **options):
+    state, rows = None, []
+    for topology, batch in zip(topologies, batches, strict=True):
+        messages = frame(topology.spark, "messages", batch).repartition(3)
+        result, state = cw.route(messages, topology, state=state, return_state=True, **options)
+        rows += _rows(result)
+    return rows
+
+
+def _topology_of(spark, cases, snapshot):
+    """One snapshot, from DataFrames. It knows nothing of the others."""
+    name = snapshot["snapshot_id"]
+    tables = {
+        table: frame(spark, table, own)
+        for table, rows in merged_tables(cases).items()
+        if table != "snapshots" and (own := [x for x in rows if x["snapshot_id"] == name])
+    }
+    return cw.topology(tables, name=name, valid_from=snapshot["valid_from"].isoformat())
+
+
+def _by_period(cases):
+    """Each snapshot's messages, in order. Every sender puts under every snapshot."""
+    messages = [x for case in cases for x in case.messages if x["qmgr"] and x["put_time"]]
+    starts = [x["valid_from"] for x in VALID]
+    periods, number = [], iter(range(1, 10**9))
+    for start, end in zip(starts, [*starts[1:], None], strict=True):
+        own = [x for x in messages if start <= x["put_time"] and (not end or x["put_time"] < end)]
+        own += (
+            {"qmgr": x, "put_time": start, "object_name": "NONE"}
+            for x in sorted({x["qmgr"] for x in messages})
+        )
+        blank = dict.fromkeys(TABLES["messages"].names)
+        periods.append([blank | x | {"put_seq": next(number)} for x in own])
+    return periods
+
+
+def _streamed(spark, folder, runs, **options):
+    """Route (topology, micro-batches) one after the other, restarting from one checkpoint."""
+    source, written = folder / "source", 0
+    for topology, batches in runs:
+        for batch in batches:
+            staged = folder / f"staged{(written := written + 1)}"
+            frame(spark, "messages", batch).coalesce(1).write.parquet(str(staged))
+            source.mkdir(exist_ok=True)
+            file = next(staged.glob("*.parquet")).rename(source / f"{written}.parquet")
+            os.utime(file, (1e9 + written, 1e9 + written))  # the source takes the oldest first
+        reader = spark.readStream.schema(TABLES["messages"].schema).option("maxFilesPerTrigger", 1)
+        live = reader.parquet(str(source)).transform(cw.route, topology, **options)
+        writer = live.writeStream.option("checkpointLocation", str(folder / "checkpoint"))
+        writer.trigger(availableNow=True).start(str(folder / "sink"), "parquet").awaitTermination()
+    return _rows(spark.read.parquet(str(folder / "sink")))
+
+
+@pytest.mark.parametrize(
+    ("algorithm", "null_open_id"),
+    [pytest.param("v9", "own", marks=pytest.mark.core), ("v7", "shared")],
+)
+def test_batches_and_a_lake_give_the_reference_outcomes(spark, tmp_path, algorithm, null_open_id):
+    world = _world(spark, tmp_path, CASES, algorithm)
+    options = {"algorithm": algorithm, "null_open_id": null_open_id}
+    topology, batches = _open(world).topology(), _batches(world)
+    everything = [x for batch in batches for x in batch]
+
+    def expected(*parts):
+        found = Expected(world.cases, algorithm=algorithm)
+        found.reference.null_open_id = null_open_id
+        return found.route(*parts)
+
+    whole = cw.route(frame(spark, "messages", everything).repartition(3), topology, **options)
+    expected(everything).assert_equal(_rows(whole))
+    chained = _chained([topology] * len(batches), batches, **options)
+    expected(*batches).assert_equal(chained)
+    for batch in batches:
+        world.append("messages", batch)
+        _open(world).route(**options)
+    stored = _rows(world.lake.read("outcomes"))
+    assert Counter((x["plan_id"], *comparable(x)) for x in stored) == Counter(
+        (x["plan_id"], *comparable(x)) for x in chained if not x["error"]
+    )
+
+
+def test_a_state_continues_under_other_topologies(spark):
+    cases = random_cases(SEED, CASES, 2, paths=True)
+    periods = _by_period(cases)
+    expected = Expected(cases).route(*periods)
+    assert expected.reference.resets
+    expected.assert_equal(_chained([_topology_of(spark, cases, x) for x in VALID], periods))
+
+
+def test_duplicates_are_rejected_as_by_the_reference(spark, tmp_path):
+    world = _world(spark, tmp_path, CASES)
+    first, second = world.batch(0), world.batch(1)
+    batches, topology = [first + first[::7], second + first[::5]], _open(world).topology()
+    one, state = cw.route(
+        frame(spark, "messages", batches[0]), topology, duplicates="reject", return_state=True
+    )
+    two = cw.route(
+        frame(spark, "messages", batches[1]),
+        topology,
+        duplicates="reject",
+        state=state,
+        earlier=one,
+    )
+    Expected(world.cases, duplicates="reject").route(*batches).assert_equal(_rows(one) + _rows(two))
+
+
+def test_hops_are_those_of_a_lake(spark, tmp_path):
+    world = _world(spark, tmp_path, max(8, CASES // 3))
+    lake, batches = _open(world), _batches(world)[:2]
+    for batch in batches:
+        world.append("messages", batch)
+        lake.route(hops=3)
+    rows = _chained([lake.topology()] * 2, batches, hops=3)
+
+    def counted(hops):
+        return Counter(tuple(x[name] for name in HOPS.names) for x in hops)
+
+    found, stored = (
+        counted(x for x in rows if not x["error"]),
+        counted(_rows(lake.tables.read("hops"))),
+    )
+    assert {x["hop"] for x in rows} > {1}
+    assert (sorted(found - stored, key=str)[:2], sorted(stored - found, key=str)[:2]) == ([], []), (
+        SEED
+    )
+    assert {x["disposition"] for x in rows if x["error"]} <= {"rejected"}
+
+
+@pytest.mark.spark
+@pytest.mark.usefixtures("two_partitions")
+def test_spark_gives_the_reference_outcomes_in_batches_and_streams(spark, tmp_path):
+    world, rng = _world(spark, tmp_path / "lake", ON_SPARK), random.Random(SEED)
+    topology, batches = _open(world).topology(), _batches(world)
+    everything = [x for batch in batches for x in batch]
+    messages = frame(spark, "messages", everything)
+    Expected(world.cases).route(everything).assert_equal(_rows(cw.route(messages, topology)))
+    Expected(world.cases).route(*batches).assert_equal(_chained([topology] * len(batches), batches))
+
+    cuts = [0, *sorted(rng.sample(range(1, len(everything)), 4)), len(everything)]
+    micro = [everything[a:b] for a, b in pairwise(cuts)]
+    restart = rng.randrange(1, len(micro))
+    runs = [(topology, micro[:restart]), (_open(world).topology(), micro[restart:])]
+    rows = _streamed(spark, tmp_path, runs, plan_for=messages)
+    assert not [x for x in rows if x["error"] == NOT_PLANNED]
+    Expected(world.cases).route(*micro).assert_equal(rows)
+
+
+@pytest.mark.spark
+def test_a_stream_restarts_with_newer_topologies_and_never_guesses(spark, tmp_path):
+    cases = random_cases(SEED, ON_SPARK, 2, paths=True)
+    periods = _by_period(cases)
+    runs = [(_topology_of(spark, cases, x), [y]) for x, y in zip(VALID, periods, strict=True)]
+    # Only a planned put tells a sender of the snapshot that it is put under.
+    examples = frame(spark, "messages", [x for x in periods[0] if x["object_name"] == "NONE"])
+    rows = _streamed(spark, tmp_path, runs, plan_for=examples)
+    unplanned = {x["put_seq"] for x in rows if x["error"] == NOT_PLANNED}
+    assert {x["put_seq"] for x in rows} == {x["put_seq"] for y in periods for x in y}
+    assert 0 < len(unplanned) < len(rows) / 2
+    assert not [x for x in rows if x["error"] and (x["dest_qmgr"] or x["reason"] is not None)]
+    planned = ([x for x in period if x["put_seq"] not in unplanned] for period in periods)
+    Expected(cases).route(*planned).assert_equal(rows)
