@@ -43,6 +43,7 @@ _RISKS: Final = {
     r"ALT(ER)? .*\bFORCE\b": "applications that have the queue open must open it again",
     r"ALT(ER)? .*\bSTRMQOS\(BESTEF\)": "copies for the streaming queue can be lost",
 }
+_UNNAMED: Final = ("QMGR", "AUTHREC", "ENTAUTH", "QMSTATUS", "CHINIT", "SECURITY")
 
 
 def parameter(keyword: str, value: object) -> str:
@@ -80,7 +81,7 @@ def command(verb: str, object_type: str, name: object, *flags: str, **attributes
     Raises:
         ValueError: the name, or a channel's CHLTYPE, is missing.
     """
-    if not name and object_type not in ("QMGR", "AUTHREC", "QMSTATUS", "CHINIT", "SECURITY"):
+    if not name and object_type not in _UNNAMED:
         raise ValueError(f"{verb} {object_type} needs a name")
     if object_type == "CHANNEL" and verb in ("DEFINE", "ALTER"):
         if not attributes.get("CHLTYPE"):

@@ -3,6 +3,7 @@
 Source: CONTRACT, "Topology" (ranges, defaults); SEMANTICS P1 (nulls), rules 8-11 (status tiers).
 """
 
+from collections.abc import Iterable
 from enum import IntEnum, StrEnum
 from typing import Final
 
@@ -280,6 +281,32 @@ STATUS_TIERS: Final[dict[str, int]] = {
 """Channel status -> tier; 1 is the best (SEMANTICS 4, rules 8-11)."""
 TIER_OF_WAITING: Final = 3
 """From this tier on messages wait for the channel."""
+
+CLIENT_CHANNELS: Final = ("SVRCONN", "AMQP", "MQTT")
+CHLAUTH: Final = "chlauth"
+"""The kind of a CHLAUTH rule in the table `definitions`."""
+RULE_TYPES: Final = ("BLOCKADDR", "BLOCKUSER", "SSLPEERMAP", "USERMAP", "QMGRMAP", "ADDRESSMAP")
+"""The types of CHLAUTH rules. Of the mapping rules of one profile, the earlier type decides."""
+RULE_CONDITIONS: Final = ("SSLPEER", "SSLCERTI", "CLNTUSER", "QMNAME", "ADDRESS")
+"""The attributes of a connection that a mapping rule can match."""
+
+_CONTEXT: Final = {"PASSALL", "PASSID", "SETALL", "SETID"}
+_MQI_AUTHORITIES: Final = {
+    "QUEUE": {"BROWSE", "GET", "INQ", "PUT", "SET", *_CONTEXT},
+    "QMGR": {"ALTUSR", "CONNECT", "INQ", "SET", "SETALL", "SETID"},
+    "TOPIC": {"PUB", "RESUME", "SUB", *_CONTEXT},
+    "RQMNAME": {"PUT", *_CONTEXT},
+}
+
+
+def expanded_authorities(objtype: str, words: Iterable[str]) -> frozenset[str]:
+    """Replace ALL, ALLMQI and ALLADM by the authorities that they give to a type of object."""
+    mqi, admin = _MQI_AUTHORITIES.get(objtype, {"INQ"}), {"CHG", "CLR", "DLT", "DSP"}
+    if objtype not in ("QUEUE", "TOPIC"):
+        admin = {"CHG", "CTRL", "DLT", "DSP"}
+    groups = {"ALLMQI": mqi, "ALLADM": admin, "ALL": mqi | admin, "NONE": set[str]()}
+    return frozenset(x for word in words if word for x in groups.get(word, {word}))
+
 
 DEFAULT_STATUS: Final = "INACTIVE"
 DEFAULT_WEIGHT: Final = 50

@@ -7,7 +7,8 @@ from typing import Final
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Role
-from clwl_spark.mq.read.mqsc import cook_list
+from clwl_spark.mq.quoting import cook_list
+from clwl_spark.mq.read.channel_rules import rule_command
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.snapshots.definitions import (
     ObjectDefinition,
@@ -54,7 +55,7 @@ def change_scripts(current: Tables, wanted: Tables) -> dict[str, ChangeScript]:
 
     The scripts use ALTER where they can, so secrets and attributes that were not captured stay as
     they are. They do not cover channel status, the values of secrets, or objects that snapshots do
-    not store, such as CHLAUTH records.
+    not store, such as AUTHINFO.
 
     Args:
         current: the rows of the snapshot that the scripts run on, by table.
@@ -101,6 +102,7 @@ def _script(current: QmgrDefinitions, wanted: QmgrDefinitions) -> ChangeScript:
         ):
             script.commands.append((commands.suspend if suspend else commands.resume)(cluster))
     script.commands += _authorities(current, wanted, created)
+    script.commands += _rules(current, wanted)
     for definition in reversed([x for key, x in old.items() if key not in new]):
         if definition.kind == "qmgr" or definition.name.startswith("SYSTEM."):
             script.limits.append(f"The wanted attributes of {_label(definition)} are unknown.")
@@ -179,6 +181,21 @@ def _authorities(
             yield authority_command("SET", row, AUTHRMV=sorted(had - has))
         if has - had or key not in old or row[c.PROFILE] in created:
             yield authority_command("SET", row, AUTHADD=sorted(has) or "NONE")
+
+
+def _rules(current: QmgrDefinitions, wanted: QmgrDefinitions) -> Iterator[str]:
+    """Yield the changes of CHLAUTH rules, in an order that blocks no connection for a moment."""
+    old, new = current.rules, wanted.rules
+    changed = (
+        x for name, x in new.items() if x[c.ATTRIBUTES] != old.get(name, {}).get(c.ATTRIBUTES)
+    )
+    steps = [*((x, "REPLACE") for x in changed), *((old[x], "REMOVE") for x in old if x not in new)]
+
+    def restricts(step: tuple[Row, str]) -> bool:
+        blocks = step[0][c.SUBTYPE].startswith("BLOCK") or "NOACCESS" in step[0][c.ATTRIBUTES]
+        return blocks == (step[1] == "REPLACE")
+
+    return (rule_command(*x) for x in sorted(steps, key=restricts))
 
 
 def _is_supplied(definition: ObjectDefinition) -> bool:

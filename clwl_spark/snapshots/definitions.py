@@ -9,11 +9,11 @@ from typing import Any, Final
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Text
-from clwl_spark.mq.quoting import spelled
+from clwl_spark.mq.quoting import cook, cook_list, spelled
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import DEFINED
-from clwl_spark.mq.read.mqsc import cook, cook_list
 from clwl_spark.mq.read.rows import EVERYONE
+from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of
 from clwl_spark.tables import columns as c
 
@@ -99,6 +99,7 @@ class QmgrDefinitions:
             several definitions of one object.
         suspended: cluster -> whether the queue manager is suspended, where that is known.
         authorities: its rows of `authorities`.
+        rules: its CHLAUTH rules, as rows of `definitions`, by name.
         left_out: the rows and attributes that no command can express.
     """
 
@@ -108,6 +109,7 @@ class QmgrDefinitions:
         self.left_out: list[Omission] = []
         self.authorities = _own(tables, "authorities")
         self._stored = {(x[c.KIND], x[c.OBJECT]): x for x in _own(tables, "definitions")}
+        self.rules = {name: x for (kind, name), x in self._stored.items() if kind == CHLAUTH}
         self._topics = {x[c.TOPIC]: x.get(c.TOPICSTR) or "" for x in _own(tables, "topics")}
         self._namelists: dict[str, set[str]] = {}
         for (kind, name), row in self._stored.items():

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from clwl_spark.mq import commands
+from clwl_spark.mq.read.channel_rules import rule_command
 from clwl_spark.mq.read.other_attributes import INCOMPLETE
 from clwl_spark.mq.read.records import BESIDE, PARTIAL, UNIFORM
 from clwl_spark.snapshots.definitions import (
@@ -29,7 +30,7 @@ _READ_ONLY: Final = {c.QMID: "QMID", c.QSGNAME: "QSGNAME", c.UNIFORM_CLUSTER: UN
 _WARNING: Final = commands.comment(
     "Warning: review this file before you run it, and remove any DISPLAY output at its end. "
     "REPLACE resets attributes that were set after the snapshot or outside its files. This is not "
-    "a full backup: it has no CHLAUTH, AUTHINFO, PROCESS or SERVICE objects."
+    "a full backup: it has no AUTHINFO, PROCESS or SERVICE objects."
 )
 
 
@@ -62,6 +63,7 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
     for row in defined.authorities:
         granted = (row.get(c.AUTHORITIES) or "NONE").split(",")
         files[0].append(commands.wrapped(authority_command("SET", row, AUTHADD=granted)))
+    files[0] += (commands.wrapped(rule_command(x, "REPLACE")) for x in defined.rules.values())
     others = [x for x in rows.get("subscriptions", ()) if ("sub", x[c.SUB_NAME]) not in seen]
     shown, left_out = displayed(qmgr, {**rows, "subscriptions": others})
     files[0] += [shown.rstrip("\n")] if shown else []

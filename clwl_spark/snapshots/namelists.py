@@ -6,7 +6,8 @@ Source: CONTRACT, "What MQ's texts become", 8.
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from clwl_spark.mq.read.mqsc import cook_list, parse
+from clwl_spark.mq.quoting import cook_list
+from clwl_spark.mq.read.mqsc import parse
 from clwl_spark.mq.read.other_attributes import INCOMPLETE, PREFIX
 from clwl_spark.mq.read.records import Definition, PieceRefusedError, Reject, Script, TextState
 

@@ -166,7 +166,9 @@ def settle(
         settled.stated_keys |= seen_of_new_repository(settled.rows, earlier, qmgr)
     refused = {(x.file, x.line) for x in rejects}
     settled.used = settled.used or any(
-        state.suspensions or any((state.source, x.line) not in refused for x in state.open)
+        state.suspensions
+        or state.rules
+        or any((state.source, x.line) not in refused for x in state.open)
         for state in states
     )
     existing = {(_KINDS[key[0]], _object_name(key)) for key in settled.rows if key[0] in _KINDS}

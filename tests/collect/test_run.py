@@ -314,6 +314,7 @@ def test_zos_replies_give_the_same_rows(run, server):
             for x in meaning(distributed, index)
             if x[0] != "authorities"
             and x[1].get("subject") not in ("LISTENER", "LSSTATUS", "AUTHREC", "APSTATUS")
+            and "chlauth" not in (x[1].get("kind"), x[1].get("subject", "").lower())
         ]
         assert zos.qmgrs[index].refused == ()
     whole = {x["table"] for table, x in meaning(zos) if table == "views" and x["whole"]}

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from readings import read_text
 
 from clwl_spark.mq.attributes import effective
-from clwl_spark.mq.read.mqsc import cook_list
+from clwl_spark.mq.quoting import cook_list
 from clwl_spark.snapshots.change_script import DEFINING_TABLES, change_scripts
 from clwl_spark.snapshots.mqsc_writer import texts_of
 
@@ -24,6 +24,8 @@ DEFINE TOPIC(T) TOPICSTR('a/b') DURSUB(NO)
 DEFINE TOPIC(U) TOPICSTR('u')
 DEFINE SUB('my sub') TOPICOBJ(T) TOPICSTR('c') DEST(Q) PSPROP(NONE)
 SET AUTHREC PROFILE(Q) OBJTYPE(QUEUE) GROUP('g') AUTHADD(PUT,GET)
+SET CHLAUTH('*') TYPE(BLOCKUSER) USERLIST('*MQADMIN','guest')
+SET CHLAUTH('To.A') TYPE(QMGRMAP) QMNAME('b*') MCAUSER('mca') DESCR('it''s (b)')
 """
 PLACES = ("source", "altered")
 CHANGES = [
@@ -46,6 +48,9 @@ CHANGES = [
     "SUSPEND QMGR CLUSTER(K)",
     "SET AUTHREC PROFILE(Q) OBJTYPE(QUEUE) GROUP('g') AUTHRMV(PUT) AUTHADD(INQ)",
     "SET AUTHREC PROFILE('Q.**') OBJTYPE(QUEUE) PRINCIPAL('p') AUTHADD(PUT)",
+    "SET CHLAUTH(*) TYPE(ADDRESSMAP) ADDRESS(*) USERSRC(NOACCESS)",
+    "SET CHLAUTH(*) TYPE(BLOCKUSER) USERLIST('guest') ACTION(REMOVE)",
+    "SET CHLAUTH('To.A') TYPE(QMGRMAP) QMNAME('b*') USERSRC(CHANNEL) ACTION(REPLACE)",
 ]
 
 

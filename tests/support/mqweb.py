@@ -59,6 +59,7 @@ _MESSAGES = {
     "LISTENER": ("AMQ8630I: Display listener information details.", ""),
     "LSSTATUS": ("AMQ8631I: Display listener status details.", ""),
     "AUTHREC": ("AMQ8864I: Display authority record details.", ""),
+    "CHLAUTH": ("AMQ8878I: Display channel authentication record details.", ""),
     "APSTATUS": ("AMQ8932I: Display application status details.", ""),
 }
 _NOT_FOUND = {
@@ -182,6 +183,9 @@ def displayed(qmgrs, qmgr, command):
             if x["SUBTYPE"] != "PROXY" or "SUBTYPE(ALL)" in command
         ],
         "APSTATUS": lambda: [x for x in qmgr.applications if f"TYPE({x['TYPE']})" in command],
+        "CHLAUTH": lambda: [
+            {"CHLAUTH": "SYSTEM.*", "TYPE": "ADDRESSMAP", "ADDRESS": "*", "USERSRC": "NOACCESS"}
+        ],
         "AUTHREC": lambda: [
             {"PROFILE": "self", "ENTITY": "mqm", "ENTTYPE": "GROUP", "OBJTYPE": "QMGR",
              "AUTHLIST": "CONNECT,INQ"}

@@ -11,9 +11,8 @@ from clwl_spark.checks.findings import Cause, evidence_in
 from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
-from clwl_spark.mq.quoting import spelled
+from clwl_spark.mq.quoting import cook, cook_list, spelled
 from clwl_spark.mq.read.initial_values import is_initial
-from clwl_spark.mq.read.mqsc import cook, cook_list
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.model import Row

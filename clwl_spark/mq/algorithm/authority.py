@@ -52,10 +52,10 @@ def deciding(profiles: Iterable[str], name: str) -> str | None:
     before `*`, and that before `**`.
     """
     fitting = [x for x in profiles if fits(x, name)]
-    return min(fitting, key=_generality, default=None)
+    return min(fitting, key=generality, default=None)
 
 
-def _generality(profile: str) -> tuple[tuple[int, ...], str]:
+def generality(profile: str) -> tuple[tuple[int, ...], str]:
     """What profiles of one object are ordered by; the most specific is the least."""
     classes = [_CLASSES.get(token, 0) for token in _TOKEN.findall(profile)]
     return (*classes, _END), profile

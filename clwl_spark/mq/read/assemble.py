@@ -7,11 +7,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from clwl_spark.mq.quoting import cook_list
 from clwl_spark.mq.read.authorities import authority_rows
 from clwl_spark.mq.read.captures import capture_rows
 from clwl_spark.mq.read.changes import settle
+from clwl_spark.mq.read.channel_rules import rule_rows
 from clwl_spark.mq.read.display_commands import TABLES_OF_VIEWS
-from clwl_spark.mq.read.mqsc import cook_list
 from clwl_spark.mq.read.needless import action_of
 from clwl_spark.mq.read.records import (
     SHOWN_TEXT,
@@ -56,6 +57,7 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[Row], list[Reject]]:
         rejects.extend(sorted(refused, key=_line))
     rows.extend(_refused_views(states, rows))
     rows.extend(authority_rows(states))
+    rows.extend(rule_rows(states))
     return rows, rejects
 
 

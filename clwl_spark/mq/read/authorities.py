@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from clwl_spark.mq.read.mqsc import attributes_behind, cook, cook_list
+from clwl_spark.mq.quoting import cook, cook_list
+from clwl_spark.mq.read.mqsc import attributes_behind, check_complete
 from clwl_spark.mq.read.records import (
     Attributes,
     AuthorityChange,
@@ -14,20 +15,17 @@ from clwl_spark.mq.read.records import (
     Script,
     TextState,
 )
+from clwl_spark.mq.vocabulary import expanded_authorities
 
 TABLE: Final = "authorities"
 ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
 
 _COMMAND: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
-_MQI: Final = frozenset(
-    ["BROWSE", "GET", "INQ", "PASSALL", "PASSID", "PUT", "SET", "SETALL", "SETID"]
-)
-_ADMIN: Final = frozenset(["CHG", "CLR", "DLT", "DSP"])
-_GROUPS: Final = {"ALLMQI": _MQI, "ALLADM": _ADMIN, "ALL": _MQI | _ADMIN, "NONE": frozenset[str]()}
-"""Words for several authorities, as they are for queues."""
+_KEEPS_RECORDS: Final = re.compile(r"\bAUTHREC\s*\(\s*NO\s*\)", re.IGNORECASE)
+_CLASS: Final = "@class"
 _WORDS: Final = frozenset(
     ["ALTUSR", "CONNECT", "CRT", "CTRL", "CTRLX", "PUB", "RESUME", "SUB", "SYSTEM"]
-).union(_MQI, _ADMIN, _GROUPS)
+).union(expanded_authorities("QUEUE", ["ALL"]), ["ALL", "ALLADM", "ALLMQI", "NONE"])
 _OBJECT_TYPES: Final = frozenset(
     ["AUTHINFO", "CHANNEL", "CLNTCONN", "COMMINFO", "LISTENER", "NAMELIST", "PROCESS", "QMGR"]
 ).union(["QUEUE", "RQMNAME", "SERVICE", "TOPIC"])
@@ -46,12 +44,7 @@ def commanded(script: Script) -> list[AuthorityChange]:
     Raises:
         PieceRefusedError: it cannot be understood, or names no type of object.
     """
-    if script.cut:
-        reason = (
-            "the MQSC command is incomplete: the file ends, or another command starts, before it "
-            "is finished. Check its quotes, parentheses and continuation characters"
-        )
-        raise PieceRefusedError(reason)
+    check_complete(script)
     raw = attributes_behind(script.text)
     profile, objtype = cook(raw.get("PROFILE", "")), cook(raw.get("OBJTYPE", ""))
     named = [(kind, name) for kind in ENTITY_TYPES for name in cook_list(raw.get(kind, ""))]
@@ -69,6 +62,13 @@ def commanded(script: Script) -> list[AuthorityChange]:
         )
         for kind, name in named
     ]
+
+
+def deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
+    """Return the loss of an object's records, which DELETE removes unless it has AUTHREC(NO)."""
+    if kind not in ("queue", "topic") or _KEEPS_RECORDS.search(script.text):
+        return []
+    return [AuthorityChange(script.line, AuthorityKey(name, kind.upper(), "", ""), gone=True)]
 
 
 def _check(word: str, known: frozenset[str], what: str) -> None:
@@ -126,13 +126,24 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[Row]:
     records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
     for state in states:
         for change in state.authorities:
-            if change.gone:
-                records.pop(change.key, None)
+            key = change.key
+            if not key.entity:
+                records = {x: y for x, y in records.items() if x[:2] != key[:2]}
                 continue
-            before = records.get(change.key)
-            granted = before[0] if before and not change.whole else frozenset[str]()
-            words = (granted | change.added) - change.removed
-            records[change.key] = (words, state.source, change.line)
+            if key.objtype == "QMGR" and key.profile != _CLASS:
+                # A dump names the queue manager's profile 'self', and scripts often omit it.
+                key = next((x for x in records if x[1:] == key[1:] and x.profile != _CLASS), key)
+            if change.gone:
+                records.pop(key, None)
+                continue
+            before = records.get(key)
+            words = (before[0] if before and not change.whole else frozenset[str]()) | change.added
+            if change.removed:
+                had, removed = (
+                    expanded_authorities(key.objtype, x) for x in (words, change.removed)
+                )
+                words = had - removed
+            records[key] = (words, state.source, change.line)
     for key, (words, source, line) in records.items():
         row: dict[str, object] = {
             "qmgr": states[0].qmgr,
@@ -145,6 +156,4 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[Row]:
 def _words(objtype: str, text: str) -> frozenset[str]:
     """A list of authorities; of queues, words for several are written out."""
     words = frozenset(x for part in text.upper().split(",") if (x := part.strip().strip("'")))
-    if objtype != "QUEUE":
-        return words - {"NONE"}
-    return frozenset(x for word in words for x in _GROUPS.get(word, frozenset({word})))
+    return expanded_authorities(objtype, words) if objtype == "QUEUE" else words - {"NONE"}

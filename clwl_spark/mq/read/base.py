@@ -7,9 +7,10 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from clwl_spark.mq.attributes import KEYWORDS, OBJECT_TABLES, TABLE_OF
+from clwl_spark.mq.quoting import cook, cook_list
 from clwl_spark.mq.read import other_attributes, values
 from clwl_spark.mq.read.authorities import TABLE, earlier_authorities
-from clwl_spark.mq.read.mqsc import cook, cook_list
+from clwl_spark.mq.read.channel_rules import earlier_rules
 from clwl_spark.mq.read.records import Attributes, Definition, TextState
 from clwl_spark.mq.read.rows import EVERYONE
 
@@ -48,6 +49,7 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
     rows = _rows_before(base, qmgr)
     state = TextState(qmgr, source)
     stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(other_attributes.TABLE)}
+    state.rules.extend(earlier_rules(stored.values()))
     for (kind, name), row in stored.items():
         # Objects that have no row in another table, such as namelists and SVRCONN channels.
         if kind in ("namelist", "channel") and (kind, row["subtype"]) not in TABLE_OF:

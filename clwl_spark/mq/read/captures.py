@@ -31,7 +31,7 @@ KINDS: Final = {
     "QMGR": "qmgr", "QUEUE": "queue", "CHANNEL": "channel", "TOPIC": "topic", "SUB": "sub",
     "PROXYSUB": "sub", "NAMELIST": "namelist", "LISTENER": "listener", "AUTHREC": "authrec",
     "CLUSQMGR": "clusqmgr", "QCLUSTER": "queue", "TCLUSTER": "topic", "CHSTATUS": "status",
-    "QSTATUS": "qstatus", "LSSTATUS": "lsstatus", "APSTATUS": "apstatus",
+    "QSTATUS": "qstatus", "LSSTATUS": "lsstatus", "APSTATUS": "apstatus", "CHLAUTH": "chlauth",
 }  # fmt: skip
 """Subject of a capture -> kind of the objects that its DISPLAY shows."""
 

@@ -7,9 +7,10 @@ from typing import Final
 
 from clwl_spark.mq.attributes import TABLE_OF
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.authorities import commanded, is_authority_command
+from clwl_spark.mq.read.authorities import commanded, deleted_with, is_authority_command
+from clwl_spark.mq.read.channel_rules import commanded_rule, is_rule_command
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
-from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, check_complete, parse
 from clwl_spark.mq.read.other_attributes import interpreted
 from clwl_spark.mq.read.records import (
     SHOWN_TEXT,
@@ -52,9 +53,14 @@ def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
     if is_authority_command(script.text):
         state.authorities.extend(commanded(script))
         return
+    if is_rule_command(script.text):
+        state.rules.append(commanded_rule(script))
+        return
     if not changes_definitions(script.text):
         return
     command = _command(state, script)
+    if command.verb == "DELETE":
+        state.authorities.extend(deleted_with(script, command.kind, command.name))
     for keyword in sorted(command.others - EVERY_KEYWORD):
         state.unknown.setdefault(keyword, script.line)
     if _waits(state, command):
@@ -188,12 +194,7 @@ def _define_like(state: TextState, owner: TextState, command: Command, script: S
 
 def _command(state: TextState, script: Script) -> Command:
     """Parse a command, with the one insert that has a value here."""
-    if script.cut:
-        reason = (
-            "the MQSC command is incomplete: the file ends, or another command starts, before it "
-            "is finished. Check its quotes, parentheses and continuation characters"
-        )
-        raise PieceRefusedError(reason)
+    check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
     insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
     if insert:

@@ -25,6 +25,7 @@ AMQ_KINDS: Final = {
     "8633": "topic",
     "8096": "sub",
     "8864": "authrec",
+    "8878": "chlauth",
     "8932": "apstatus",
 }
 """Number of the AMQ message before an object -> kind; objects of other numbers are not read."""
@@ -43,6 +44,7 @@ FIRST_KEYS: Final = {
     "SUBID": "sub",
     "QMSTATUS": "qmstatus",
     "PROFILE": "authrec",
+    "CHLAUTH": "chlauth",
     "APPLNAME": "apstatus",
 }
 """First attribute of an object -> kind, for z/OS messages, which serve all objects alike."""
@@ -59,7 +61,8 @@ _FIRST_WORD: Final = re.compile(r"\s*([A-Z][A-Z0-9]*)(?:\s*\(|\s|$)")
 _UNLIKE: Final = re.compile(r"\s+(?:([A-Za-z][A-Za-z0-9]*)\s*\(|([A-Z][A-Z0-9]*)\s*[=:])")
 """A line that says something of an object in another form than MQ's: in small letters, with `=`."""
 _TEXTS: Final = (
-    "CUSTOM DESCR MSGDATA RCVDATA SCYDATA SELECTOR SENDDATA SSLPEER TOPICSTR TRIGDATA USERDATA"
+    "CUSTOM DESCR MSGDATA RCVDATA SCYDATA SELECTOR SENDDATA SSLCERTI SSLPEER TOPICSTR TRIGDATA"
+    " USERDATA"
 )
 _FREE_TEXT: Final = frozenset(_TEXTS.split())
 """Attributes of which the value may hold any sign, parentheses included."""

@@ -6,7 +6,7 @@ They are those of AIX, Linux and Windows. A value that is not listed counts as a
 
 from typing import Final
 
-from clwl_spark.mq.read.mqsc import cook
+from clwl_spark.mq.quoting import cook
 from clwl_spark.mq.read.pairs import pairs_of
 
 _VALUES: Final = {

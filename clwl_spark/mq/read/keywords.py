@@ -127,6 +127,10 @@ SHOWN: Final[dict[str, frozenset[str]]] = {
     "qstatus": _words(_QUEUE_STATUS),
     "apstatus": _words(_APPLICATION_STATUS),
     "authrec": _words("AUTHLIST ENTITY ENTTYPE OBJTYPE PROFILE"),
+    "chlauth": _words(
+        "ACTION ADDRESS ADDRLIST ALTDATE ALTTIME CHCKCLNT CHLAUTH CLNTUSER CMDSCOPE CUSTOM DESCR"
+        " MCAUSER QMNAME SSLCERTI SSLPEER TYPE USERLIST USERSRC WARN"
+    ),
 }
 """Kind of displayed object -> keywords. Kinds that give no row are not looked at."""
 

@@ -14,17 +14,17 @@ from lark import Lark, Token, Transformer
 from lark.exceptions import UnexpectedInput
 
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.quoting import QUOTED, cook
 from clwl_spark.mq.read import other_attributes
 from clwl_spark.mq.read.keywords import DEFINED, EVERY_KEYWORD, OTHER_OBJECTS
-from clwl_spark.mq.read.records import Attributes, PieceRefusedError
+from clwl_spark.mq.read.records import Attributes, PieceRefusedError, Script
 from clwl_spark.mq.read.unknown_attributes import misspelling_of
 from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, trigger_of
 from clwl_spark.mq.read.words import ATTRIBUTES, EVERY_OBJECT, OBJECTS, OTHER_VERBS, SYNONYMS, VERBS
 
 # Possessive quantifiers: an unclosed quote or parenthesis must fail at once, not by backtracking.
-_QUOTED = r"'[^']*+(?:''[^']*+)*+'"
-_INNER = rf"\((?:[^'()]++|{_QUOTED})*+\)"
-_VALUE = rf"\((?:[^'()]++|{_QUOTED}|{_INNER})*+\)"
+_INNER = rf"\((?:[^'()]++|{QUOTED})*+\)"
+_VALUE = rf"\((?:[^'()]++|{QUOTED}|{_INNER})*+\)"
 _FLAG = "REPLACE|NOREPLACE"
 
 _GRAMMAR = rf"""
@@ -44,7 +44,6 @@ _DUMPED = re.compile(r"(DEFINE [A-Z]+\(')([\w./%]+)(?='\))")
 _WITH_VALUE = re.compile(r"\s+[A-Za-z]\w*\s*\(")
 _USED = ATTRIBUTES | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})
 """The attributes with a value that are kept from a definition."""
-_ITEM = re.compile(rf"{_QUOTED}|[^',\s]+")
 
 
 class Command(NamedTuple):
@@ -108,18 +107,13 @@ _PARSER = Lark(
 )
 
 
-def cook(value: str) -> str:
-    """Give a value as MQ keeps it: quoted as it is, unquoted in upper case, blank as ''."""
-    value = value.strip()
-    if len(value) > 1 and value[0] == "'" and value[-1] == "'":
-        return value[1:-1].replace("''", "'").rstrip()
-    return value.upper()
-
-
-def cook_list(value: str) -> list[str]:
-    """Give the members of a list value (NAMES of a name list), blanks and repeats left out."""
-    names = [cook(item) for item in _ITEM.findall(value)]
-    return list(dict.fromkeys(name for name in names if name))
+def check_complete(script: Script) -> None:
+    """Raise PieceRefusedError if a command is cut off."""
+    if script.cut:
+        raise PieceRefusedError(
+            "the MQSC command is incomplete: the file ends, or another command starts, before it "
+            "is finished. Check its quotes, parentheses and continuation characters"
+        )
 
 
 def changes_definitions(text: str) -> bool:

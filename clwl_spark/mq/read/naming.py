@@ -87,12 +87,13 @@ def _says_something(section: Section) -> bool:
 def supplement(event: Event) -> str:
     """Name a record that is skipped with a note if its queue manager is unknown; otherwise ''."""
     if isinstance(event, Script):
-        return "LISTENER" if command_words(event.text)[1] in ("LISTENER", "LSTR") else ""
+        word = command_words(event.text)[1]
+        return {"LISTENER": "LISTENER", "LSTR": "LISTENER", "CHLAUTH": "CHLAUTH"}.get(word, "")
     if not isinstance(event, DisplayObject):
         return ""
     if event.kind == "status" and event.attributes.get("CHLTYPE") in MESSAGE_CHANNEL_TYPES:
         return f"{event.attributes['CHLTYPE']} channel status"
-    is_supplement = event.kind in ("apstatus", "listener", "lsstatus")
+    is_supplement = event.kind in ("apstatus", "chlauth", "listener", "lsstatus")
     return f"{event.kind.upper()} output" if is_supplement else ""
 
 

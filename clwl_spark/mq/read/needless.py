@@ -113,7 +113,7 @@ def _command(script: Script) -> str | None:
     verb, word = command_words(script.text)
     if not word or verb in _ASKING:
         return ""
-    if is_authority_command(script.text):
+    if is_authority_command(script.text) or (verb, word) == ("SET", "CHLAUTH"):
         return None
     if verb not in VERBS or word not in OBJECTS:
         return f"{verb} {word}"

@@ -264,7 +264,7 @@ class AuthorityChange:
 
     Args:
         whole: `added` is all that the record gives.
-        gone: there is no such record any more.
+        gone: there is no such record any more; with a blank entity, none for the profile.
     """
 
     line: int
@@ -273,6 +273,15 @@ class AuthorityChange:
     removed: frozenset[str] = frozenset()
     whole: bool = False
     gone: bool = False
+
+
+class RuleChange(NamedTuple):
+    """One SET CHLAUTH, or a displayed rule. `values` are in MQSC syntax, without defaults."""
+
+    line: int
+    action: str
+    type: str
+    values: Attributes
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,6 +297,7 @@ class TextState:
         pending: objects that an open command defines; what is said of them is open as well.
         unread: kinds of displayed objects of which one could not be used.
         authorities: what is said of authority records, in order.
+        rules: what is said of CHLAUTH rules, in order.
         actions: REFRESH and RESET commands, in order.
         operated: STOP and START CHANNEL, in order; they give no row.
         listed: the queue types that a DISPLAY asked for without a filter.
@@ -307,6 +317,7 @@ class TextState:
     pending: set[Key] = field(default_factory=set)
     unread: set[str] = field(default_factory=set)
     authorities: list[AuthorityChange] = field(default_factory=list)
+    rules: list[RuleChange] = field(default_factory=list)
     actions: list[Script] = field(default_factory=list)
     operated: list[Script] = field(default_factory=list)
     listed: set[str] = field(default_factory=set)

@@ -37,11 +37,11 @@ _TABLES: Final = {
 _DISPLAY: Final = re.compile(r"(?<![A-Z0-9])DIS(?:PLAY)?\s+([A-Z]+)", re.IGNORECASE)
 _DENIED: Final = re.compile(r"AMQ8(?:118|135|145|146|156|416)|CSQ901[67]E")
 """Not authorized, no connection to the queue manager, or no reply in time."""
-_NOT_FOUND: Final = re.compile(r"AMQ8(?:147|420|464)|\bnot found\b", re.IGNORECASE)
+_NOT_FOUND: Final = re.compile(r"AMQ8(?:147|420|464|884)|\bnot found\b", re.IGNORECASE)
 _MISTYPED: Final = re.compile(r"AMQ8(?:405|426|427|569)|CSQ")
 """Syntax errors; on z/OS, also the follow-up messages of a command that found nothing."""
-_EMPTY_REASONS: Final = frozenset({2085, 2425, 2428, 3065, 3200, 4032, 4097})
-"""REST reason codes for no such object, topic string, subscription, status, match or channel."""
+_EMPTY_REASONS: Final = frozenset({2085, 2425, 2428, 3065, 3200, 3338, 4032, 4097})
+"""Reason codes for no such object, topic string, subscription, status, match, rule or channel."""
 _SUMMARY: Final = 3008
 """MQRCCF_COMMAND_FAILED, which follows the reply that has the real reason."""
 _REFUSED: Final = (

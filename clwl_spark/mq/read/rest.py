@@ -23,6 +23,7 @@ from clwl_spark.mq.read.records import (
     SkippedPiece,
 )
 from clwl_spark.mq.read.resources import RESOURCES, shown_resource
+from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.text.safe_json import DECODER
 
 _KEY_ORDER: Final = "QSTATUS QUEUE TOPIC SUB CLUSQMGR CHSTATUS CHANNEL NAMELIST LISTENER QMNAME"
@@ -221,8 +222,9 @@ def _kind(attributes: Attributes) -> str | None:
         return "authrec"
     if "APPLNAME" in attributes:
         return "apstatus"
-    if attributes.keys() >= {"QMNAME", "CHLAUTH"}:  # DISPLAY QMGR ALL has CHLAUTH(ENABLED).
-        return "qmgr"
+    is_rule = attributes.get("TYPE") in RULE_TYPES
+    if "CHLAUTH" in attributes and (is_rule or "QMNAME" in attributes):
+        return "chlauth" if is_rule else "qmgr"  # DISPLAY QMGR ALL has CHLAUTH(ENABLED).
     if not _OTHER_KEYS.isdisjoint(attributes):
         return ""
     key = next((key for key in _KIND_ORDER if key in attributes), None)

@@ -9,6 +9,7 @@ from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.read import other_attributes, values
 from clwl_spark.mq.read.authorities import displayed
 from clwl_spark.mq.read.changes import carry_out
+from clwl_spark.mq.read.channel_rules import displayed_rule
 from clwl_spark.mq.read.display_commands import listed_queue_types
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD, OTHER_OBJECTS, SHOWN
 from clwl_spark.mq.read.mqsc import command_words
@@ -150,6 +151,9 @@ def _show(state: TextState, shown: DisplayObject) -> None:
     _note_unknown(state, shown)
     if shown.kind == "authrec":
         state.authorities.append(displayed(shown.attributes, shown.line))
+        return
+    if shown.kind == "chlauth":
+        state.rules.append(displayed_rule(shown.attributes, shown.line))
         return
     if shown.kind == "apstatus":
         _show_application(state, shown)

@@ -15,8 +15,9 @@ from typing import Final
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.quoting import cook
 from clwl_spark.mq.read.keywords import DEFINED
-from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, cook, parse
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, parse
 from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import PieceRefusedError
 from clwl_spark.mq.read.words import OBJECTS, VERBS

@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.attributes import Role, columns_of, default_of
+from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.pipeline.snapshots.write import first_used
 from clwl_spark.snapshots.inspection import Inspection, inspect
 from clwl_spark.tables import (
@@ -43,11 +44,16 @@ def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspectio
     """
     if not inspection.changed_content or not first_used(lake, frozenset([snapshot_id])):
         return None
-    if any(lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]).num_rows for x in _AFTER_1_1):
+    frames = {**inspection.frames}
+    later = {x: lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]) for x in _AFTER_1_1}
+    if not any(x.num_rows for x in later.values()):
+        frames = {x: _as_in_1_1(x, rows) for x, rows in frames.items() if x not in _AFTER_1_1}
+    elif CHLAUTH in later[DEFINITIONS.name][c.KIND].to_pylist():
         return None
-    frames = {
-        x: _as_in_1_1(x, rows) for x, rows in inspection.frames.items() if x not in _AFTER_1_1
-    }
+    else:
+        for table, column in ((DEFINITIONS.name, c.KIND), (CAPTURES.name, c.SUBJECT)):
+            if table in frames:
+                frames[table] = frames[table].where(F.lower(column) != CHLAUTH)
     stored = lake.in_memory(QUEUE_MANAGERS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if all(x.get(c.QUEUES_COMPLETE) is None for x in stored):
         frames = {name: _as_in_1_0(name, x) for name, x in frames.items()}

@@ -1,4 +1,4 @@
-"""Authority records, as SET AUTHREC of a dump and DISPLAY AUTHREC tell them."""
+"""Authority records and CHLAUTH rules, from commands and from DISPLAY output."""
 
 import json
 
@@ -101,3 +101,63 @@ def test_a_record_of_nobody_is_left_out():
 
 def test_authorities_alone_are_no_needless_text():
     assert read_states(HEAD + DUMPED, "own.mqsc").needless == {}
+
+
+ON_QMGR = "SET AUTHREC PROFILE('self') OBJTYPE(QMGR) GROUP('app') AUTHADD({})\n"
+
+
+@pytest.mark.parametrize(
+    ("granted", "removed", "left"),
+    [("ALLMQI", "CONNECT", "ALTUSR,INQ,SET,SETALL,SETID"), ("CONNECT,INQ", "ALL", "")],
+)
+def test_a_removal_finds_the_record_of_the_queue_manager(granted, removed, left):
+    removal = f"SET AUTHREC OBJTYPE(QMGR) GROUP('app') AUTHRMV({removed})"
+    assert words(ON_QMGR.format(granted) + removal) == {("self", "app"): left}
+
+
+@pytest.mark.parametrize(("option", "count"), [("", 0), ("AUTHREC(NO)", 1)])
+def test_deleting_a_queue_deletes_its_records(option, count):
+    grant = "SET AUTHREC PROFILE(Q) OBJTYPE(QUEUE) GROUP('app') AUTHADD(PUT)"
+    script = f"DEFINE QLOCAL(Q)\n{grant}\nDELETE QLOCAL(Q) {option}\nDEFINE QLOCAL(Q)"
+    assert len(words(script)) == count
+
+
+def rules(text):
+    reading = read_text(text, "own.mqsc")
+    assert reading.rejects == []
+    rows = (x for x in reading.rows["definitions"] if x["kind"] == "chlauth")
+    return {x["object"]: json.loads(x["attributes"]) for x in rows}
+
+
+MAPPING = "SET CHLAUTH('IN') TYPE(QMGRMAP) QMNAME('FAR')"
+BLOCK = "SET CHLAUTH(*) TYPE(BLOCKUSER) USERLIST({}) ACTION({})\n"
+
+
+def test_a_command_and_a_display_give_the_same_rule():
+    shown = two_columns(
+        "AMQ8878I: Display channel authentication record details.",
+        ["CHLAUTH(IN)", "TYPE(QMGRMAP)", "DESCR( )", "ADDRESS( )", "QMNAME(FAR)", "MCAUSER(far)",
+         "USERSRC(MAP)", "WARN(NO)", "ALTDATE(2026-01-02)"],
+    )  # fmt: skip
+    (rule,) = rules(f"{HEAD}{MAPPING} MCAUSER('far')").items()
+    assert [*rules(session("QM1", shown)).items()] == [rule]
+
+
+@pytest.mark.parametrize(
+    ("action", "sources"),
+    [("ADD", ["CHANNEL"]), ("REPLACE", ["NOACCESS"]), ("REMOVE", []), ("REMOVEALL", [])],
+)
+def test_each_action_on_an_existing_rule(action, sources):
+    script = f"{MAPPING} USERSRC(CHANNEL)\n{MAPPING} USERSRC(NOACCESS) ACTION({action})"
+    assert [x["USERSRC"] for x in rules(HEAD + script).values()] == sources
+
+
+def test_a_block_list_grows_and_shrinks():
+    script = BLOCK.format("'a','b'", "ADD") + BLOCK.format("'c'", "ADD")
+    (rule,) = rules(HEAD + script + BLOCK.format("'a'", "REMOVE")).values()
+    assert rule["USERLIST"] == "'b','c'"
+
+
+@pytest.mark.parametrize("ending", ["USERSRC(NONE)", "ACTION(DROP)", "USRSRC(MAP)", "DESCR('x"])
+def test_an_invalid_rule_is_rejected(ending):
+    assert len(read_text(f"{HEAD}{MAPPING} {ending}", "own.mqsc").rejects) == 1
