@@ -97,7 +97,7 @@ def _dead_letter(put: PlannedPut) -> tuple[str | None, str]:
         return None, ""
     network = _network(put)
     fallbacks = (dead_lettering(network, put.qmgr, x, 0) for x in put.channels or [""])
-    _, queue, _, why = min(fallbacks, key=lambda x: x.queue)
+    _, queue, _, why, _ = min(fallbacks, key=lambda x: x.queue)
     if queue:
         return queue, f"the message goes to {queue}, the dead-letter queue of {put.qmgr}"
     is_unknown = put.index.qmgr(put.qmgr).get(c.DEADQ) is None

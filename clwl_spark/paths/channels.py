@@ -4,6 +4,7 @@ Source: SEMANTICS 11.
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
@@ -15,9 +16,10 @@ from clwl_spark.mq.vocabulary import (
     ChannelType,
     Reason,
 )
-from clwl_spark.paths.model import Diagnosis, Ending, Row, refused, unknown
+from clwl_spark.paths.connections import Connection, can_put, can_start
+from clwl_spark.paths.model import Answer, Check, Diagnosis, Ending, Place, Row, refused, unknown
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.queues import XQH_LENGTH, dead_lettering, xmitq_rejection
+from clwl_spark.paths.queues import XQH_LENGTH, dead_lettering, exceeded, xmitq_rejection
 from clwl_spark.snapshots.for_everybody import is_shown
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -25,11 +27,12 @@ from clwl_spark.tables import (
     MESSAGE_CHANNEL_STATUS,
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
+    Table,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 
-_RECEIVERS: Final = ("RCVR", "RQSTR")
+_LONG_BACKLOG: Final = 1_000
 
 
 class Link(NamedTuple):
@@ -45,6 +48,20 @@ class Link(NamedTuple):
         where = (Disposition.WAITING, self.qmgr, self.xmitq)
         return Ending(*where, 0, cause, name, owner, self.channel, diagnosis=diagnosis)
 
+    def doubt(self, cause: str, name: str, owner: str, diagnosis: Diagnosis) -> Ending:
+        """Return the doubt that the channel delivers."""
+        waiting = self.waiting(cause, name, owner, diagnosis)
+        return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
+
+    def endings(self, check: Check) -> list[Ending]:
+        """Return a wait for each certain obstacle, and a doubt for each other one."""
+        return [
+            (self.waiting if x.answer == Answer.NO else self.doubt)(
+                x.cause, x.object, x.owner, (x.text, x.fix)
+            )
+            for x in check.obstacles
+        ]
+
 
 class Crossing(NamedTuple):
     """What happens to a message between two queue managers.
@@ -55,6 +72,7 @@ class Crossing(NamedTuple):
         wait: why it does not cross now.
         doubts: why the snapshot cannot show that it crosses.
         is_assumed: the channel is assumed to run, because its status was not ingested.
+        check: whether the definitions let the channel start and put the message.
     """
 
     link: Link
@@ -62,6 +80,16 @@ class Crossing(NamedTuple):
     wait: Ending | None = None
     doubts: Sequence[Ending] = ()
     is_assumed: bool = False
+    check: Check = Check()
+
+    def delivering(self, network: Network, put: Place) -> "Crossing":
+        """Add whether the receiving end may make its put."""
+        link, (obstacles, is_assumed) = self.link, self.check
+        check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
+        if check == Check():
+            return self
+        both = Check([*obstacles, *check.obstacles], is_assumed or check.is_assumed)
+        return self._replace(doubts=[*self.doubts, *link.endings(check)], check=both)
 
 
 @per_network
@@ -73,13 +101,14 @@ def cluster_crossing(network: Network, link: Link, status: str, length: int) -> 
         if x[c.CHLTYPE] == ChannelType.CLUSRCVR and x[c.REMOTE_QMGR] in ("", link.qmgr)
     ]
     ends = [network.row(CLUSTER_CHANNELS, link.dest, c.CHANNEL, link.channel)]
-    problems = [*_stoppages(network, link, status, receiving)]
+    check = can_start(network, Connection(link.qmgr, link.channel, link.dest, is_automatic=True))
+    problems = [*_stoppages(network, link, status, receiving, check, CHANNEL_STATUS)]
     is_stale = is_shown(ends[0].get(c.SOURCE)) and network.captured(link.dest, "CHANNEL")
     if is_stale and status != "RUNNING":
         text = f"a full repository shows channel {link.channel}, but {link.dest} does not define it"
         capture = _capture("CHANNEL", link.dest)
         problems.append(unknown(link.dest, "STALE_CACHE", link.channel, text, capture))
-    return _crossing(network, link, ends, problems, length)
+    return _crossing(network, link, ends, problems, length)._replace(check=check)
 
 
 @per_network
@@ -99,8 +128,8 @@ def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: 
     if crossings:
         return min(crossings, key=lambda x: (bool(x.wait), bool(x.failure), bool(x.doubts)))
     link = Link(qmgr, xmitq, "", dest)
-    problems = [*_stoppages(network, link, "", ()), *_unserved(network, link)]
-    return _crossing(network, link, (), problems, length)
+    stoppages = _stoppages(network, link, "", (), Check(), MESSAGE_CHANNEL_STATUS)
+    return _crossing(network, link, (), [*stoppages, *_unserved(network, link)], length)
 
 
 def _by_sender(network: Network, link: Link, sender: Row, length: int) -> Crossing:
@@ -112,67 +141,66 @@ def _by_sender(network: Network, link: Link, sender: Row, length: int) -> Crossi
     status = min((x[c.STATUS] or "" for x in own), key=_tier, default="INACTIVE")
     status = "STOPPED" if (link.qmgr, link.channel) in network.stopped else status
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
-    problems = [*_stoppages(network, link, status, receiving)]
-    if link.dest and receiver.get(c.CHLTYPE) not in _RECEIVERS:
-        problems += _no_receiver(network, link)
-    elif status not in ("RUNNING", "STOPPED") and (
-        why := cipher_conflict(network, sender, receiver)
-    ):
-        problems.insert(0, link.waiting("SSLCIPH", link.channel, link.qmgr, why))
-    # A server channel, and a sender with a requester, are started from the other end.
-    needs_start = sender[c.CHLTYPE] == "SDR" and receiver.get(c.CHLTYPE) != "RQSTR"
-    if needs_start and status == "INACTIVE":
-        problems += _not_started(network, link)
-    return _crossing(network, link, (sender, receiver), problems, length)
-
-
-def cipher_conflict(network: Network, sender: Row, receiver: Row) -> Diagnosis | None:
-    """Describe the CipherSpecs of a channel's two definitions if they certainly conflict."""
-    ends = (sender, receiver)
-    if not all(
-        c.SSLCIPH in x and (x[c.SSLCIPH] is not None or network.is_scripted(x[c.QMGR]))
-        for x in ends
-    ):
-        return None
-    own, other = ((x[c.SSLCIPH] or "").upper() for x in ends)
-    # An alias such as ANY_TLS12 negotiates, and z/OS also accepts a CipherSpec's number.
-    is_open = any(x.startswith("ANY") or "_" not in x for x in (own, other))
-    if own == other or (own and other and is_open):
-        return None
-    channel = sender[c.CHANNEL]
-    here, there = (commands.parameter("SSLCIPH", x) for x in (own, other))
-    # Never advise turning TLS off. The rows of cluster channels have no CHLTYPE.
-    end, kind = (sender, "CLUSSDR") if other else (receiver, "CLUSRCVR")
-    fix = commands.alter("CHANNEL", channel, CHLTYPE=end.get(c.CHLTYPE, kind), SSLCIPH=other or own)
-    text = f"channel {channel} has {here} on {sender[c.QMGR]}, but {there} on {receiver[c.QMGR]}"
-    return text, f"{fix} on {end[c.QMGR]}"
+    check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
+    problems = [*_stoppages(network, link, status, receiving, check, MESSAGE_CHANNEL_STATUS)]
+    return _crossing(network, link, (sender, receiver), problems, length)._replace(check=check)
 
 
 def _tier(status: str) -> int:
     return STATUS_TIERS.get(status, 1)
 
 
+def is_stalled(status: Row) -> bool:
+    """Return whether a channel is not down, but does not seem to move its messages."""
+    backlog = status[c.BACKLOG] or 0
+    least = _LONG_BACKLOG if status[c.STATUS] == "RUNNING" else 1
+    return backlog >= least and _tier(status[c.STATUS]) < TIER_OF_WAITING
+
+
 def _stoppages(
-    network: Network, link: Link, status: str, receiving: Sequence[Row]
+    network: Network, link: Link, status: str, receiving: Sequence[Row], check: Check, table: Table
 ) -> Iterator[Ending]:
     """Yield what keeps a channel of any type from sending, the most basic cause first."""
     qmgr, xmitq, channel, dest = link
     # The channel of a shared transmission queue can run on another member than the put.
     for end in (x for x in (dest, qmgr) if x in network.down):
         yield link.waiting("QMGR_DOWN", end, end, (f"{end} is down", f"start {end}"))
-    if network.queue(qmgr, xmitq).get(c.QGET):
+    # MQ itself sets GET(DISABLED) when a sender stops, but not on a cluster's transmission queue.
+    is_side_effect = table is MESSAGE_CHANNEL_STATUS and _tier(status) >= TIER_OF_WAITING
+    if network.queue(qmgr, xmitq).get(c.QGET) and not is_side_effect:
         fix = f"{commands.alter('QLOCAL', xmitq, GET=True)} on {qmgr}"
+        if channel and table is MESSAGE_CHANNEL_STATUS and status != "RUNNING":
+            fix += f". If the channel was stopped, run {commands.start_channel(channel)} on {qmgr}"
         yield link.waiting("XMITQ_GET", xmitq, qmgr, (f"{xmitq} on {qmgr} has GET(DISABLED)", fix))
-    if {x[c.STATUS] for x in receiving} == {"STOPPED"}:
+    at_receiver = {x[c.STATUS] for x in receiving}
+    if at_receiver == {"STOPPED"}:
         text = f"the receiving end of channel {channel} on {dest} is STOPPED"
         fix = f"{commands.start_channel(channel)} on {dest}"
         yield link.waiting("CHANNEL_DOWN", channel, dest, (text, fix))
+    elif "PAUSED" in at_receiver:
+        text = f"the receiving end of channel {channel} on {dest} is PAUSED, to retry a put"
+        fix = f"look for a full or put-disabled queue in the error log of {dest}"
+        yield link.doubt("CHANNEL_DOWN", channel, dest, (text, fix))
+    text = f"channel {channel} on {qmgr} is {status}"
+    if status == "STOPPED":
+        fix = f"{commands.start_channel(channel)} on {qmgr}"
+        yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
+    yield from link.endings(check)
     if _tier(status) >= TIER_OF_WAITING:
         fix = f"look for the channel's errors in the error log of {qmgr}"
-        if status == "STOPPED":
-            fix = f"{commands.start_channel(channel)} on {qmgr}"
-        text = f"channel {channel} on {qmgr} is {status}"
         yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
+    yield from _backlog(network, link, status, table)
+
+
+def _backlog(network: Network, link: Link, status: str, table: Table) -> Iterator[Ending]:
+    """Doubt a channel with a backlog, unless a change has given it another status."""
+    qmgr, _, channel, dest = link
+    for row in network.snapshot.unedited.grouped(table, qmgr, c.CHANNEL).get(channel, ()):
+        if row[c.STATUS] == status and row[c.REMOTE_QMGR] in ("", dest) and is_stalled(row):
+            shown = commands.display("CHSTATUS", channel, "MSGS", "SUBSTATE")
+            text = f"channel {channel} on {qmgr} is {status}, but has XQMSGSA({row[c.BACKLOG]})"
+            fix = f"check whether MSGS grows in {shown} on {qmgr}"
+            yield link.doubt("BACKLOG", channel, qmgr, (text, fix))
 
 
 def _unserved(network: Network, link: Link) -> Iterator[Ending]:
@@ -186,28 +214,6 @@ def _unserved(network: Network, link: Link) -> Iterator[Ending]:
     else:
         text = f"the snapshot shows no channel for transmission queue {xmitq} on {qmgr}"
         yield unknown(qmgr, "NO_CHANNEL", xmitq, text, _capture("CHANNEL", qmgr))
-
-
-def _no_receiver(network: Network, link: Link) -> Iterator[Ending]:
-    qmgr, xmitq, channel, dest = link
-    is_linked = (qmgr, xmitq) in network.links
-    is_missing = network.has_all_channels(dest) and not network.snapshot.qmgr(dest).get(c.CHAD)
-    if is_missing and (is_linked or xmitq == dest):
-        text = f"channel {channel} cannot start, because {dest} has no receiver of that name"
-        fix = f"{commands.define('CHANNEL', channel, CHLTYPE='RCVR')} on {dest}"
-        yield link.waiting("NO_RECEIVER", channel, dest, (text, fix))
-    elif not is_linked:
-        text = f"the snapshot has no receiver for channel {channel} of {qmgr}"
-        yield unknown(qmgr, "NO_RECEIVER", channel, text, _capture("CHANNEL", "its other end"))
-
-
-def _not_started(network: Network, link: Link) -> Iterator[Ending]:
-    qmgr, xmitq, channel, _ = link
-    is_known = network.captured(qmgr, "CHSTATUS") and network.is_scripted(qmgr)
-    if is_known and not network.queue(qmgr, xmitq).get(c.TRIGGERED):
-        text = f"channel {channel} on {qmgr} is not running, and {xmitq} does not trigger it"
-        fix = f"{commands.start_channel(channel)} on {qmgr}"
-        yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
 
 
 def _capture(subject: str, qmgr: str) -> str:
@@ -230,9 +236,12 @@ def _crossing(
             text = f"channel {channel} has MSGEXIT({end[c.MSGEXIT]}), which can redirect messages"
             doubts.append(unknown(end[c.QMGR], "EXIT", channel, text, "check it with dspmqrte"))
         # MAXMSGL(0) stands for the queue manager's limit.
-        if length and 0 < (end.get(c.MAXMSGL) or 0) < length + XQH_LENGTH:
-            text = f"channel {channel} on {end[c.QMGR]} has MAXMSGL({end[c.MAXMSGL]})"
-            fix = f"raise the channel's MAXMSGL to at least {length + XQH_LENGTH}"
+        is_inherited = end.get(c.MAXMSGL) == 0
+        limited = network.snapshot.qmgr(end[c.QMGR]) if is_inherited else end
+        if length and (limit := exceeded(network, limited, c.MAXMSGL, length + XQH_LENGTH)):
+            owner = end[c.QMGR] if is_inherited else f"channel {channel} on {end[c.QMGR]}"
+            text = f"{owner} has {limit}"
+            fix = f"raise the MAXMSGL of {owner} to at least {length + XQH_LENGTH}"
             too_big = refused(qmgr, Reason.MSG_TOO_BIG_FOR_CHANNEL, "MAXMSGL", channel, (text, fix))
             failure = dead_lettering(network, qmgr, channel, length).applied_to(too_big)
     wait = next((x for x in problems if x.is_harm), None)

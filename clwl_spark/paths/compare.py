@@ -109,7 +109,7 @@ class FlowChange:
     def repaired(self) -> dict[Ending, float]:
         """The harmful endings whose messages now arrive."""
         old, new = self.before, self.after
-        if self.is_new or new.share(*ARRIVED) < old.share(*ARRIVED) + _TOLERANCE:
+        if self.is_new or _readable(new.endings) < _readable(old.endings) + _TOLERANCE:
             return {}
         return {x: y for x, y in _gains(new.endings, old.endings).items() if x.is_harm}
 
@@ -117,7 +117,8 @@ class FlowChange:
     def newly_unread(self) -> dict[Ending, float]:
         """The queues without a reader that get more messages than before."""
         gains = _gains(self.before.endings, self.after.endings)
-        return {x: y for x, y in gains.items() if x.disposition == Disposition.NO_READER}
+        unread = (x for x in gains if x.disposition == Disposition.NO_READER and not x.is_harm)
+        return {x: gains[x] for x in unread}
 
 
 def _path(flow: Flow) -> list[object]:
@@ -133,6 +134,10 @@ def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
 
 def _harm(endings: Endings) -> float:
     return sum(y for x, y in endings.items() if x.is_harm)
+
+
+def _readable(endings: Endings) -> float:
+    return sum(y for x, y in endings.items() if x.has_arrived and not x.is_harm)
 
 
 def _blocking(endings: Endings) -> float:

@@ -68,6 +68,12 @@ class Flow:
         crossings = (x.crossing for step in self.steps for x in step.transfers)
         return {x.link.qmgr for x in crossings if x and x.is_assumed}
 
+    @property
+    def trusted(self) -> set[str]:
+        """The queue managers whose CHLAUTH rules or groups are assumed to admit the channels."""
+        crossings = (x.crossing for step in self.steps for x in step.transfers)
+        return {x.link.dest for x in crossings if x and x.check.is_assumed}
+
     def share(self, *dispositions: Disposition) -> float:
         """Return the share of the messages, or the number of copies, with these dispositions."""
         return sum((y for x, y in self.endings.items() if x.disposition in dispositions), 0.0)

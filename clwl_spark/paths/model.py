@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.algorithm.request import Request
@@ -18,6 +19,8 @@ ANY_QUEUE: Final = "*"
 
 ARRIVED: Final = frozenset({Disposition.DELIVERED, Disposition.NO_READER})
 HARMFUL: Final = frozenset(Disposition) - ARRIVED - {Disposition.NO_SUBSCRIBER, Disposition.UNKNOWN}
+UNREADABLE: Final = ("GET_DISABLED", "STRAY_QUEUE")
+"""The causes with which a queue without a reader is harm, because it will not get one."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -149,6 +152,56 @@ Hits = Mapping[tuple[str, str], Sequence[Hit]]
 Diagnosis = tuple[str, str]
 """What is wrong or missing, and how to fix or capture it."""
 
+
+class Answer(StrEnum):
+    """Whether a channel can start, or can put a message."""
+
+    NO = "no"
+    UNKNOWN = "unknown"
+    YES = "yes"
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """Something that keeps a channel from working, or may do so.
+
+    Attributes:
+        answer: NO if the files prove it, otherwise UNKNOWN.
+        cause: a word such as PORT or CHLAUTH.
+        owner: the queue manager of the object at fault.
+        object: the channel or listener.
+        text: what is wrong, with the deciding values.
+        fix: what to do.
+        confirm: the command that would settle it.
+        evidence: the snapshot's rows that show it, each with a description.
+    """
+
+    answer: Answer
+    cause: str
+    owner: str
+    object: str
+    text: str
+    fix: str = field(compare=False)
+    confirm: str = field(default="", compare=False)
+    evidence: Sequence[tuple[Row, str]] = field(default=(), compare=False)
+
+
+class Check(NamedTuple):
+    """A channel's obstacles, the certain ones first.
+
+    `is_assumed` means that it passes only if a CHLAUTH rule or a group that the files cannot
+    evaluate is in its favour.
+    """
+
+    obstacles: Sequence[Obstacle] = ()
+    is_assumed: bool = False
+
+    @property
+    def answer(self) -> Answer:
+        """The worst answer."""
+        return self.obstacles[0].answer if self.obstacles else Answer.YES
+
+
 _PHRASES: Final = {
     Disposition.DELIVERED: "delivered to {queue} on {qmgr}",
     Disposition.NO_READER: "delivered to {queue} on {qmgr}, which has no reader",
@@ -199,8 +252,8 @@ class Ending:
 
     @property
     def is_harm(self) -> bool:
-        """Whether the messages are known not to arrive."""
-        return self.disposition in HARMFUL
+        """Whether the messages are known not to arrive, or to be out of their reader's reach."""
+        return self.disposition in HARMFUL or self.cause in UNREADABLE
 
     @property
     def is_unknown(self) -> bool:

@@ -9,7 +9,7 @@ from functools import partial
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.ladder import PUT_ENABLED
-from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, QmType, Reason
+from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, QmType, QueueType, Reason
 from clwl_spark.paths.causes import diagnosis_of
 from clwl_spark.paths.model import ANY_QUEUE, Diagnosis, Ending, Hop, Row, refused, unknown
 from clwl_spark.paths.network import Network, per_network
@@ -163,6 +163,20 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
             capture = f"ingest the output of {commands.display('CLUSQMGR', '*', 'ALL')} from {qmgr}"
             yield unknown(host, "REPOSITORIES", host, text, capture)
     yield from _stale_advertisements(network, hop)
+    yield from _local_remotes(network, hop)
+
+
+def _local_remotes(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Doubt a QREMOTE that names no other queue manager. IBM documents 2087 for it."""
+    qmgr, plan = hop.place.qmgr, hop.plan
+    if plan[c.REASON] or (len(plan[c.RESOLUTION_PATH] or ()) <= 1 and not plan[c.XMITQ]):
+        return
+    for row in PlannedPut(network.snapshot, plan).definitions:
+        if row[c.QTYPE] == QueueType.QREMOTE and row[c.RNAME] and row[c.RQMNAME] in ("", qmgr):
+            name, value = row[c.QUEUE], commands.parameter("RQMNAME", row[c.RQMNAME])
+            text = f"QREMOTE {name} on {qmgr} has {value}, which MQ may reject with 2087"
+            fix = f"test it with amqsput {name} {qmgr}, or replace it by a QALIAS"
+            yield unknown(qmgr, "RQMNAME", name, text, fix)
 
 
 def _cached(

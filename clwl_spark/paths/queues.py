@@ -7,30 +7,58 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import default_of
 from clwl_spark.mq.vocabulary import FailedStep, QueueType, Reason, StreamQuality, Usage
-from clwl_spark.paths.model import Ending, refused, unknown
+from clwl_spark.paths.model import Ending, Row, refused, unknown
 from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.readers import readers_at, unread_share
-from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
 
 XQH_LENGTH: Final = 428
 """Bytes that the transmission header adds to a message."""
 DLH_LENGTH: Final = 172
+_RETRIED: Final = (Reason.PUT_INHIBITED, Reason.Q_FULL)
+_RETRIES: Final = "the channel retries the put"
+_LONG_RETRY_MS: Final = 3_600_000
+"""A channel that retries a put for this long is taken to be blocked. MQ's default is 10 s."""
 
 
 class Fallback(NamedTuple):
-    """What MQ does with a message when its own put fails; the fields are those of `Ending`."""
+    """What MQ does with a message when its own put fails; the fields are those of `Ending`.
+
+    `retry` says why the channel keeps a message for a full or put-disabled queue instead.
+    """
 
     disposition: Disposition
     queue: str = ""
     channel: str = ""
     consequence: str = ""
+    retry: tuple[str, str] | None = None
 
     def applied_to(self, refusal: Ending) -> Ending:
         """Return the ending of a message whose put was refused."""
-        return replace(refusal, **self._asdict())
+        disposition, queue, channel, why, retry = self
+        if retry and refusal.reason in _RETRIED:
+            disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
+        return replace(
+            refusal, disposition=disposition, queue=queue, channel=channel, consequence=why
+        )
+
+
+def exceeded(network: Network, row: Row, column: str, amount: int) -> str:
+    """Return an object's MAXDEPTH or MAXMSGL in words if an amount exceeds it, otherwise ''."""
+    if (limit := row.get(column)) is not None:
+        return f"{column.upper()}({limit})" if amount > limit else ""
+    default = int(default_of(QUEUES.name, column))
+    if not row or amount <= default:
+        return ""
+    qmgr, kind = row[c.QMGR], next((x for x in (c.QUEUE, c.CHANNEL) if x in row), None)
+    is_whole = network.is_whole(qmgr, kind, row[kind]) if kind else network.is_scripted(qmgr)
+    is_zos = network.snapshot.qmgr(qmgr).get(c.QSGNAME)  # It has other defaults.
+    return f"the default {column.upper()}({default})" if is_whole and not is_zos else ""
 
 
 @per_network
@@ -42,15 +70,15 @@ def rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | N
         (queue, Reason.MSG_TOO_BIG_FOR_Q, "QLOCAL", name),
     )
     for row, reason, kind, subject in limits:
-        if (limit := row.get(c.MAXMSGL)) is not None and length > limit:
+        if limit := exceeded(network, row, c.MAXMSGL, length):
             owner = f"{subject} on {qmgr}" if subject else qmgr
-            text = f"{owner} has MAXMSGL({limit}), and the message needs {length:,} bytes"
+            text = f"{owner} has {limit}, and the message needs {length:,} bytes"
             fix = f"{commands.alter(kind, subject, MAXMSGL=length)} on {qmgr}"
             return refused(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
     depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
-    if (limit := queue.get(c.MAXDEPTH)) is None or depth < limit:
+    if not (limit := exceeded(network, queue, c.MAXDEPTH, depth + 1)):
         return None
-    text = f"{name} on {qmgr} is full, with CURDEPTH({depth}) and MAXDEPTH({limit})"
+    text = f"{name} on {qmgr} is full, with CURDEPTH({depth}) and {limit}"
     larger = commands.alter("QLOCAL", name, MAXDEPTH=min(2 * depth or 5000, 999_999_999))
     fix = f"find out why it is not being emptied, or {larger} on {qmgr}"
     return refused(qmgr, Reason.Q_FULL, "QUEUE_FULL", name, (text, fix))
@@ -69,16 +97,32 @@ def delivery(network: Network, qmgr: str, name: str, length: int) -> Ending:
         text = f"{name} on {qmgr} has USAGE(XMITQ), so each message must carry its own MQXQH"
         return unknown(qmgr, "USAGE", name, text, "put to a remote queue, or set USAGE(NORMAL)")
     handles = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
+    cause = "NO_READER"
     if queue.get(c.QGET):
+        cause = "GET_DISABLED"
         why, fix = "GET(DISABLED)", f"{commands.alter('QLOCAL', name, GET=True)} on {qmgr}"
     elif handles == 0 and unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
         why, fix = "IPPROCS(0)", "start the application that reads it"
+        if not queue.get(c.TRIGGERED) and (hidden := shadowed(network, queue)):
+            cause, hosts = "STRAY_QUEUE", listed(x[c.QMGR] for x in hidden)
+            why += f", and captures messages for the cluster queue on {hosts}"
+            delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
+            fix = f"unless an application is meant to read it, move its messages and run {delete}"
     else:
         return Ending(Disposition.DELIVERED, qmgr, name)
     text = f"{name} on {qmgr} has {why}"
-    return Ending(
-        Disposition.NO_READER, qmgr, name, 0, "NO_READER", name, qmgr, diagnosis=(text, fix)
-    )
+    return Ending(Disposition.NO_READER, qmgr, name, 0, cause, name, qmgr, diagnosis=(text, fix))
+
+
+def shadowed(network: Network, queue: Row) -> list[Row]:
+    """Return the cluster queues that a queue hides, because it has their name but is not shared."""
+    if not queue:
+        return []
+    clusters = network.snapshot.clusters
+    rows = network.snapshot.lookup(QUEUES, c.QUEUE, [queue[c.QUEUE]])
+    own = clusters(queue[c.QMGR])
+    shared = [x for x in rows if x[c.CLUSTER] in own and x[c.CLUSTER] in clusters(x[c.QMGR])]
+    return [] if any(x[c.QMGR] == queue[c.QMGR] for x in shared) else shared
 
 
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:
@@ -103,8 +147,34 @@ def dead_lettering(network: Network, qmgr: str, channel: str, length: int) -> Fa
     elif not name:
         why = f"{qmgr} has no dead-letter queue (DEADQ)"
     elif not (why := _unusable(network, qmgr, name, length)):
-        return Fallback(Disposition.DEAD_LETTERED, name)
+        return Fallback(Disposition.DEAD_LETTERED, name, retry=_long_retry(network, qmgr, channel))
     return Fallback(Disposition.BLOCKING, "", channel, why)
+
+
+def _long_retry(network: Network, qmgr: str, channel: str) -> tuple[str, str] | None:
+    """Return a receiving channel and its retry settings, if it holds a message for a long time."""
+    count, pause = (
+        network.attribute(qmgr, "channel", channel, *x) or ""
+        for x in (("MRRTY", "10"), ("MRTMR", "1000"))
+    )
+    if not (count.isdecimal() and pause.isdecimal()) or int(count) * int(pause) < _LONG_RETRY_MS:
+        return None
+    return channel, f"{_RETRIES} with MRRTY({count}) MRTMR({pause}) before it dead-letters it"
+
+
+def as_nonpersistent(network: Network, ending: Ending) -> Ending:
+    """Return the ending of a nonpersistent message. A fast channel discards it and carries on."""
+    if ending.disposition != Disposition.BLOCKING or ending.consequence.startswith(_RETRIES):
+        return ending
+    tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS)
+    for row in (x for y in tables for x in network.snapshot.lookup(y, c.CHANNEL, [ending.channel])):
+        # Receivers on several queue managers often have the same name.
+        is_end = row[c.QMGR] == ending.qmgr or row.get(c.CHLTYPE) != "RCVR"
+        speed = network.attribute(row[c.QMGR], "channel", ending.channel, "NPMSPEED")
+        if is_end and speed == "NORMAL":
+            return ending
+    why = f"{ending.consequence}, and the message is not persistent"
+    return replace(ending, disposition=Disposition.DISCARDED, consequence=why)
 
 
 def _unusable(network: Network, qmgr: str, name: str, length: int) -> str:

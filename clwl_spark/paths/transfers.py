@@ -146,6 +146,7 @@ def _transfer(network: Network, hop: Hop, branch: Branch, crossing: Crossing | N
         return Transfer(share, branch, crossing, crossing.failure)
     if crossing and branch.to:
         fallback = dead_lettering(network, branch.to.qmgr, crossing.link.channel, hop.place.length)
+        crossing = crossing.delivering(network, branch.to)
         return Transfer(share, branch, crossing, None, branch.to, fallback)
     end, ending = branch.end, None
     if end and end.reason:

@@ -55,12 +55,20 @@ def verdict_of(endings: Collection[Ending]) -> Verdict:
 
 
 def assumption_of(flows: Iterable[Flow]) -> str:
-    """Return the line that says whose channels are assumed to run, or an empty string."""
-    return assumption_about(x for flow in flows for x in flow.assumed)
+    """Return the line that says what is assumed about channels, or an empty string."""
+    without_status, trusted = set(), set()
+    for flow in flows:
+        without_status |= flow.assumed
+        trusted |= flow.trusted
+    access = trusted and (
+        f"The CHLAUTH rules and authorities on {listed(trusted)} are assumed to let the channels "
+        "in: source addresses, certificates and group membership are not in the files."
+    )
+    return " ".join(filter(None, (assumption_about(without_status), access or "")))
 
 
 def assumption_about(names: Iterable[str]) -> str:
-    """Return the line of `assumption_of` for these queue managers."""
+    """Return the line that says that the channels of these queue managers are assumed to run."""
     qmgrs = listed(names)
     return qmgrs and f"This assumes that channels run: no channel status of {qmgrs} was ingested."
 

@@ -14,6 +14,7 @@ from clwl_spark.studies.fixes import simulate_fixes
 pytestmark = pytest.mark.core
 
 DLQ = "ALTER QMGR DEADQ(DLQ)\nDEFINE QLOCAL(DLQ)\n"
+TRIGGER = "TRIGGER INITQ(SYSTEM.CHANNEL.INITQ)"
 SHARED = "CLUSTER(K) DEFBIND(NOTFIXED)"
 
 
@@ -63,11 +64,11 @@ DEFINE SUB(THREE) TOPICSTR('tips') DEST(GONE)"""),
     "USAGE": member("USAGE", "DEFINE QLOCAL(SYSTEM.CLUSTER.TRANSMIT.QUEUE) USAGE(NORMAL) REPLACE"),
     "CUT": member("CUT"),
     "EDGE": "".join([
-        DLQ, link("GOOD"), link("STOPPED"), link("IDLE"), link("TRIGGERED", "TRIGGER"),
+        DLQ, link("GOOD"), link("STOPPED"), link("IDLE"), link("TRIGGERED", TRIGGER),
         link("TWICE", rname="GONE"), link("NOGET", "GET(DISABLED)"), link("XFULL", "MAXDEPTH(9)"),
         link("NARROW", channel="MAXMSGL(1000)"), link("UNSERVED", channel=None), link("NORCVR"),
         link("STRICT", rname="GONE"), link("OUT", to="PARTNER"), link("LOOP", rname="BACK"),
-        link("TLS", "TRIGGER", "SSLCIPH(ANY_TLS13)"),
+        link("TLS", TRIGGER, "SSLCIPH(ANY_TLS13)"),
         "DEFINE CHANNEL(BACK) CHLTYPE(RCVR)\nDEFINE QLOCAL(ANSWER)\n",
         "DEFINE QREMOTE(RETURN) RNAME(ANSWER) RQMNAME(HOME)",
     ]),

@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from difflib import get_close_matches
+from typing import Final
 
 from clwl_spark.checks.diagnosis.usage import Shares, Usage, if_used
 from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
@@ -19,6 +20,8 @@ from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition
+
+_NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
 
 
 def all_endings(flow: Flow) -> dict[Ending, float]:
@@ -35,7 +38,7 @@ def dead_end_findings(usage: Usage) -> Iterator[Finding]:
         for ending, share in all_endings(flow).items():
             if ending.is_harm or ending.is_unknown or ending.disposition == Disposition.NO_READER:
                 by_ending[ending].append((put, share))
-            if ending.disposition == Disposition.BLOCKING:
+            if ending.channel and ending.disposition in _NOT_DEAD_LETTERED:
                 blocked[ending.qmgr].append((put, share))
     for ending, shares in by_ending.items():
         flows = usage.affected(shares)
@@ -58,12 +61,12 @@ def _impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> I
     queue = network.queue(ending.qmgr, ending.object)
     is_private = not queue.get(c.CLUSTER) and all(x.qmgr == ending.qmgr for x, _ in shares)
     depth = network.row(QUEUE_STATUS, ending.qmgr, c.QUEUE, ending.object).get(c.CURDEPTH)
-    if ending.disposition == Disposition.NO_READER:
+    if ending.has_arrived and not ending.is_harm:
         # Work and backout queues have no reader most of the time, and so do idle applications.
         if is_private and not (usage.traffic and is_used):
             return None
         others = network.snapshot.lookup(QUEUE_STATUS, c.QUEUE, [ending.object])
-        is_odd = queue.get(c.QGET) or (queue.get(c.CLUSTER) and any(x[c.IPPROCS] for x in others))
+        is_odd = queue.get(c.CLUSTER) and any(x[c.IPPROCS] for x in others)
         return Impact.UNREAD if depth or (is_used and is_odd) else None
     if ending.cause == "QUEUE_FULL" and depth:
         return Impact.HARM if is_used else Impact.SUSPECTED
@@ -94,9 +97,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     """Describe one ending of a flow, with the definitions on its path as evidence."""
     owner, name = ending.owner or ending.qmgr, ending.object
     if ending.is_unknown:
-        texts = (sentence(ending.detail), sentence(ending.fix))
-        about = (("unknown", owner, ending.cause),)
-        return Finding("not-followed", owner, name, *texts, established=False, subjects=about)
+        return _doubt_finding(ending)
     path = [
         x for y in flow.path_to(ending) for x in PlannedPut(network.snapshot, y.plan).definitions
     ]
@@ -122,7 +123,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     rows = [x for x in (queue, *reversed(path)) if x]
     evidence = [y for x in rows for y in evidence_in(x, definition_text(x))]
     status = network.row(QUEUE_STATUS, owner, c.QUEUE, name)
-    is_of_status = ending.cause in ("QUEUE_FULL", "NO_READER")
+    is_of_status = ending.cause in ("QUEUE_FULL", "NO_READER", "STRAY_QUEUE")
     if is_of_status:
         evidence += evidence_in(status, status_text(status))
     for x in network.rows(SUBSCRIPTIONS, owner, c.DEST, ending.object):
@@ -140,10 +141,20 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         evidence=tuple(evidence)
         or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
         held=(status.get(c.CURDEPTH) or 0) if ending.has_arrived else 0,
-        depth=Depth.HINT if ending.cause == "NO_READER" else Depth.DEFINITION,
+        depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
         subjects=tuple(subjects),
     )
     return _about_channels(found, ending)
+
+
+def _doubt_finding(ending: Ending) -> Finding:
+    owner, texts = ending.owner or ending.qmgr, (sentence(ending.detail), sentence(ending.fix))
+    found = Finding("not-followed", owner, ending.object, *texts, established=False)
+    if not ending.channel or ending.cause == "NO_RECEIVER":
+        return replace(found, subjects=(("unknown", owner, ending.cause),))
+    # The finding about the channel absorbs this one.
+    at = owner if ending.cause == "CHANNEL_DOWN" else ending.qmgr
+    return replace(found, depth=Depth.EFFECT, subjects=(("status", at, ending.channel),))
 
 
 def _about_channels(found: Finding, ending: Ending) -> Finding:
@@ -158,7 +169,7 @@ def _about_channels(found: Finding, ending: Ending) -> Finding:
         found = replace(found, confirm=f"{commands.display('CHSTATUS', channel)} on {owner}")
     if ending.cause == "CHANNEL_DOWN":
         return replace(found, depth=Depth.EFFECT, subjects=(("status", owner, channel),))
-    if ending.cause in ("NO_RECEIVER", "SSLCIPH"):
+    if channel == found.object and ending.disposition == Disposition.WAITING:
         return replace(found, depth=Depth.ERROR, subjects=(("status", ending.qmgr, channel),))
     if ending.disposition == Disposition.WAITING:
         return replace(found, subjects=(*found.subjects, ("status", ending.qmgr, channel)))
@@ -207,7 +218,7 @@ def _dead_letter_queue(usage: Usage, row: Row, blocked: Shares) -> Iterator[Find
             depth=Depth.CONFIRMED,
             subjects=(("queue", qmgr, name),),
         )
-    elif depth := (status := network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)).get(c.CURDEPTH):
+    if depth := (status := network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)).get(c.CURDEPTH):
         yield Finding(
             "dead-letters",
             qmgr,

@@ -75,7 +75,7 @@ class Diagnosis:
     def assessment(self) -> Assessment:
         """The verdict, and its reason."""
         causes = self.causes
-        if harms := [x for x in causes if x.impact == Impact.HARM]:
+        if harms := [x for x in causes if x.verdict == Verdict.HARM]:
             which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
             return Assessment(
                 Verdict.HARM, f"some messages do not arrive, and {which} concerns {harms[0].name}."
@@ -93,7 +93,7 @@ class Diagnosis:
 
     def _doubt(self) -> str:
         seen = self.examined
-        if doubts := sum(x.impact in (Impact.SUSPECTED, Impact.UNCLEAR) for x in self.findings):
+        if doubts := sum(x.verdict == Verdict.UNKNOWN for x in self.findings):
             return f"this evidence cannot settle {doubts:,} finding{'s' * (doubts > 1)}"
         if self.damage.count:
             return "part of the input could not be read"

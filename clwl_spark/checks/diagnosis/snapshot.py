@@ -9,6 +9,9 @@ from clwl_spark.checks.diagnosis.starvation import starvation_findings
 from clwl_spark.checks.diagnosis.usage import Usage
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QmType, QueueType
+from clwl_spark.paths.access import Entrance, names_senders, treatment
+from clwl_spark.paths.channels import is_stalled
+from clwl_spark.paths.connections import Connection, statuses_of
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import known_names
 from clwl_spark.paths.model import Place
@@ -41,6 +44,11 @@ def _sample_puts(network: Network) -> list[Place]:
         ends = (x[c.QMGR], x[c.REMOTE_QMGR])
         sender, host = ends if x[c.CHLTYPE] == "CLUSSDR" else reversed(ends)
         cut_off[host].add(sender)
+    backed_up = network.snapshot.select(CHANNEL_STATUS.name, lambda col: col(c.BACKLOG) > 0)
+    for x in filter(is_stalled, backed_up.to_pylist()):
+        cut_off[x[c.REMOTE_QMGR]].add(x[c.QMGR])
+    for host in (x for x in senders if names_senders(network, x)):
+        cut_off[host] |= _treated_differently(network, host)
     kinds = _kinds_of_senders(network, sorted(senders))
     names: dict[tuple[str, str, str], set[tuple[str, str]]] = defaultdict(set)
     for owner, cluster, kind, name, qmgr in known_names(network):
@@ -63,6 +71,22 @@ def _sample_puts(network: Network) -> list[Place]:
             chosen.add(next((x for x in alike if x not in taken), alike[0]))
         puts += [Place(x, name, qmgr, object_type=kind) for x in chosen & senders if x != qmgr]
     return sorted(puts)
+
+
+def _treated_differently(network: Network, host: str) -> set[str]:
+    """Return one sender for each way in which a host's CHLAUTH rules treat the members."""
+    found: dict[Hashable, str] = {}
+    for own in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [host]):
+        for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [own[c.CLUSTER]]):
+            if x[c.QMGR] != host:
+                entrance = Entrance(host, own[c.CHANNEL], x[c.QMGR])
+                is_running = "RUNNING" in statuses_of(
+                    network, Connection(x[c.QMGR], own[c.CHANNEL], host)
+                )
+                found.setdefault(
+                    (own[c.CHANNEL], is_running, treatment(network, entrance)), x[c.QMGR]
+                )
+    return {*found.values()}
 
 
 def _is_plain(network: Network, qmgr: str, name: str) -> bool:

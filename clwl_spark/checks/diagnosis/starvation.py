@@ -14,6 +14,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
 from clwl_spark.paths.model import Hop, Row
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import listed, object_text
+from clwl_spark.paths.queues import shadowed
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 
@@ -138,14 +139,9 @@ def _unshared(usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]) -> It
     """Yield the queues on cluster members that have a cluster queue's name, but are not shared."""
     network = usage.network
     rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
-    shared = [
-        x for x in rows if x[c.CLUSTER] and x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])
-    ]
-    hosts = {x[c.QMGR] for x in shared}
-    for row in (x for x in rows if shared and x[c.QMGR] not in hosts):
-        qmgr = row[c.QMGR]
-        clusters = network.snapshot.clusters(qmgr)
-        others = [x for x in shared if x[c.CLUSTER] in clusters]
+    hosts = {x[c.QMGR] for x in rows if x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])}
+    for row in (x for x in rows if hosts and x[c.QMGR] not in hosts):
+        qmgr, others = row[c.QMGR], shadowed(network, row)
         is_local = row[c.QTYPE] == QueueType.QLOCAL
         twins = [x for x in others if all(x[y] == row[y] for y in (c.QTYPE, c.TARGET, c.RQMNAME))]
         own = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]

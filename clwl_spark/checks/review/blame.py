@@ -5,12 +5,14 @@ Undoing each edit in turn would need a planning pass for each. The verdict does 
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 
 from clwl_spark.checks.findings import Cause
 from clwl_spark.checks.review.edits import Edit
 from clwl_spark.mq.attributes import steering
+from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.compare import FlowChange
-from clwl_spark.paths.model import Ending, Place
+from clwl_spark.paths.model import Ending, Obstacle, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import topic_string
 from clwl_spark.paths.transfers import Step
@@ -24,7 +26,7 @@ class Blame:
 
     def __init__(self, edits: Sequence[Edit], networks: Sequence[Network]) -> None:
         """Take the edits, and the networks before and after them."""
-        self._networks = networks
+        self._networks, self._every_edit = networks, edits
         self._edits = [x for x in edits if x.interpreted or not x.is_altered]
         self._named: dict[tuple[str, str], list[Edit]] = defaultdict(list)
         self._by_name: dict[str, list[Edit]] = defaultdict(list)
@@ -35,6 +37,13 @@ class Blame:
 
     def causes(self, change: FlowChange, ending: Ending | None = None) -> tuple[Cause, ...]:
         """Return the causes of one new ending, or else of any difference in the flow's choices."""
+        crossings = (x.crossing for y in change.after.steps for x in y.transfers if x.crossing)
+        about = ending and (ending.cause, ending.owner, ending.object)
+        met = {
+            y for x in crossings for y in x.check.obstacles if (y.cause, y.owner, y.object) == about
+        }
+        if at_fault := [x.cause for y in met for x in self.of_obstacle(y)]:
+            return tuple(sorted({*at_fault}))
         earlier = {x.hop.place: x for x in change.before.steps}
         pairs = {
             x.hop.place: (earlier[x.hop.place], x)
@@ -59,6 +68,27 @@ class Blame:
             structural = [x for x in self._edits if x.kind in ("qmgr", "channel", "chstatus")]
             found = [x for x in structural if x.qmgr in qmgrs] or structural or self._edits
         return tuple(sorted({y.cause for x in {*found} for y in self._roots(x)}))
+
+    def of_obstacle(self, obstacle: Obstacle) -> list[Edit]:
+        """Return the edits that put an obstacle in a channel's way."""
+        rows = [x for x, _ in obstacle.evidence]
+        names = {
+            (x[c.QMGR], x[y]) for x in rows for y in (c.CHANNEL, c.QUEUE, c.LISTENER) if y in x
+        }
+        names.add((obstacle.owner, obstacle.object))
+        is_of_access = obstacle.cause in ("CHLAUTH", "AUTHORITY")
+
+        def is_relevant(edit: Edit) -> bool:
+            if edit.kind == CHLAUTH:
+                profile = edit.name.partition(" ")[0]
+                is_own = is_of_access and edit.qmgr == obstacle.owner
+                return is_own and fnmatchcase(obstacle.object, profile)
+            if edit.kind == "qmgr":
+                return is_of_access and edit.qmgr == obstacle.owner and "CHLAUTH" in edit.keywords
+            keywords = {*edit.keywords} - {"DESCR"}
+            return (edit.qmgr, edit.name) in names and bool(keywords or not edit.is_altered)
+
+        return [x for x in self._every_edit if is_relevant(x)]
 
     def is_edited(self, qmgr: str, name: str) -> bool:
         """Return whether an object has changed."""
@@ -110,7 +140,7 @@ class Blame:
             names += {x[y] for x in queues for y in LEADS_TO if x.get(y)} - {*names}
         yield from self._of([place.qmgr], names, "queue")
         causes = {x.ending.cause for y in steps for x in y.transfers if x.ending}
-        if causes & {"QUEUE_FULL", "NO_READER"}:
+        if causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"}:
             yield from self._of([place.qmgr], names, "qstatus")
         hosts = {x[c.DEST_QMGR] for y in steps for x in y.hop.candidates}
         yield from _steering(self._of(hosts, names, "queue"))

@@ -58,6 +58,9 @@ class FlowReview:
             accepted = x.verdict != Verdict.OK and self.acceptance.covers(
                 x.change.put, is_removed=is_removed
             )
+            if x.kind == Kind.CHANNEL and x.ending:
+                names = (x.ending.object, x.ending.channel)
+                accepted |= any(self.acceptance.covers(Place(x.ending.owner, y)) for y in names)
             causes = self.blame.causes(x.change, x.ending)
             origins = tuple(sorted({y.origin for y in causes}))
             groups[x.kind, x.verdict, accepted][origins].append(x._replace(causes=causes))
@@ -78,7 +81,7 @@ class FlowReview:
             (Kind.REPAIRED, Verdict.OK, change.repaired),
         ]
         found = [
-            _Difference(kind, verdict, change, y, x)
+            _Difference(Kind.CHANNEL if _is_of_channel(kind, x) else kind, verdict, change, y, x)
             for kind, verdict, part in parts
             for x, y in part.items()
         ]
@@ -93,9 +96,8 @@ class FlowReview:
         if not change.is_new:
             return False
         network = self.effect.before.network
-        if ending.reason in _DISABLED and not network.snapshot.lookup(
-            QUEUES, c.QUEUE, [ending.object]
-        ):
+        is_disabled = ending.reason in _DISABLED or ending.cause == "GET_DISABLED"
+        if is_disabled and not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object]):
             return ending.qmgr == change.put.qmgr
         places = [x.place for x in change.after.path_to(ending)]
         met = [(x.qmgr, y) for x in places for y in (x.object_name, x.object_qmgr) if y]
@@ -142,6 +144,12 @@ class FlowReview:
                 names = {x.name for x in now[put] if x not in old}
                 points = listed(names & self.effect.changed.defined) or f"channel {listed(names)}"
                 yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
+
+
+def _is_of_channel(kind: Kind, ending: Ending) -> bool:
+    """Return whether the channel may work all the same, so that its name accepts the finding."""
+    is_unsure = ending.is_unknown or ending.cause == "PORT"
+    return kind != Kind.REPAIRED and bool(ending.channel) and is_unsure
 
 
 def _is_missing(put: Place, ending: Ending) -> bool:
@@ -247,7 +255,7 @@ def _text(one: _Difference) -> str:
         return f"the share of {messages} changes on {', '.join(shown)}" + (
             ", ..." if shifts[_MOST_SHARES:] else ""
         )
-    if one.kind == Kind.UNCONFIRMED:
+    if ending.is_unknown:
         return f"cannot confirm that {messages} arrive: {ending.detail}"
     if ending in change.after.streamed or change.after.is_publication:
         messages = f"copies of the {messages}"

@@ -13,12 +13,12 @@ from clwl_spark.checks.quality.judge import quarantine_findings
 from clwl_spark.checks.review.acceptance import Acceptance
 from clwl_spark.checks.review.back_out import back_out
 from clwl_spark.checks.review.blame import Blame
-from clwl_spark.checks.review.channels import channel_concerns
 from clwl_spark.checks.review.edits import Edit, edits_between
 from clwl_spark.checks.review.flows import FlowReview
 from clwl_spark.checks.review.order import StepCheck
 from clwl_spark.checks.review.result import Kind, Review, concern
 from clwl_spark.checks.review.scripts import resets
+from clwl_spark.checks.review.sources import source_concerns
 from clwl_spark.checks.review.statements import Statement
 from clwl_spark.checks.review.unproven import UnprovenChanges
 from clwl_spark.mq.read.records import Reject
@@ -111,7 +111,7 @@ def review_change(
     flows = FlowReview(effect, blame, acceptance, bool(traffic), not criteria.only_verdict)
     concerns = [*flows.concerns(comparison.changes), *change.concerns]
     if only is None:
-        concerns += channel_concerns(effect, edits, traffic, acceptance)
+        concerns += source_concerns(effect, comparison.changes, blame, acceptance)
         concerns += _lost_repositories(after, edits, acceptance)
         concerns += _failing_gates(change, edits, acceptance)
         concerns += _failing_assertions(change, criteria)

@@ -19,7 +19,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow, not_put
 from clwl_spark.paths.model import Place
-from clwl_spark.paths.network import Network
+from clwl_spark.paths.network import Network, is_read_differently
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.snapshots.inspection import STATE
@@ -33,6 +33,8 @@ READ_BY_PATHS: Final = (
     "message_channel_status",
     "queue_status",
     "captures",
+    "listeners",
+    "authorities",
 )
 _UNREAD: Final = frozenset({c.BACKLOG, c.OPPROCS})
 
@@ -57,8 +59,10 @@ class Effect:
 
     @cached_property
     def rows(self) -> list[ChangedRow]:
-        """The `differences` in something that the path engine reads."""
-        return [x for x in self.differences if x.table in READ_BY_PATHS and _differs(x, _UNREAD)]
+        """The differences in something that the path engine reads."""
+        rows = (x for x in self.differences if x.table in READ_BY_PATHS and _differs(x, _UNREAD))
+        others = changed_rows(self.before.network.snapshot, self.changed.snapshot, ["definitions"])
+        return [*rows, *(x for x in others if is_read_differently(x.before, x.after))]
 
     @cached_property
     def scope(self) -> Scope:
@@ -77,7 +81,8 @@ class Effect:
             x.table in ("topics", "subscriptions", "cluster_channels") for x in self.rows
         )
         matched = {} if is_other else self.before.subscribers.copy()
-        return Paths(self.changed, self.before.ladder, shortcut, subscribers=matched)
+        network = replace(self.changed, baseline=self.before.network)
+        return Paths(network, self.before.ladder, shortcut, subscribers=matched)
 
     def possible_puts(self, *, members: bool = False) -> list[Place]:
         """Return the entry points of either side that the change can affect.

@@ -89,10 +89,10 @@ def test_an_unknown_path_counts_only_if_the_change_touches_it(before):
         assert effect_of(unsure, command).comparison().assessment.verdict == verdict
 
 
-def test_a_change_that_may_break_a_connection_is_unknown(context, gateway):
+def test_a_change_that_may_break_a_connection_is_not_ok(context, gateway):
     cipher = f"ALTER CHANNEL(Z1B1.{gateway}) SSLCIPH(TLS_AES_128_GCM_SHA256)"
     for command, puts, verdict in (
-        (f"{cipher} ON Z1B1", [], "unknown"),
+        (f"{cipher} ON Z1B1", [], "harm"),
         (f"{cipher} ON *", [], "ok"),
         ("DELETE LISTENER(TCP) ON Z1S1", ["Z1A1:Z1.SERVICE1"], "unknown"),
         ("DELETE LISTENER(TCP) ON HUBS1", ["Z1A1:Z1.SERVICE1"], "ok"),

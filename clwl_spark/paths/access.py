@@ -1,0 +1,339 @@
+"""Whether CHLAUTH rules let a channel in, and whether its user has the authority that it needs.
+
+Source addresses, certificates and group membership are not in MQ's files. What depends on them is
+assumed to work, until a change touches it.
+
+Source: SEMANTICS 11.
+"""
+
+import json
+import re
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
+
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.authority import deciding, generality
+from clwl_spark.mq.quoting import cook, cook_list, spelled
+from clwl_spark.mq.vocabulary import (
+    CHLAUTH,
+    CLIENT_CHANNELS,
+    RULE_CONDITIONS,
+    RULE_TYPES,
+    expanded_authorities,
+)
+from clwl_spark.paths.model import Answer, Check, Obstacle, Row
+from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.planned_put import listed
+from clwl_spark.tables import AUTHORITIES
+from clwl_spark.tables import columns as c
+
+_PRIVILEGED: Final = frozenset({"", "mqm", "MUSR_MQADMIN", "QMQM"})
+"""A blank user is that of the channel's process."""
+_ADMINISTRATORS: Final = frozenset({"mqm", "root", "Administrators", "QMQMADM"})
+_NOBODY: Final = frozenset({"nobody", "NOBODY", "*NOACCESS"})
+"""Users that by convention do not exist, or have no authority."""
+_IP_ADDRESS: Final = re.compile(r"[\d.*-]+")
+
+
+class Entrance(NamedTuple):
+    """A channel on the queue manager that it connects to. `remote` is blank if it is not known."""
+
+    qmgr: str
+    channel: str
+    remote: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _Rule:
+    """A rule that may decide a connection. `conditions` are those that the files cannot settle."""
+
+    conditions: tuple[tuple[str, str], ...] = ()
+    blocks: bool = False
+    user: str = ""
+    password_check: str = ""
+    row: Row = field(default_factory=dict, compare=False)
+
+
+def names_senders(network: Network, qmgr: str) -> bool:
+    """Return whether a queue manager's rules can treat one sender differently from another."""
+    return any(x[c.SUBTYPE] == "QMGRMAP" for x in network.definitions(qmgr, CHLAUTH).values())
+
+
+def _matches(pattern: str, text: str) -> bool:
+    return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
+
+
+def _applicable(network: Network, qmgr: str, channel: str) -> list[tuple[Row, dict[str, str]]]:
+    """Return the rules whose profile matches a channel, with their values, in MQ's order."""
+    rows = network.definitions(qmgr, CHLAUTH).values()
+    if not rows or network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") == "DISABLED":
+        return []
+
+    def precedence(rule: tuple[Row, dict[str, str]]) -> tuple[object, ...]:
+        kind, values = rule[0][c.SUBTYPE], rule[1]
+        profile = cook(values["CHLAUTH"])
+        patterns = (cook(values.get(x, "*")) for x in RULE_CONDITIONS)
+        narrowest = [(x == "*", -x.count("="), "*" in x, generality(x)) for x in patterns]
+        order = ("*" in profile, generality(profile), RULE_TYPES.index(kind), narrowest)
+        return kind != "BLOCKADDR", *order
+
+    rules = ((x, json.loads(x[c.ATTRIBUTES])) for x in rows)
+    matching = (x for x in rules if _matches(cook(x[1]["CHLAUTH"]), channel))
+    return sorted((x for x in matching if x[1].get("WARN") != "YES"), key=precedence)
+
+
+@per_network
+def _possible(network: Network, entrance: Entrance) -> list[_Rule]:
+    """Return the rules that may decide, in order. The last one matches every connection."""
+    qmgr, channel, remote = entrance
+    own = network.channel(qmgr, channel)
+    user = network.attribute(qmgr, "channel", channel, "MCAUSER") or ""
+    skipped = {"BLOCKUSER", "QMGRMAP" if own.get(c.CHLTYPE) in CLIENT_CHANNELS else "USERMAP"}
+    skipped |= {"SSLPEERMAP"} if network.cipher(own) == "" else set()
+    found = []
+    for row, values in _applicable(network, qmgr, channel):
+        if row[c.SUBTYPE] == "BLOCKADDR":
+            conditions = [{"ADDRESS": x} for x in cook_list(values.get("ADDRLIST", ""))]
+        else:
+            conditions = [{x: cook(values[x]) for x in RULE_CONDITIONS if x in values}]
+        for one in conditions if row[c.SUBTYPE] not in skipped else ():
+            if remote and not _matches(one.pop("QMNAME", "*"), remote):
+                continue
+            source = "NOACCESS" if row[c.SUBTYPE] == "BLOCKADDR" else values.get("USERSRC", "MAP")
+            mapped = cook(values.get("MCAUSER", "")) if source == "MAP" else user
+            unsettled = tuple(x for x in one.items() if x[1] != "*")
+            check = values.get("CHCKCLNT", "")
+            found.append(_Rule(unsettled, source == "NOACCESS", mapped, check, row))
+            if not unsettled:
+                return found
+    return [*found, _Rule(user=user)]
+
+
+def treatment(network: Network, entrance: Entrance) -> Hashable:
+    """Return a value that is equal for senders to which the same rules apply."""
+    return tuple(_possible(network, entrance))
+
+
+def _parts(rule: _Rule) -> dict[str, str]:
+    """Return a rule's patterns, with one for each part of a distinguished name."""
+    parts: dict[str, str] = {}
+    for keyword, pattern in rule.conditions:
+        if keyword.startswith("SSL"):
+            pairs = (x.partition("=") for x in re.split("[,;]", pattern.upper()))
+            parts |= {f"{keyword} {name.strip()}": value.strip() for name, _, value in pairs}
+        else:
+            parts[keyword] = pattern
+    return parts
+
+
+def _covers(one: _Rule, other: _Rule) -> bool:
+    """Return whether a rule matches every connection that another one does."""
+    theirs = _parts(other)
+    return all(x in theirs and _matches(y, theirs[x]) for x, y in _parts(one).items())
+
+
+def _may_overlap(one: _Rule, other: _Rule) -> bool:
+    own, theirs = _parts(one), _parts(other)
+    for keyword in own.keys() & theirs.keys():
+        a, b = own[keyword], theirs[keyword]
+        if keyword == "ADDRESS":
+            # A host name can stand for any address. A range is taken to be the whole octet.
+            if not (_IP_ADDRESS.fullmatch(a) and _IP_ADDRESS.fullmatch(b)):
+                continue
+            a, b = (re.sub(r"\d+-\d+", "*", x) for x in (a, b))
+        short, long = sorted((x.partition("*")[0] for x in (a, b)), key=len)
+        if not (long.startswith(short) if "*" in a + b else a == b):
+            return False
+    return True
+
+
+@per_network
+def _outcomes(network: Network, entrance: Entrance) -> list[tuple[_Rule | None, _Rule]]:
+    """Pair each rule that may decide with the one that let the same connection in before."""
+    before, now = network.before, _possible(network, entrance)
+    old = _possible(before, entrance) if before and before.channel(*entrance[:2]) else []
+    pairs: list[tuple[_Rule | None, _Rule]] = []
+    for at, was in enumerate(old):
+        for rule in () if was.blocks else now:
+            if _covers(rule, was):
+                pairs.append((was, rule))
+                break
+            if _may_overlap(rule, was) and not any(_covers(x, rule) for x in old[:at]):
+                pairs.append((was, rule))
+    return pairs or [(None, x) for x in now]
+
+
+def admission(network: Network, entrance: Entrance) -> Check:
+    """Check that no CHLAUTH rule blocks a channel."""
+    qmgr, channel, remote = entrance
+    pairs = _outcomes(network, entrance)
+    is_blocked = all(x.blocks for _, x in pairs)
+    rule = next((x for was, x in pairs if x.blocks and (was or is_blocked)), None)
+    if rule is None:
+        has_blocks = any(x.blocks for x in _possible(network, entrance))
+        return Check([*_blocked_users(network, entrance)], is_assumed=has_blocks)
+    is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
+    has_all = network.is_scripted(qmgr) or network.captured(qmgr, "CHLAUTH")
+    answer = Answer.NO if is_blocked and is_enabled and has_all else Answer.UNKNOWN
+    name, origin = rule.row[c.OBJECT], f" from {remote}" if remote else ""
+    verb = "blocks" if answer == Answer.NO else "may block"
+    text = f"CHLAUTH rule {name} on {qmgr} {verb} channel {channel}{origin}"
+    is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
+    caller = {"CLNTUSER": ...} if is_client else {"QMNAME": remote or ...}
+    check = commands.display("CHLAUTH", channel, MATCH="RUNCHECK", ADDRESS=..., **caller)
+    fix = f"run {check} on {qmgr}"
+    if answer == Answer.NO:
+        allow = {"TYPE": "QMGRMAP", "QMNAME": remote or ..., "USERSRC": "CHANNEL"}
+        command = commands.command("SET", "CHLAUTH", channel, **allow, ACTION="REPLACE")
+        fix = f"remove the rule, or let the sender in with {command} on {qmgr}"
+        if rule.row[c.SUBTYPE] in ("BLOCKADDR", "SSLPEERMAP") or is_client:
+            fix = f"remove the rule on {qmgr}"
+    evidence = ((rule.row, f"CHLAUTH rule {name}"),)
+    about = (qmgr, channel, text, fix, f"{check} on {qmgr}", evidence)
+    return Check([Obstacle(answer, "CHLAUTH", *about)])
+
+
+def _blocked_users(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
+    """Yield a doubt if a change adds a user that clients may run as to a BLOCKUSER rule."""
+    qmgr, channel, _ = entrance
+    before = network.before
+    if not before or before.channel(qmgr, channel).get(c.CHLTYPE) not in CLIENT_CHANNELS:
+        return
+
+    def blocked(side: Network) -> set[str]:
+        if side.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") == "DISABLED":
+            return set()
+        lists = (y for x, y in _applicable(side, qmgr, channel) if x[c.SUBTYPE] == "BLOCKUSER")
+        # Scripts leave out MQ's default rule.
+        default = "" if side.captured(qmgr, "DUMP") else "*MQADMIN"
+        return {*cook_list(next((x["USERLIST"] for x in lists), default))} - _NOBODY
+
+    added, users = blocked(network) - blocked(before), _users(network, entrance)
+    if added and ("" in users or "*MQADMIN" in added or not added.isdisjoint(users)):
+        text = f"a CHLAUTH rule on {qmgr} now blocks {listed(added)} on channel {channel}"
+        check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
+        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
+
+
+def _users(network: Network, entrance: Entrance) -> set[str]:
+    return {x.user for _, x in _outcomes(network, entrance) if not x.blocks}
+
+
+def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
+    """Yield a doubt if a change lets a sender whose queues are not known run as another user."""
+    qmgr, channel, _ = entrance
+    is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
+    texts = []
+    for was, rule in _outcomes(network, entrance):
+        if was is None or rule.blocks:
+            continue
+        if was.user != rule.user and (is_client or rule.user not in _PRIVILEGED):
+            texts.append(f"run as {spelled(rule.user)} instead of {spelled(was.user)}")
+        elif is_client and rule.password_check not in ("", was.password_check):
+            texts.append(f"need a password, because of CHCKCLNT({rule.password_check})")
+    if _now_uses_context(network, entrance):
+        texts.append("put as the user of each message, because of PUTAUT")
+    if texts:
+        text = f"channel {channel} on {qmgr} may now {texts[0]}"
+        check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
+        fix = f"run {check}, and check that the new user can do all that its senders need"
+        yield Obstacle(Answer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check)
+
+
+def _uses_context(network: Network, entrance: Entrance) -> bool:
+    value = network.attribute(entrance.qmgr, "channel", entrance.channel, "PUTAUT")
+    return value in ("CTX", "ALTMCA")
+
+
+def _now_uses_context(network: Network, entrance: Entrance) -> bool:
+    before = network.before
+    if not before or not before.channel(entrance.qmgr, entrance.channel):
+        return False
+    return _uses_context(network, entrance) and not _uses_context(before, entrance)
+
+
+class _Grant(NamedTuple):
+    """What a user's own records lack, the groups that could supply it, and whether none can."""
+
+    missing: frozenset[str] = frozenset()
+    groups: frozenset[tuple[str, str]] = frozenset()
+    looks_refused: bool = False
+    rows: tuple[Row, ...] = ()
+
+    def is_less_than(self, old: "_Grant") -> bool:
+        kept = {x for x in old.groups if x[1] in self.missing}
+        return not (self.missing <= old.missing and kept <= self.groups)
+
+
+@per_network
+def _grant(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
+    """Look up a user's authority to connect, or else to put to any one of some queues."""
+    if user in _PRIVILEGED:
+        return _Grant()
+    objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})
+    records: dict[tuple[str, str], dict[str, Row]] = {}
+    for row in network.rows(AUTHORITIES, qmgr, c.OBJTYPE, objtype):
+        if row[c.PROFILE] != "@class":
+            whose = (row[c.ENTITY_TYPE], row[c.ENTITY].partition("@")[0])
+            records.setdefault(whose, {})[row[c.PROFILE]] = row
+    name, own, groups, rows = user.partition("@")[0], set[str](), set(), []
+    for (kind, entity), profiles in records.items():
+        chosen = {deciding(profiles, x) for x in queues} if queues else profiles
+        for row in (profiles[x] for x in chosen if x is not None):
+            words = expanded_authorities(objtype, (row[c.AUTHORITIES] or "").split(",")) & needed
+            if (kind, entity) == ("PRINCIPAL", name):
+                own |= words
+                rows.append(row)
+            elif kind == "GROUP" and entity not in _ADMINISTRATORS:
+                groups |= {(entity, x) for x in words}
+    missing = frozenset(needed - own)
+    # An administrator needs no records, so a user that has some is probably not one.
+    is_ordinary = user in _NOBODY or any(x == name for _, x in records)
+    looks_refused = is_ordinary and not missing <= {x for _, x in groups}
+    return _Grant(missing, frozenset(groups), looks_refused, tuple(rows))
+
+
+def authority(network: Network, entrance: Entrance, queues: tuple[str, ...] = ()) -> Check:
+    """Check that a channel's user can connect, or else put to one of the queues.
+
+    The answer is never no, because the user may belong to a group that has the authority.
+    """
+    qmgr, before = entrance.qmgr, network.before
+    if queues and _uses_context(network, entrance):
+        doubts = changed_identity(network, entrance) if _now_uses_context(network, entrance) else ()
+        return Check([*doubts], is_assumed=True)
+    pairs = [x for x in _outcomes(network, entrance) if not x[1].blocks]
+    grants = {x.user: _grant(network, qmgr, x.user, queues) for _, x in pairs}
+    # Without a change, the sender is taken to match a rule whose user has the authority.
+    suspects = [*grants] if all(x.looks_refused for x in grants.values()) else []
+    is_new = (
+        before and queues and network.queue(qmgr, queues[0]) and not before.queue(qmgr, queues[0])
+    )
+    for was, rule in pairs if not is_new else ():
+        if before and was:
+            old, new = _grant(before, qmgr, was.user, queues), grants[rule.user]
+            if new.missing and (was.user != rule.user or new.is_less_than(old)):
+                suspects.insert(0, rule.user)
+            elif rule.user in suspects and not old.looks_refused:
+                suspects.remove(rule.user)  # The change only grants something.
+    if not suspects:
+        return Check(is_assumed=any(x.missing for x in grants.values()))
+    return Check([_unauthorized(entrance, suspects[0], grants[suspects[0]], queues)])
+
+
+def _unauthorized(entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]) -> Obstacle:
+    qmgr, channel, _ = entrance
+    subject, words = queues[0] if queues else "the queue manager", sorted(grant.missing)
+    text = (
+        f"channel {channel} on {qmgr} runs as {spelled(user)}, who has no authority record with "
+        f"{listed(words)} for {subject}. Unless a group grants that, it fails with 2035"
+    )
+    about = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
+    name = queues[0] if queues else None
+    check = f"{commands.command('DISPLAY', 'ENTAUTH', None, OBJNAME=name, **about)} on {qmgr}"
+    add = commands.command("SET", "AUTHREC", None, PROFILE=name, **about, AUTHADD=words)
+    fix = f"run {check}. If the authority is missing, run {add}"
+    evidence = tuple((x, f"{user} has {x[c.AUTHORITIES] or 'no authority'}") for x in grant.rows)
+    return Obstacle(Answer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check, evidence)

@@ -1,0 +1,567 @@
+"""The one model of whether a channel can start, and whether it can put a message.
+
+`can_start` and `can_put` answer yes, no or unknown, with the evidence. A channel that is RUNNING
+outweighs its definitions, except for a fault that a change introduces: it keeps its old definitions
+only until it restarts. After a change, whatever the files cannot confirm is unknown too.
+
+Source: SEMANTICS 11.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from clwl_spark.mq import commands
+from clwl_spark.mq.vocabulary import CLIENT_CHANNELS, SCTQ, STATUS_TIERS, ObjectType
+from clwl_spark.paths.access import (
+    Entrance,
+    admission,
+    authority,
+    changed_identity,
+    names_senders,
+)
+from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Place, Row
+from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.triggering import trigger_fault
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    LISTENERS,
+    MESSAGE_CHANNEL_STATUS,
+    MESSAGE_CHANNELS,
+    QUEUE_STATUS,
+)
+from clwl_spark.tables import columns as c
+
+RECEIVERS: Final = ("RCVR", "RQSTR")
+_DEFAULT_PORT: Final = 1414
+_ROUTER_PORT: Final = 443
+"""A sender that names this port goes through a router, such as that of OpenShift."""
+_ADDRESS: Final = re.compile(r"([^(]*)(?:\(([0-9]{1,5})\))?")
+_LOOPBACK: Final = re.compile(r"localhost(\.localdomain)?|127\.[\d.]+|::1|0\.0\.0\.0")
+_TLS_13: Final = re.compile(r"ANY_TLS13.*|TLS_(AES|CHACHA20)_.*")
+
+Address = tuple[str, int]
+
+
+class Connection(NamedTuple):
+    """A channel between two queue managers, either of which is blank if it is not known.
+
+    `is_automatic` means that MQ defines the sending end from the CLUSRCVR.
+    """
+
+    qmgr: str
+    channel: str
+    dest: str
+    is_automatic: bool = False
+
+
+@dataclass(frozen=True)
+class _Ends:
+    """The definitions of a connection. A row is empty if the snapshot lacks it."""
+
+    network: Network
+    connection: Connection
+    earlier: "_Ends | None" = None
+
+    @cached_property
+    def receiver(self) -> Row:
+        return self.network.channel(self.connection.dest, self.connection.channel)
+
+    @cached_property
+    def sender(self) -> Row:
+        qmgr, channel, _, is_automatic = self.connection
+        return self.receiver if is_automatic else self.network.channel(qmgr, channel)
+
+    @property
+    def old(self) -> "_Ends | None":
+        """The ends before the change, unless the channel is new."""
+        old = self.earlier
+        is_outside = not self.connection.qmgr
+        return old if old and (old.receiver if is_outside else old.sender) else None
+
+    @property
+    def is_replacement(self) -> bool:
+        """Whether a new channel leads where another one did, so that it can take over its flows."""
+        qmgr, _, dest, _ = self.connection
+        links = self.earlier.network.links.items() if self.earlier and not self.old else ()
+        return any((x, other) == (qmgr, dest) for (x, _), other in links)
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether the receiving end opens the connection."""
+        return (self.sender.get(c.CHLTYPE), self.receiver.get(c.CHLTYPE)) == ("SVR", "RQSTR")
+
+    @property
+    def caller(self) -> Row:
+        """The definition whose CONNAME is used."""
+        return self.receiver if self.is_requested else self.sender
+
+    @property
+    def entrance(self) -> Entrance:
+        """The end that accepts the connection."""
+        qmgr, channel, dest, _ = self.connection
+        return Entrance(qmgr, channel, dest) if self.is_requested else Entrance(dest, channel, qmgr)
+
+    @cached_property
+    def addresses(self) -> list[Address]:
+        return _addresses(self.caller)
+
+    @cached_property
+    def listeners(self) -> dict[int, Row]:
+        """The listeners at the entrance, by port."""
+        rows = [
+            x
+            for x in self.network.snapshot.lookup(LISTENERS, c.QMGR, [self.entrance.qmgr])
+            if x[c.PORT] or x[c.STATUS] or not x[c.LISTENER].startswith("SYSTEM.DEFAULT.")
+        ]
+        rows.sort(key=lambda x: (x[c.STATUS] == "RUNNING", _starts_itself(x)))
+        return {x[c.PORT] or _DEFAULT_PORT: x for x in rows}
+
+    @property
+    def matching(self) -> list[Row]:
+        """The listeners on a port that CONNAME names."""
+        return [self.listeners[x] for _, x in self.addresses if x in self.listeners]
+
+    @cached_property
+    def statuses(self) -> set[str]:
+        return statuses_of(self.network, self.connection)
+
+    @property
+    def calling(self) -> str:
+        """The caller and its CONNAME, in words."""
+        row = self.caller
+        conname = commands.parameter("CONNAME", row.get(c.CONNAME) or "")
+        return f"{row[c.CHLTYPE]} {row[c.CHANNEL]} on {row[c.QMGR]} has {conname}"
+
+    @property
+    def ping(self) -> str:
+        where = self.connection.qmgr or f"a queue manager that sends to {self.connection.dest}"
+        if self.receiver.get(c.CHLTYPE) in CLIENT_CHANNELS:
+            shown = commands.display("CHSTATUS", self.connection.channel, "ALL")
+            return f"{shown} on {self.connection.dest}"
+        return f"{commands.command('PING', 'CHANNEL', self.connection.channel)} on {where}"
+
+    def obstacle(self, answer: Answer, cause: str, text: str, fix: str, at: Row) -> Obstacle:
+        """Return an obstacle for which a channel's definition is responsible."""
+        rows = {id(x): x for x in (at, self.sender, self.receiver) if x}.values()
+        evidence = tuple((x, f"{x[c.CHLTYPE]} {x[c.CHANNEL]} on {x[c.QMGR]}") for x in rows)
+        return Obstacle(answer, cause, at[c.QMGR], at[c.CHANNEL], text, fix, self.ping, evidence)
+
+    def unconfirmed(self, cause: str, text: str, at: Row) -> Obstacle:
+        """Return the doubt about a changed value that only a connection can confirm."""
+        return self.obstacle(Answer.UNKNOWN, cause, text, f"check it with {self.ping}", at)
+
+
+def statuses_of(network: Network, connection: Connection) -> set[str]:
+    """Return the statuses of a connection's sending end, or all of them if that is not known."""
+    qmgr, channel, dest, _ = connection
+    tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
+    if qmgr:
+        return {
+            x[c.STATUS] or "" for y in tables for x in network.rows(y, qmgr, c.CHANNEL, channel)
+        }
+    rows = (x for y in tables for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
+    return {x[c.STATUS] or "" for x in rows if dest == x[c.QMGR] or x[c.REMOTE_QMGR] in ("", dest)}
+
+
+@per_network
+def can_start(network: Network, connection: Connection) -> Check:
+    """Return whether the definitions let a channel start, whatever its status is now."""
+    qmgr, _, dest, is_automatic = connection
+    if not (is_automatic and qmgr):
+        return _checked(network, connection, _CHECKS)
+    # All senders use the CLUSRCVR's address, so it is checked only once.
+    anyone = connection._replace(qmgr="")
+    check = can_start(network, anyone)
+    if names_senders(network, dest) or (network.before and names_senders(network.before, dest)):
+        own = _checked(network, connection, ())
+        shared = [x for x in check.obstacles if x.cause not in ("CHLAUTH", "AUTHORITY")]
+        check = Check([*shared, *own.obstacles], own.is_assumed)
+    if check.obstacles and not network.before and "RUNNING" in statuses_of(network, connection):
+        return Check()
+    return check
+
+
+def can_put(network: Network, connection: Connection, put: Place) -> Check:
+    """Return whether the receiving end's user has the authority for the put that it makes."""
+    qmgr, channel, dest, _ = connection
+    if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:
+        return Check()
+    name, named = put.object_name, put.object_qmgr
+    queues: tuple[str, ...] = (name,)
+    if named not in ("", dest) or not network.queue(dest, name):
+        # Which of these MQ checks for a message in transit depends on qm.ini.
+        alias = network.queue(dest, named)
+        others = (named, alias.get(c.XMITQ), alias.get(c.RQMNAME), SCTQ)
+        queues = (name, *filter(None, others))
+    return authority(network, Entrance(dest, channel, qmgr), queues)
+
+
+def _checked(network: Network, connection: Connection, checks: tuple["_Inspection", ...]) -> Check:
+    def inspect(ends: _Ends) -> Check:
+        found = [x for check in checks for x in check(ends)]
+        entrance, dest = (
+            ends.entrance,
+            Entrance(connection.dest, connection.channel, connection.qmgr),
+        )
+        if any((x.cause, x.answer) == ("PORT", Answer.NO) for x in found):
+            found = [x for x in found if x.cause != "ADDRESS"]
+        if not ends.receiver:
+            return Check(found)
+        parts = [admission(ends.network, entrance)]
+        if connection.qmgr or connection.is_automatic:
+            parts.append(authority(ends.network, dest))
+        else:
+            found += changed_identity(ends.network, dest)
+        found += (x for part in parts for x in part.obstacles)
+        return Check(found, any(x.is_assumed for x in parts))
+
+    earlier = _Ends(network.before, connection) if network.before else None
+    ends = _Ends(network, connection, earlier)
+    check = inspect(ends)
+    if not (check.obstacles or check.is_assumed):
+        return check
+    # A simulated START CHANNEL proves nothing.
+    captured = statuses_of(Network(network.snapshot.unedited), connection)
+    if "RUNNING" in ends.statuses & captured:
+        old = inspect(earlier).obstacles if earlier else check.obstacles
+        # A neighbour on the same machine does reach localhost.
+        lasting = ("NO_RECEIVER", "LOCALHOST" if "RETRYING" in ends.statuses else "")
+        check = Check([x for x in check.obstacles if x not in old or x.cause in lasting])
+    return check._replace(obstacles=sorted(check.obstacles, key=lambda x: x.answer != Answer.NO))
+
+
+def connections(network: Network) -> Iterator[Connection]:
+    """Yield each CLUSRCVR, and each sending channel whose partner can be identified."""
+    snapshot, qmgrs = network.snapshot, sorted(network.defined)
+    receivers = {x[c.CHANNEL]: x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
+    yield from (Connection("", *x, is_automatic=True) for x in receivers.items())
+    manual = {(x[c.QMGR], x[c.CHANNEL]) for x in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, qmgrs)}
+    yield from (Connection(*x, receivers[x[1]]) for x in sorted(manual) if x[1] in receivers)
+    for row in snapshot.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
+        if row[c.XMITQ] or row[c.CONNAME]:
+            yield Connection(row[c.QMGR], row[c.CHANNEL], _partner(network, row))
+
+
+def _addresses(row: Row) -> list[Address]:
+    parts = (row.get(c.CONNAME) or "").lower().replace(" ", "").split(",")
+    found = (_ADDRESS.fullmatch(x) for x in parts if x)
+    return [(x[1], int(x[2] or _DEFAULT_PORT)) for x in found if x]
+
+
+@per_network
+def _advertisers(network: Network) -> dict[Address, set[str]]:
+    """Map each address that a CLUSRCVR advertises to its queue managers."""
+    owners = defaultdict(set)
+    for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, sorted(network.defined)):
+        for address in _addresses(row):
+            owners[address].add(row[c.QMGR])
+    return dict(owners)
+
+
+def _addressee(network: Network, sender: Row) -> str:
+    """Return the one other queue manager that advertises a sender's address, if there is one."""
+    owners = {x for y in _addresses(sender) for x in _advertisers(network).get(y, ())}
+    owners -= {sender[c.QMGR]}
+    return min(owners) if len(owners) == 1 else ""
+
+
+def _partner(network: Network, sender: Row) -> str:
+    """Identify a sender's partner by its receiver, transmission queue, status or address."""
+    qmgr = sender[c.QMGR]
+    status = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, sender[c.CHANNEL])
+    named = network.other_end(qmgr, sender[c.XMITQ] or "", status.get(c.REMOTE_QMGR, ""))
+    return named or _addressee(network, sender)
+
+
+def _alter(row: Row, **attributes: object) -> str:
+    command = commands.alter("CHANNEL", row[c.CHANNEL], CHLTYPE=row[c.CHLTYPE], **attributes)
+    return f"{command} on {row[c.QMGR]}"
+
+
+def _pair(ends: _Ends) -> Iterator[Obstacle]:
+    """Check that the two ends exist, and that their types go together."""
+    network, sender, receiver = ends.network, ends.sender, ends.receiver
+    qmgr, channel, dest, is_automatic = ends.connection
+    if is_automatic or not qmgr or sender.get(c.CHLTYPE) == "CLUSSDR":
+        return
+    if dest and receiver.get(c.CHLTYPE) not in RECEIVERS:
+        yield from _no_receiver(ends)
+    elif receiver and sender.get(c.CHLTYPE) == "SVR":
+        callers = (sender, receiver) if ends.is_requested else (sender,)
+        is_known = all(x[c.CONNAME] is not None or network.is_scripted(x[c.QMGR]) for x in callers)
+        if is_known and not any(x[c.CONNAME] for x in callers):
+            text = (
+                f"nothing can start channel {channel}: it is a SVR on {qmgr} and a "
+                f"{receiver[c.CHLTYPE]} on {dest}, and {ends.caller[c.QMGR]} has no CONNAME for it"
+            )
+            yield ends.obstacle(
+                Answer.NO, "PAIR", text, _alter(ends.caller, CONNAME=...), ends.caller
+            )
+
+
+def _no_receiver(ends: _Ends) -> Iterator[Obstacle]:
+    network, (qmgr, channel, dest, _) = ends.network, ends.connection
+    sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
+    is_linked = (qmgr, sender.get(c.XMITQ)) in network.links
+    is_partner = is_linked or dest in (sender.get(c.XMITQ), sender and _addressee(network, sender))
+    is_missing = network.has_all_channels(dest) and not network.snapshot.qmgr(dest).get(c.CHAD)
+    if is_partner and (is_missing or ends.receiver):
+        text = f"channel {channel} cannot start, because {dest} has no receiver of that name"
+        if ends.receiver:
+            text += f". Its {channel} has CHLTYPE({ends.receiver[c.CHLTYPE]}), and must be replaced"
+        elif similar := _similar_receiver(network, dest, channel):
+            text += f". It has one named {similar}"
+        cipher = sender.get(c.SSLCIPH) or None
+        fix = f"{commands.define('CHANNEL', channel, CHLTYPE='RCVR', SSLCIPH=cipher)} on {dest}"
+        yield replace(ends.obstacle(Answer.NO, "NO_RECEIVER", text, fix, sender), owner=dest)
+    elif not is_linked:
+        text = f"the snapshot has no receiver for channel {channel} of {qmgr}"
+        fix = f"ingest the output of {commands.display('CHANNEL', '*', 'ALL')} from its other end"
+        yield Obstacle(Answer.UNKNOWN, "NO_RECEIVER", qmgr, channel, text, fix)
+
+
+def _similar_receiver(network: Network, qmgr: str, channel: str) -> str:
+    """Return a receiver without a sender that has nearly this name."""
+    own = (x for y in RECEIVERS for x in network.rows(MESSAGE_CHANNELS, qmgr, c.CHLTYPE, y))
+    namesakes = (network.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in own)
+    unpaired = {x[0][c.CHANNEL].upper(): x[0][c.CHANNEL] for x in namesakes if len(x) == 1}
+    return "".join(unpaired[x] for x in get_close_matches(channel.upper(), unpaired, 1))
+
+
+def _loopback(ends: _Ends) -> Iterator[Obstacle]:
+    called, is_automatic = ends.entrance.qmgr, ends.connection.is_automatic
+    if not (called and ends.addresses and all(_LOOPBACK.fullmatch(x) for x, _ in ends.addresses)):
+        return
+    where = (c.CLUSTER, ends.caller[c.CLUSTER]) if is_automatic else (c.QMGR, *ends.connection[::2])
+    hosts = _real_hosts(ends.network, *where)
+    if len(hosts) > (not is_automatic and "RETRYING" not in ends.statuses):
+        text = (
+            f"{ends.calling}, but other queue managers are on {listed(hosts)}. A sender connects "
+            f"to its own machine instead of {called}"
+        )
+        fix = f"{_alter(ends.caller, CONNAME=...)}, with the real address of {called}"
+        yield ends.obstacle(Answer.UNKNOWN, "LOCALHOST", text, fix, ends.caller)
+
+
+@per_network
+def _real_hosts(network: Network, column: str, *values: str) -> set[str]:
+    rows = network.snapshot.lookup(CLUSTER_CHANNELS, column, values)
+    return {x for row in rows for x, _ in _addresses(row) if x and not _LOOPBACK.fullmatch(x)}
+
+
+def _address(ends: _Ends) -> Iterator[Obstacle]:
+    """Doubt a changed address that nothing confirms, and one that is not the advertised one."""
+    called, new = ends.entrance.qmgr, {*ends.addresses}
+    if not ends.caller:
+        return
+    if ends.earlier and (ends.old or ends.is_replacement):
+        old = {*ends.earlier.addresses}
+        known = old | _known_addresses(ends.earlier.network, called)
+        known |= {(host, port) for host, _ in known for port in ends.listeners}
+        if not (old <= new if old else not ends.is_replacement) and known.isdisjoint(new - old):
+            text = f"{ends.calling}, and nothing shows that {called or 'its partner'} answers there"
+            yield ends.unconfirmed("ADDRESS", text, ends.caller)
+    if ends.connection.is_automatic or "RETRYING" not in ends.statuses:
+        return
+    rows = ends.network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [called])
+    real = {
+        x: row for row in rows for x in _addresses(row) if not _LOOPBACK.fullmatch(x[0] or "::1")
+    }
+    if real and new.isdisjoint(real):
+        conname = real[min(real)][c.CONNAME]
+        text = f"{ends.calling} and retries, but {called} advertises {conname}"
+        fix = _alter(ends.caller, CONNAME=conname)
+        yield ends.obstacle(Answer.UNKNOWN, "ADDRESS", text, fix, ends.caller)
+
+
+@per_network
+def _known_addresses(network: Network, qmgr: str) -> set[Address]:
+    """Return the addresses that a queue manager advertises, or that senders use for it."""
+    rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+    for sender in (x for x, other in network.links.items() if other == qmgr):
+        rows += network.rows(MESSAGE_CHANNELS, sender[0], c.XMITQ, sender[1])
+    return {x for row in rows for x in _addresses(row)}
+
+
+def _starts_itself(listener: Row) -> bool:
+    return listener[c.CONTROL] in ("QMGR", "STARTONLY")
+
+
+def _listener(ends: _Ends) -> Iterator[Obstacle]:
+    """Check that a listener runs on the port. One that runmqlsr started has no definition."""
+    called, old, ports = ends.entrance.qmgr, ends.old, [x for _, x in ends.addresses]
+    confirm = f"{commands.display('LSSTATUS', '*', 'PORT')} on {called}"
+    evidence = tuple(
+        (x, f"listener {x[c.LISTENER]} has PORT({y})") for y, x in ends.listeners.items()
+    )
+
+    def about(listener: Row, text: str, fix: str) -> Obstacle:
+        name = listener[c.LISTENER]
+        return Obstacle(Answer.UNKNOWN, "LISTENER", called, name, text, fix, confirm, evidence)
+
+    # A first listener takes nothing from channels that connected without one.
+    is_first = old and not old.listeners and old.addresses == ends.addresses
+    is_routed = _ROUTER_PORT in ports
+    if ports and ends.listeners and not (ends.matching or is_first or is_routed):
+        # A firewall can translate the port, unless it used to be the same on this host.
+        hosts = [{x for x, _ in y.addresses} for y in (ends, old or ends)]
+        is_certain = old and old.matching and hosts[0] == hosts[1]
+        is_certain = is_certain and not (old and ends.listeners.keys() < old.listeners.keys())
+        corrected = ",".join(f"{host}({min(ends.listeners)})" for host, _ in ends.addresses)
+        text = f"{ends.calling}, but {called} listens on port {listed(map(str, ends.listeners))}"
+        fix = f"{_alter(ends.caller, CONNAME=corrected)}, or start a listener on port {ports[0]}"
+        answer = Answer.NO if is_certain else Answer.UNKNOWN
+        found = ends.obstacle(answer, "PORT", text, fix, ends.caller)
+        yield replace(found, confirm=confirm, evidence=(*found.evidence, *evidence))
+    elif ends.matching and not is_first and all(x[c.STATUS] != "RUNNING" for x in ends.matching):
+        listener = ends.matching[0]
+        if listener[c.STATUS] or ends.network.captured(called, "LSSTATUS"):
+            text = f"listener {listener[c.LISTENER]} on {called} is not running"
+            start = commands.command("START", "LISTENER", listener[c.LISTENER])
+            yield about(listener, text, f"{start} on {called}")
+    if old and (loss := _lost_listener(old, ends)):
+        text = f"listener {loss[0][c.LISTENER]} on {called} {loss[1]}"
+        yield about(loss[0], text, f"check that senders still connect, and run {confirm}")
+
+
+def _lost_listener(old: _Ends, new: _Ends) -> tuple[Row, str] | None:
+    """Return a listener that a channel may have used, and what a change took from it."""
+    if old.matching and new.listeners and not new.matching:
+        return None  # The port is reported.
+    for port, was in old.listeners.items():
+        if old.matching and was not in old.matching:
+            continue
+        now = next(iter(new.matching), None) if old.matching else new.listeners.get(port)
+        if now is None:
+            return was, f"no longer listens on port {port}"
+        if _starts_itself(was) and not _starts_itself(now):
+            return now, "no longer starts with its queue manager"
+        if now[c.IPADDR] and now[c.IPADDR] != was[c.IPADDR]:
+            return now, f"now listens only on {now[c.IPADDR]}"
+    return None
+
+
+def _ciphers_conflict(own: str, other: str) -> bool:
+    """Return whether two CipherSpecs certainly have no cipher in common."""
+    if own == other or not (own and other):
+        return own != other
+    # z/OS also accepts a CipherSpec's number, and ANY negotiates whatever the other end has.
+    if any(x in ("ANY", "ANY_TLS12_OR_HIGHER") or "_" not in x for x in (own, other)):
+        return False
+    is_same_protocol = bool(_TLS_13.fullmatch(own)) == bool(_TLS_13.fullmatch(other))
+    return not (is_same_protocol and any(x.startswith("ANY") for x in (own, other)))
+
+
+def _cipher(ends: _Ends) -> Iterator[Obstacle]:
+    network, old, channel = ends.network, ends.old, ends.connection.channel
+    rows = (ends.sender, ends.receiver)
+    own, other = map(network.cipher, rows)
+    if own is not None and other is not None and _ciphers_conflict(own, other):
+        here, there = (commands.parameter("SSLCIPH", x) for x in (own, other))
+        text = (
+            f"channel {channel} has {here} on {rows[0][c.QMGR]}, but {there} on {rows[1][c.QMGR]}"
+        )
+        fix = _alter(rows[not other], SSLCIPH=other or own)  # Never advise turning TLS off.
+        yield ends.obstacle(Answer.NO, "SSLCIPH", text, fix, rows[0])
+        return
+    earlier = [old.network.cipher(x) for x in (old.sender, old.receiver)] if old else [own, other]
+    for row, was, now in zip(rows, earlier, (own, other), strict=True):
+        if old is None or was is None or now in (None, was):
+            continue
+        text = f"channel {channel} on {row[c.QMGR]} now has {commands.parameter('SSLCIPH', now)}"
+        if own != other and (None in (own, other) or not str(other).startswith("ANY")):
+            yield ends.unconfirmed("SSLCIPH", f"{text}, which its other end may not accept", row)
+        elif now and not _has_certificate(old.network, row[c.QMGR], now):
+            text += f", and nothing shows that {row[c.QMGR]} has a certificate for it"
+            yield ends.unconfirmed("SSLCIPH", text, row)
+
+
+def _has_certificate(network: Network, qmgr: str, cipher: str) -> bool:
+    """Return whether a queue manager already uses TLS, with the type of key that a cipher needs."""
+    rows = (network.channel(qmgr, x) for x in network.definitions(qmgr, "channel"))
+    return any(x and ("ECDSA" in x or "ECDSA" not in cipher) for x in map(network.cipher, rows))
+
+
+def _sequence_wrap(ends: _Ends) -> Iterator[Obstacle]:
+    def values(side: _Ends) -> list[str | None]:
+        names = ((x.get(c.QMGR, ""), x.get(c.CHANNEL, "")) for x in (side.sender, side.receiver))
+        return [side.network.attribute(x, "channel", y, "SEQWRAP", "999999999") for x, y in names]
+
+    (own, other), rows = values(ends), (ends.sender, ends.receiver)
+    channel = ends.connection.channel
+    if own and other and own.lstrip("0") != other.lstrip("0"):
+        text = (
+            f"channel {channel} has SEQWRAP({own}) on {rows[0][c.QMGR]}, but SEQWRAP({other}) on "
+            f"{rows[1][c.QMGR]}"
+        )
+        at = int(own == "999999999")
+        fix = _alter(rows[at], SEQWRAP=own if at else other)
+        yield ends.obstacle(Answer.NO, "SEQWRAP", text, fix, rows[at])
+    elif ends.old and own != other:
+        for row, was, now in zip(rows, values(ends.old), (own, other), strict=True):
+            if was and now and was != now:
+                text = f"channel {channel} on {row[c.QMGR]} now has SEQWRAP({now})"
+                yield ends.unconfirmed("SEQWRAP", f"{text}, which its other end must match", row)
+
+
+def _starter(ends: _Ends) -> Iterator[Obstacle]:
+    """Check that something starts a sender or server channel that is not running."""
+    network, (qmgr, channel, _, is_automatic) = ends.network, ends.connection
+    sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
+    xmitq = sender.get(c.XMITQ)
+    if is_automatic or not xmitq or any(STATUS_TIERS.get(x, 1) > 1 for x in ends.statuses):
+        return
+    is_waiting = ends.receiver.get(c.CHLTYPE) == "RQSTR" or (
+        sender[c.CHLTYPE] == "SVR" and not (ends.receiver and sender[c.CONNAME])
+    )
+    fault = None if is_waiting else trigger_fault(network, qmgr, xmitq, channel)
+    queue = network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq)
+    depth, readers = queue.get(c.CURDEPTH), queue.get(c.IPPROCS)
+    is_idle = "RUNNING" not in ends.statuses and not readers
+    is_idle = is_idle and bool(ends.statuses or readers == 0 or network.captured(qmgr, "CHSTATUS"))
+    confirm = f"{commands.display('CHSTATUS', channel)} on {qmgr}"
+    rows = (
+        (network.queue(qmgr, xmitq), f"transmission queue {xmitq}"),
+        (queue, f"CURDEPTH({depth})"),
+    )
+    if is_idle and (depth or (fault and fault.is_certain)):
+        facts = [f"{xmitq} has CURDEPTH({depth})"] if depth else []
+        facts += [fault.text] if fault else []
+        text = f"channel {channel} on {qmgr} is not running, and {', and '.join(facts)}"
+        where = ends.connection.dest if ends.is_requested else qmgr
+        fix = f"{commands.start_channel(channel)} on {where}"
+        fix += f". So that messages start it, run {fault.fix}" if fault else ""
+        # A trigger may have just fired, and a requester calls when it chooses to.
+        is_certain = (fault and fault.is_certain) or (readers == 0 and not is_waiting)
+        answer = Answer.NO if is_certain else Answer.UNKNOWN
+        evidence = rows if depth else rows[:1]
+        yield Obstacle(answer, "CHANNEL_DOWN", qmgr, channel, text, fix, confirm, evidence)
+    elif fault and _is_left_to_itself(ends, fault.text):
+        text = f"nothing may start channel {channel} on {qmgr} once it is idle: {fault.text}"
+        fix = f"check that something else starts it, or run {fault.fix}"
+        yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm, rows[:1])
+
+
+def _is_left_to_itself(ends: _Ends, fault: str) -> bool:
+    """Return whether a change makes a channel without a trigger depend on a manual start."""
+    qmgr, channel, *_ = ends.connection
+    if (old := ends.old) is None:
+        return ends.is_replacement and "RUNNING" not in ends.statuses
+    was = trigger_fault(old.network, qmgr, old.sender.get(c.XMITQ) or "", channel)
+    if was is None or old.receiver.get(c.CHLTYPE) == "RQSTR":
+        return True
+    texts = (x.network.attribute(qmgr, "channel", channel, "DISCINT", "6000") for x in (old, ends))
+    before, now = (int(x) or float("inf") if x and x.isdecimal() else None for x in texts)
+    return (not was.is_certain and was.text != fault) or bool(before and now and now < before)
+
+
+_Inspection = Callable[[_Ends], Iterator[Obstacle]]
+_CHECKS: Final = (_pair, _cipher, _sequence_wrap, _loopback, _listener, _address, _starter)
