@@ -6,6 +6,7 @@ Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 from functools import lru_cache
 from itertools import groupby
 from typing import Any, Final
@@ -143,21 +144,28 @@ def _senders(prepared: DraftPlans) -> dict[tuple[str, str], Row]:
 
 def _routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
     """The survivors among a plan's candidates, with transmission queue and long-run share."""
-    surviving = [row for row in candidates if row[c.ELIMINATED_BY] is None]
-    copies = [list(copy) for _, copy in groupby(surviving, key=lambda row: row[c.CHOICE])]
     queues = transmission_queues(sender)
-    routes = []
-    for copy in copies:
-        seen = tuple((r[c.DEST_QMGR], r[c.CHANNEL], r[c.IS_LOCAL], r[c.CLWLWGHT]) for r in copy)
-        shares = _shares(seen, sender[c.CLWLMRUC], len(copies))
-        routes += [_route(row, queues, share) for row, share in zip(copy, shares, strict=True)]
-    return routes
+    copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
+    return [
+        _route(row, queues, float(x / len(copies))) for own in copies.values() for row, x in own
+    ]
+
+
+def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tuple[Row, Fraction]]]:
+    """Return each choice's surviving candidates, with their long-run shares of that choice."""
+    found = {}
+    surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
+    for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
+        rows = [*group]
+        seen = tuple((r[c.DEST_QMGR], r[c.CHANNEL], r[c.IS_LOCAL], r[c.CLWLWGHT]) for r in rows)
+        found[choice] = [*zip(rows, _shares(seen, mruc), strict=True)]
+    return found
 
 
 @lru_cache(maxsize=1024)
-def _shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int, copies: int) -> list[float]:
+def _shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
     """Cached, because most senders of a cluster have the same routes to a queue."""
-    return [float(x / copies) for x in long_run_shares([Route(*x) for x in routes], mruc)]
+    return [*long_run_shares([Route(*x) for x in routes], mruc)]
 
 
 def _route(row: Row, queues: TransmissionQueues, share: float) -> Row:

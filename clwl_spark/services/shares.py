@@ -20,9 +20,9 @@ from clwl_spark.snapshots.contradictions import consistent_topology
 from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
 from clwl_spark.studies.shares import replay
 from clwl_spark.studies.shares.balance import Balance, balance
+from clwl_spark.studies.shares.baseline import base_of
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_of_lake
-from clwl_spark.studies.sweep.sweep import base_of
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import Moment

@@ -48,10 +48,10 @@ from clwl_spark.studies.sweep.survival import (
 )
 from clwl_spark.studies.sweep.swept import Swept
 from clwl_spark.studies.trace.trace import Trace
+from clwl_spark.studies.what_if.comparison import replay
 from clwl_spark.studies.what_if.method import Method
 from clwl_spark.studies.what_if.new_hosts import hosts_added
 from clwl_spark.studies.what_if.on_plans import compare_plans
-from clwl_spark.studies.what_if.replay import replay
 from clwl_spark.studies.what_if.result import WhatIf
 from clwl_spark.studies.what_if.workload import (
     Basis,

@@ -23,9 +23,9 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import LARGEST_STEP, PlanKind, Reason
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, TopologyFrames, own_qmgrs
+from clwl_spark.studies.shares.baseline import Baseline
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Baseline
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]

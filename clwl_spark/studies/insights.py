@@ -27,9 +27,9 @@ from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.studies.attributes_set import attributes_set, by_recent_use
 from clwl_spark.studies.release_balancing import balancing_moves
+from clwl_spark.studies.shares.baseline import Baseline, bases_of
 from clwl_spark.studies.shares.expected import SHARE, taken_channel
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Baseline, bases_of
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]

@@ -19,8 +19,8 @@ from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Edition
 from clwl_spark.rules.routes import ROUTE_ORDER
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, own_rows
+from clwl_spark.studies.shares.baseline import Baseline
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import Baseline
 from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]

@@ -18,8 +18,8 @@ from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.insights import Insights, insights
 from clwl_spark.studies.own_views import own_views
+from clwl_spark.studies.shares.baseline import bases_of
 from clwl_spark.studies.shares.traffic import AS_Q_DEF, MESSAGES_OF, PutVolume, traffic_of_lake
-from clwl_spark.studies.sweep.sweep import bases_of
 
 WORLD = (
     snapshot("S1"),

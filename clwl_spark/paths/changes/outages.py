@@ -15,14 +15,10 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Final
 
-from pyspark.sql import functions as F
-
 from clwl_spark.errors import InputError
 from clwl_spark.paths.changes.message_channels import SENDING, channel_ends
 from clwl_spark.paths.model import Hit
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.snapshots.queue_managers import names_defined
-from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 
 _STOPPED: Final = "STOPPED"
@@ -173,10 +169,3 @@ def components_of(network: Network) -> Channels:
     )
     rows = frozenset((qmgr, name, cluster or "") for qmgr, name, cluster in receivers)
     return Channels(rows, network.defined, frozenset(senders))
-
-
-def channels_of(topology: TopologyFrames) -> Channels:
-    """The CLUSRCVRs of a snapshot; a few thousand at most, so the driver holds them."""
-    rows = topology.cluster_channels.select(c.QMGR, c.CHANNEL, F.coalesce(c.CLUSTER, F.lit("")))
-    receivers = frozenset((x[0], x[1], x[2]) for x in rows.distinct().collect())
-    return Channels(receivers, names_defined(topology))

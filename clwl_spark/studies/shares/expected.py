@@ -3,7 +3,6 @@
 Source: SEMANTICS 4 (R1, R2, R5), 5, P33.
 """
 
-from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -38,16 +37,13 @@ def taken_channel() -> Column:
     return F.when(~F.col(c.IS_LOCAL), F.col(c.CHANNEL)).alias(c.CHANNEL)
 
 
-def route_shares(
-    plans: DataFrame, candidates: DataFrame, topology: TopologyFrames, carried: Sequence[str] = ()
-) -> DataFrame:
+def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Where the messages of plans go in the long run, from an empty history.
 
     Args:
         plans: rows of `route_plans`, and whatever else is to stay beside each end.
         candidates: their rows of `route_candidates`.
         topology: the snapshots of the plans.
-        carried: further columns of `candidates` that are to stand beside each route.
 
     Grain: one row per (plan, choice, end): a route, also one with share 0, or where the choice
     ends without one: locally, on a transmission queue, with a reason. The shares of a choice sum
@@ -59,7 +55,7 @@ def route_shares(
         candidates.where(in_play())
         .groupBy(c.PLAN_ID, c.CHOICE)
         .agg(
-            F.sort_array(F.collect_list(F.struct(*_ROUTE, *carried))).alias("routes"),
+            F.sort_array(F.collect_list(F.struct(*_ROUTE))).alias("routes"),
             F.min(F.coalesce(c.PUT_REASON, F.lit(Reason.NONE.value))).alias("_lowest_reason"),
         )
     )
@@ -72,17 +68,10 @@ def route_shares(
         .fillna({c.CLWLMRUC: int(DEFAULTS["queue_managers"][c.CLWLMRUC])})
     )
     shares = F.when(F.col("routes").isNotNull(), _shares_of(_shape()))
-    types = {name: candidates.schema[name].dataType for name in carried}
-    nothing = [F.lit(None).cast(type_).alias(name) for name, type_ in types.items()]
-    ends = F.when(
-        F.col("routes").isNull(), F.array(F.struct(*_without_route(), *nothing))
-    ).otherwise(
+    ends = F.when(F.col("routes").isNull(), F.array(F.struct(*_without_route()))).otherwise(
         F.transform(
             F.arrays_zip("routes", "_shares"),
-            lambda x: F.struct(
-                *_route_end(x["routes"], x["_shares"]),
-                *(x["routes"][name].alias(name) for name in carried),
-            ),
+            lambda x: F.struct(*_route_end(x["routes"], x["_shares"])),
         )
     )
     return (

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from clwl_spark.logs import OnProgress
@@ -13,17 +13,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Endings, Flow, not_put, ranked
 from clwl_spark.paths.model import Ending, Place, Row
 from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of, verdict_of
-from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
-from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.survival import (
-    Survival,
-    copies_of,
-    failing_already,
-    survivals,
-    waiting_already,
-)
-from clwl_spark.studies.sweep.sweep import base_of
+from clwl_spark.studies.sweep.survival import FirstHopCosts, Survival
 from clwl_spark.studies.what_if.comparison import waits_for_sender
 from clwl_spark.studies.what_if.workload import Basis, Workload
 
@@ -169,13 +159,10 @@ class SweepResult:
 def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
     """Fail each component of some kinds in turn."""
     network, ladder = workload.paths.network, workload.paths.ladder
-    progress("planning", 0, 1)
-    rows = ((spark_hash(x), *x, count) for x, count in workload.requests.items())
-    traffic = frame_from_rows(network.snapshot.spark, rows, f"{REQUESTS}, {MESSAGES_OF} double")
-    base = replace(base_of(traffic, network.topology, ladder), channels=components_of(network))
-    outages = [(x,) for x in base.channels.outages(kinds)]
-    cases = {x.case: SweepCase(x) for x in survivals(base, outages)}
-    progress("planning", 1, 1)
+    components = components_of(network)
+    costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
+    cases = {case: SweepCase(x) for case, x in costs.survivals.items()}
+    uncounted = {**workload.requests}
     old, assumed = Tally(), dict[str, Flow]()
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda x: (x.object_name, x))
@@ -186,16 +173,19 @@ def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgre
         for put, flow in flows.items():
             old.add(put, flow.problems, workload.messages[put])
             assumed |= dict.fromkeys(flow.assumed, flow)
+        requests = dict.fromkeys(x.request(network.snapshot_id) for x in flows)
+        costs.add(paths, {x: uncounted.pop(x) for x in requests if x in uncounted})
         _count(cases, paths, flows, workload)
+    costs.finish()
     progress("flows", len(puts), len(puts))
     ranking = sorted(cases.values(), key=lambda x: (-round(x.messages_harmed, 6), x.survival.cost))
     return SweepResult(
         network.snapshot_id,
         workload.basis,
         sum(workload.requests.values(), 0.0),
-        copies_of(base),
-        waiting_already(base),
-        failing_already(base),
+        costs.copies,
+        (costs.waiting, costs.stranded),
+        costs.failing,
         old,
         assumption_of(assumed.values()),
         ranking,
@@ -212,13 +202,10 @@ def _count(
             cases[case].add(change, messages[change.put])
         # The first-hop figures come from cluster choices, so they lack the sender channels.
         held = [x.put for x in changes if waits_for_sender(x.after) > waits_for_sender(x.before)]
-        old, requests = cases[case].survival, len({x.request("") for x in held})
-        cases[case].survival = replace(
-            old,
-            messages_waiting=old.messages_waiting + sum(messages[x] for x in held),
-            requests_hit=old.requests_hit + requests,
-            requests_stranded=old.requests_stranded + requests,
-        )
+        survival, requests = cases[case].survival, len({x.request("") for x in held})
+        survival.messages_waiting += sum(messages[x] for x in held)
+        survival.requests_hit += requests
+        survival.requests_stranded += requests
     ended = {x: y for case, y in cases.items() for x in down_qmgrs(case)}
     for put, flow in flows.items() if workload.basis.is_traffic else ():
         if own := ended.get(put.qmgr):

@@ -1,27 +1,19 @@
 """What each failure costs at the first hop: messages that move, wait or are not put, and load."""
 
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass
-from typing import Any, Final
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from itertools import islice
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
 
-from pyspark.sql import DataFrame, Window
-from pyspark.sql import functions as F
-
-from clwl_spark.paths.changes.outages import Case, OutageKind
-from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import (
-    CASE,
-    REQUEST_PLAN,
-    SHARE_BEFORE,
-    WAITS,
-    Baseline,
-    case_ends,
-    not_put,
-    with_waits,
-)
+from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.paths.changes.outages import Case, Channels, OutageKind, down_qmgrs
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.put_plans import PutPlan, Statuses, with_statuses
 from clwl_spark.studies.sweep.swept import Swept
+from clwl_spark.studies.what_if.on_plans import FirstHop, first_hops
+from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 
 SWEPT_KINDS: Final = {
@@ -30,35 +22,37 @@ SWEPT_KINDS: Final = {
     Swept.CLUSTERS: (OutageKind.CLUSTER,),
     Swept.ALL: tuple(OutageKind),
 }
-"""What each word of `--sweep` takes away."""
+"""The components that each value of `--sweep` fails."""
 
-_CHANNEL: Final = (c.DEST_QMGR, c.CHANNEL)
-_LOAD: Final = "load"
-_BEFORE: Final = "load_before"
-_NOT_PUT: Final = "messages_not_put"
-_ROUNDED: Final = 9
-_LITTLE: Final = 10**-_ROUNDED
+_DIGITS: Final = 9
+_TOLERANCE: Final = 10**-_DIGITS
+_VARIANTS_AT_ONCE: Final = 5_000
+_IN_PLAY: Final = (None, 13, 14)
+"""A failure only makes statuses worse, so a candidate that lost by NETPRTY or before loses again.
+
+One that lost later may have kept another channel to its queue manager out by its NETPRTY.
+"""
+_candidate: Final = itemgetter(*(x for x in ROUTE_CANDIDATES.names if x != c.PLAN_ID))
+
+Loads = dict[tuple[str, str], float]
+"""(queue manager, its channel) -> messages."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Survival:
-    """What one case costs.
-
-    Messages are expected numbers, in the traffic's unit. Of a publication each copy moves or waits
-    (`copies_of` is the whole), and is put once.
+    """What one case costs, in expected messages. Each copy of a publication moves or waits.
 
     Attributes:
         case: what fails.
-        messages_moved: that take another route, and get away.
-        messages_waiting: that stay on a transmission queue and did not before: the channel of
-            every route is down.
-        messages_not_put: of queue managers that are down, and puts that fail and did not before.
-        requests_hit: distinct requests of which messages move or wait.
-        requests_stranded: of these, the ones of which every message waits, and some did not.
-        busiest_channel: the remote channel with the highest load then, '' if none has any, and
-            busiest_qmgr, to which it leads.
+        messages_moved: they take another route.
+        messages_waiting: they newly stay on a transmission queue, because every route is down.
+        messages_not_put: those of queue managers that are down, and puts that newly fail.
+        requests_hit: distinct requests whose messages move, wait or fail.
+        requests_stranded: those whose messages now all wait.
+        busiest_channel: the remote channel with the highest load during the failure, or blank.
+        busiest_qmgr: the queue manager that it leads to.
         busiest_before: its load before.
-        busiest_after: its load then.
+        busiest_after: its load during the failure.
     """
 
     case: Case
@@ -74,179 +68,179 @@ class Survival:
 
     @property
     def cost(self) -> tuple[float, float, float, Case]:
-        """What cases are sorted by, the worst first."""
+        """The sort key, which puts the worst case first."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
     def to_json(self) -> dict[str, Any]:
-        """An element of `cases` in the document of `clwl what-if --sweep --json`."""
+        """Return its part of an element of `cases` in `clwl what-if --sweep --json`."""
         return {**asdict(self), "case": [str(outage) for outage in self.case]}
 
 
-def survivals(base: Baseline, cases: Sequence[Case]) -> list[Survival]:
-    """What each case costs, in the order of the cases.
+class _Choice(NamedTuple):
+    """The shares of one choice's messages. `sent` are those that leave, by route."""
 
-    Args:
-        base: the traffic.
-        cases: failures.
+    waiting: float
+    failing: float
+    local: float
+    sent: Mapping[FirstHop, float]
 
-    Raises:
-        UnknownOutageError: a case names something that the snapshot does not have.
+
+@dataclass(slots=True)
+class _Alike:
+    """Requests with the same candidates, on which a failure therefore has the same effect."""
+
+    plan: PutPlan
+    hops: Mapping[FirstHop, float]
+    messages: dict[str, float] = field(default_factory=lambda: defaultdict(float))
+    requests: Counter[str] = field(default_factory=Counter)
+
+
+class FirstHopCosts:
+    """Adds up the costs of some cases, one batch of requests at a time.
+
+    Attributes:
+        survivals: by case. Call `finish` before reading them.
+        copies: all messages, with a publication counted once per copy.
+        waiting: messages that wait for a cluster channel before any failure.
+        stranded: requests whose messages all do.
+        failing: messages that fail before any failure.
     """
-    if not cases:
-        return []
-    ends = checkpoint(case_ends(base, cases))
-    silent = not_put(base, cases)
-    costs: dict[int, dict[str, Any]] = {number: {} for number in range(len(cases))}
-    for frame in (
-        _moves(base, ends),
-        _silenced(base, silent),
-        _busiest(base, ends, silent, len(cases)),
-    ):
-        for row in frame.collect():
-            before = costs[row[CASE]].get(_NOT_PUT, 0.0)
-            costs[row[CASE]].update(row.asDict())
-            if _NOT_PUT in row.asDict():
-                costs[row[CASE]][_NOT_PUT] += before
-    return [
-        Survival(case, **{x: _rounded(value) for x, value in costs[at].items() if x != CASE})
-        for at, case in enumerate(cases)
-    ]
 
+    def __init__(self, components: Channels, cases: Sequence[Case]) -> None:
+        """Start from zero. A case that names an unknown component raises UnknownOutageError."""
+        self.survivals = {x: Survival(x) for x in cases}
+        self.copies = self.waiting = self.failing = 0.0
+        self.stranded = 0
+        self._hits = {x: sorted(components.hits(x), key=lambda y: y.tier) for x in cases}
+        self._put: dict[str, float] = defaultdict(float)
+        self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
+        self._shifts: dict[Case, Loads] = defaultdict(lambda: defaultdict(float))
 
-def copies_of(base: Baseline) -> float:
-    """All messages that are sent; of a publication each copy is one."""
-    copies = F.sum(F.col(MESSAGES_OF) * F.col("choices"))
-    return float(base.plans.agg(copies).collect()[0][0] or 0.0)
+    def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
+        """Count the messages of some requests."""
+        groups = self._grouped(paths, requests)
+        for group in groups:
+            self._add_usual(group)
+        variants = self._variants(groups, has_exit=paths.ladder.exit_function is not None)
+        while batch := [*islice(variants, _VARIANTS_AT_ONCE)]:
+            asked = [(group.plan, statuses) for _, group, statuses in batch]
+            plans = with_statuses(asked, paths.network.snapshot, paths.ladder)
+            for (case, group, _), plan in zip(batch, plans, strict=True):
+                self._add_failure(case, group, first_hops(plan))
 
+    def finish(self) -> None:
+        """Count the queue managers that are down, and find each case's busiest channel."""
+        usual: Loads = defaultdict(float)
+        for own in self._loads.values():
+            for channel, load in own.items():
+                usual[channel] += load
+        for case, survival in self.survivals.items():
+            down, loads = down_qmgrs(case), {**usual}
+            survival.messages_not_put += sum(self._put[x] for x in down)
+            silenced = ((x, -y) for qmgr in down for x, y in self._loads[qmgr].items())
+            for channel, shift in (*self._shifts[case].items(), *silenced):
+                loads[channel] = loads.get(channel, 0.0) + shift
+            busiest = min(loads, key=lambda x: (-round(loads[x], _DIGITS), x), default=None)
+            if busiest and loads[busiest] > _TOLERANCE:
+                survival.busiest_qmgr, survival.busiest_channel = busiest
+                survival.busiest_before = usual.get(busiest, 0.0)
+                survival.busiest_after = loads[busiest]
+            for name, value in asdict(survival).items():
+                if isinstance(value, float):
+                    setattr(survival, name, round(value, _DIGITS) + 0.0)
+        self.waiting, self.failing = (round(x, _DIGITS) for x in (self.waiting, self.failing))
 
-def waiting_already(base: Baseline) -> tuple[float, int]:
-    """Messages that wait though nothing more fails, and the requests of which all do."""
-    waits = F.sum(F.when(F.col(WAITS), F.col(SHARE)).otherwise(0.0))
-    of_choice = (
-        with_waits(base.ends)
-        .groupBy(c.PLAN_ID, c.CHOICE)
-        .agg(waits.alias("waiting"))
-        .join(base.plans.select(c.PLAN_ID, MESSAGES_OF), c.PLAN_ID)
-    )
-    of_request = of_choice.groupBy(c.PLAN_ID).agg(
-        F.sum(F.col(MESSAGES_OF) * F.col("waiting")).alias("messages"),
-        (F.min("waiting") > 1 - _LITTLE).alias("stranded"),
-    )
-    messages, requests = of_request.agg(F.sum("messages"), F.count_if("stranded")).collect()[0]
-    return float(_rounded(messages or 0.0)), int(requests)
-
-
-def failing_already(base: Baseline) -> float:
-    """Messages that end with an MQRC though nothing fails; a copy of a publication is one."""
-    fails = base.ends.where(F.col(c.REASON) != 0)
-    messages = fails.agg(F.sum(F.col(MESSAGES_OF) * F.col(SHARE))).collect()[0][0]
-    return float(_rounded(messages or 0.0))
-
-
-def _rounded(value: object) -> Any:  # noqa: ANN401  (what the column holds)
-    return round(value, _ROUNDED) if isinstance(value, float) else value
-
-
-def _moves(base: Baseline, ends: DataFrame) -> DataFrame:
-    """Messages that move, wait or newly fail, and requests.
-
-    Grain: one row per case of which a request is looked at.
-    """
-    is_local = F.coalesce(c.IS_LOCAL, F.lit(False))
-    unmoved = F.when(
-        ~F.col(WAITS) & ~is_local, F.least(SHARE, F.coalesce(SHARE_BEFORE, F.lit(0.0)))
-    )
-    waiting = F.sum(F.when(F.col(WAITS), F.col(SHARE)).otherwise(0.0))
-    # Whichever of its own CLUSRCVRs is chosen, the message stays on the queue manager.
-    stays = F.sum(F.when(is_local, F.col(SHARE)).otherwise(0.0))
-    fails = F.sum(F.when(F.col(c.REASON) != 0, F.col(SHARE)).otherwise(0.0))
-    before = with_waits(base.ends).groupBy(F.col(c.PLAN_ID).alias(REQUEST_PLAN), c.CHOICE)
-    of_choice = (
-        ends.groupBy(CASE, REQUEST_PLAN, c.CHOICE)
-        .agg(
-            F.first(MESSAGES_OF).alias(MESSAGES_OF),
-            waiting.alias("waiting"),
-            stays.alias("stays"),
-            fails.alias("fails"),
-            F.sum(F.coalesce(unmoved, F.lit(0.0))).alias("leaves_as_before"),
-        )
-        .join(
-            before.agg(
-                waiting.alias("waiting_before"), stays.alias("stayed"), fails.alias("failed")
-            ),
-            [REQUEST_PLAN, c.CHOICE],
-        )
-        .withColumn("kept", F.col("leaves_as_before") + F.least("stays", "stayed") + F.col("fails"))
-    )
-    more = F.greatest(F.col("waiting") - F.col("waiting_before"), F.lit(0.0))
-    more_fail = F.greatest(F.col("fails") - F.col("failed"), F.lit(0.0))
-    all_wait, waited = (F.min(x) > 1 - _LITTLE for x in ("waiting", "waiting_before"))
-    of_request = of_choice.groupBy(CASE, REQUEST_PLAN).agg(
-        F.sum(F.col(MESSAGES_OF) * more).alias("waiting"),
-        F.sum(F.col(MESSAGES_OF) * (1 - F.col("waiting") - F.col("kept"))).alias("moved"),
-        F.sum(F.col(MESSAGES_OF) * more_fail).alias(_NOT_PUT),
-        (all_wait & ~waited).alias("stranded"),
-    )
-    return of_request.groupBy(CASE).agg(
-        F.sum("moved").alias("messages_moved"),
-        F.sum("waiting").alias("messages_waiting"),
-        F.sum(_NOT_PUT).alias(_NOT_PUT),
-        F.count_if(F.col("moved") + F.col("waiting") + F.col(_NOT_PUT) > _LITTLE).alias(
-            "requests_hit"
-        ),
-        F.count_if("stranded").alias("requests_stranded"),
-    )
-
-
-def _silenced(base: Baseline, silent: DataFrame) -> DataFrame:
-    """Messages that are not put.
-
-    Grain: one row per case with a queue manager down that puts.
-    """
-    of_qmgr = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGES_OF).alias(MESSAGES_OF))
-    by_case = of_qmgr.join(F.broadcast(silent), c.QMGR).groupBy(CASE)
-    return by_case.agg(F.sum(MESSAGES_OF).alias("messages_not_put"))
-
-
-def _busiest(base: Baseline, ends: DataFrame, silent: DataFrame, cases: int) -> DataFrame:
-    """The channel with the highest load in each case.
-
-    Load of a case = load before, less that of the requests that it hits or silences, and what
-    those that it hits bring then.
-
-    Grain: one row per case; none where no message leaves its queue manager.
-    """
-    carried = ~F.col(c.IS_LOCAL) & F.col(c.CHANNEL).isNotNull()
-    flow = F.col(MESSAGES_OF) * F.col(SHARE)
-    before = base.ends.where(carried).withColumn(_LOAD, flow)
-    total = before.groupBy(*_CHANNEL).agg(F.sum(_LOAD).alias(_BEFORE))
-    hit = ends.select(CASE, F.col(REQUEST_PLAN).alias(c.PLAN_ID)).distinct()
-    gone = (
-        before.join(hit, c.PLAN_ID)
-        .select(CASE, *_CHANNEL, (-F.col(_LOAD)).alias(_LOAD))
-        .union(
-            before.join(F.broadcast(silent), c.QMGR).select(
-                CASE, *_CHANNEL, (-F.col(_LOAD)).alias(_LOAD)
+    def _grouped(self, paths: Paths, requests: Mapping[Request, float]) -> list[_Alike]:
+        is_per_sender = any(y.on for x in self._hits.values() for y in x)
+        groups: dict[Hashable, _Alike] = {}
+        for request, plan in paths.plans_of(requests).items():
+            rows = (*map(_candidate, plan.candidates),)
+            key: Hashable = (
+                rows,
+                plan.plan["choices"],
+                plan.clwlmruc,
+                is_per_sender and request.qmgr,
             )
+            # An exit can tell requests apart by more than their candidates.
+            if paths.ladder.exit_function or not rows:
+                key = request
+            group = groups.get(key) or groups.setdefault(key, _Alike(plan, first_hops(plan)))
+            group.messages[request.qmgr] += requests[request]
+            group.requests[request.qmgr] += 1
+        return [*groups.values()]
+
+    def _add_usual(self, group: _Alike) -> None:
+        choices, messages = _choices(group.hops).values(), sum(group.messages.values())
+        self.copies += messages * group.plan.plan["choices"]
+        self.waiting += messages * sum(x.waiting for x in choices)
+        self.failing += messages * sum(x.failing for x in choices)
+        self.stranded += group.requests.total() * _all_wait(choices)
+        for qmgr, count in group.messages.items():
+            self._put[qmgr] += count
+            _load(self._loads[qmgr], group.hops, count)
+
+    def _variants(
+        self, groups: Sequence[_Alike], *, has_exit: bool
+    ) -> Iterator[tuple[Case, _Alike, Statuses]]:
+        """Yield each case with the groups whose choice it can change, and their new statuses."""
+        users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
+        for at, group in enumerate(groups):
+            for row in (x for x in group.plan.candidates if not x[c.IS_LOCAL]):
+                matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
+                users[row[c.DEST_QMGR], row[c.CHANNEL]].append((at, row[c.STATUS_TIER], matters))
+        for case, hits in self._hits.items():
+            statuses: dict[int, dict[tuple[str, str], str]] = defaultdict(dict)
+            affected = set()
+            for hit in hits:
+                for at, tier, matters in users.get((hit.dest_qmgr, hit.channel), ()):
+                    if hit.tier > tier and (not hit.on or hit.on in groups[at].messages):
+                        statuses[at][hit.dest_qmgr, hit.channel] = hit.status
+                        affected |= {at} if matters else set()
+            yield from ((case, groups[x], statuses[x]) for x in sorted(affected))
+
+    def _add_failure(self, case: Case, group: _Alike, hops: Mapping[FirstHop, float]) -> None:
+        senders = group.messages.keys() - down_qmgrs(case)
+        messages = sum(group.messages[x] for x in senders)
+        requests = sum(group.requests[x] for x in senders)
+        before, after = _choices(group.hops), _choices(hops)
+        moved = waiting = failing = 0.0
+        for number, new in after.items():
+            old = before[number]
+            kept = sum(min(share, old.sent.get(x, 0.0)) for x, share in new.sent.items())
+            moved += 1 - new.waiting - new.failing - kept - min(new.local, old.local)
+            waiting += max(new.waiting - old.waiting, 0.0)
+            failing += max(new.failing - old.failing, 0.0)
+        survival = self.survivals[case]
+        survival.messages_moved += messages * moved
+        survival.messages_waiting += messages * waiting
+        survival.messages_not_put += messages * failing
+        survival.requests_hit += requests * (moved + waiting + failing > _TOLERANCE)
+        is_stranded = _all_wait(after.values()) and not _all_wait(before.values())
+        survival.requests_stranded += requests * is_stranded
+        _load(self._shifts[case], group.hops, -messages)
+        _load(self._shifts[case], hops, messages)
+
+
+def _choices(hops: Mapping[FirstHop, float]) -> dict[int, _Choice]:
+    by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
+    for hop, share in hops.items():
+        by_choice[hop.choice][hop] = share
+    return {
+        number: _Choice(
+            sum(y for x, y in own.items() if x.waits),
+            sum(y for x, y in own.items() if x.reason),
+            sum(y for x, y in own.items() if x.is_local),
+            {x: y for x, y in own.items() if not (x.waits or x.reason or x.is_local)},
         )
-    )
-    came = ends.where(carried).select(CASE, *_CHANNEL, flow.alias(_LOAD))
-    change = gone.union(came).groupBy(CASE, *_CHANNEL).agg(F.sum(_LOAD).alias("change"))
-    every = base.plans.sparkSession.range(cases).select(F.col("id").cast("int").alias(CASE))
-    loads = (
-        total.crossJoin(F.broadcast(every))
-        .join(change, [CASE, *_CHANNEL], "full")
-        .fillna({_BEFORE: 0.0, "change": 0.0})
-        .withColumn(_LOAD, F.col(_BEFORE) + F.col("change"))
-    )
-    loads = loads.where(F.col(_LOAD) > _LITTLE)
-    # Of equal loads the first by name, so that two runs say the same.
-    order = Window.partitionBy(CASE).orderBy(F.round(-F.col(_LOAD), _ROUNDED), *_CHANNEL)
-    busiest = loads.withColumn("place", F.row_number().over(order)).where("place = 1")
-    return busiest.select(
-        CASE,
-        F.col(c.CHANNEL).alias("busiest_channel"),
-        F.col(c.DEST_QMGR).alias("busiest_qmgr"),
-        F.col(_BEFORE).alias("busiest_before"),
-        F.col(_LOAD).alias("busiest_after"),
-    )
+        for number, own in by_choice.items()
+    }
+
+
+def _all_wait(choices: Iterable[_Choice]) -> bool:
+    return min((x.waiting for x in choices), default=0.0) > 1 - _TOLERANCE
+
+
+def _load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
+    for hop, share in hops.items():
+        if hop.dest_qmgr and hop.channel:
+            loads[hop.dest_qmgr, hop.channel] += messages * share

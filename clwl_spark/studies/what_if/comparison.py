@@ -9,13 +9,18 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
+from clwl_spark.delta.lake import Lake
+from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind
+from clwl_spark.paths.changes.changed_tables import Sides
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.readers import readers_at, unread_share
+from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
+from clwl_spark.studies.replay import Side, replayed
 from clwl_spark.studies.waits import WAY, ways_that_wait
 from clwl_spark.tables import OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -99,11 +104,22 @@ def waits_for_sender(flow: Flow) -> bool:
     return any(x and x.cause in ("CHANNEL_DOWN", "QMGR_DOWN") for x in waits)
 
 
+def replay(
+    lake: Lake,
+    sides: Sides,
+    flows: Sequence[FlowChange],
+    options: RouteOptions,
+    progress: OnProgress,
+) -> Moves:
+    """Route the lake's messages on both sides of a change, and compare the outcomes."""
+    both = [Side(BEFORE, sides.before), Side(AFTER, sides.after, sides.down)]
+    puts = [x.put for x in flows]
+    with replayed(lake, both, options, puts=puts, progress=progress) as ((old, _), (new, _)):
+        return moves(old, new, (Network(sides.original), Network(sides.changed)), flows)
+
+
 def moves(
-    before: TableSource,
-    after: TableSource,
-    networks: Sequence[Network] = (),
-    flows: Sequence[FlowChange] = (),
+    before: Lake, after: Lake, networks: Sequence[Network] = (), flows: Sequence[FlowChange] = ()
 ) -> Moves:
     """Compare the outcomes of two lakes in which the same messages were routed."""
     sides = [_counted(before, BEFORE), _counted(after, AFTER)]

@@ -1,9 +1,9 @@
 """The first-hop figures of a what-if on plans: the long-run share of each sender's routes."""
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -15,7 +15,7 @@ from clwl_spark.paths.changes.differences import ChangedRow
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
+from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
 from clwl_spark.studies.what_if.comparison import AFTER, BEFORE, ENDS, Moves, compare
 from clwl_spark.studies.what_if.workload import Basis, Workload
@@ -23,6 +23,18 @@ from clwl_spark.tables import columns as c
 
 _NUMBER: Final = "number"
 _ENDS: Final = pa.schema([*ENDS, (_NUMBER, pa.int64()), (MESSAGES_OF, pa.float64())])
+
+
+class FirstHop(NamedTuple):
+    """Where one choice sends a message, or why it fails. After `choice`, these are in `ENDS`."""
+
+    choice: int
+    reason: int
+    dest_qmgr: str | None = None
+    dest_object: str | None = None
+    channel: str | None = None
+    is_local: bool = False
+    waits: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,53 +85,47 @@ def _ends(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Tab
     own = {x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()}
     plans = paths.plans_of(own.values())
     rows = [
-        (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via, *end, at, n * x)
+        (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via, *end[1:], at, n * x)
         for at, (put, n) in requests.items()
-        for end, x in _shares(plans[own[put]]).items()
+        for end, x in first_hops(plans[own[put]]).items()
     ]
     return pa.table([*zip(*rows, strict=True)], schema=_ENDS) if rows else _ENDS.empty_table()
 
 
-def _shares(put: PutPlan) -> dict[tuple[Any, ...], float]:
-    """Return the outcomes per message, by (reason, dest_qmgr, queue, channel, is_local, waits)."""
+def first_hops(put: PutPlan) -> dict[FirstHop, float]:
+    """Return a plan's outcomes per message. The shares of each choice add up to 1."""
     plan = put.plan
     is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
     if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         is_local = plan[c.KIND] == PlanKind.LOCAL
         qmgr = plan[c.QMGR if is_local else c.RESOLVED_QMGR]
-        return {(0, qmgr, plan[c.RESOLVED_OBJECT] if is_queue else None, None, is_local, False): 1}
+        queue = plan[c.RESOLVED_OBJECT] if is_queue else None
+        return {FirstHop(0, 0, qmgr, queue, is_local=is_local): 1.0}
     if plan[c.REASON] != 0 and plan["choices"] == 1:
-        return {_failure(plan[c.REASON]): 1.0}
-    survivors = [x for x in put.candidates if x[c.ELIMINATED_BY] is None]
-    lowest: dict[int, int] = {}
-    for row in survivors:
-        reason = row[c.PUT_REASON] or 0
-        lowest[row[c.CHOICE]] = min(reason, lowest.get(row[c.CHOICE], reason))
-    shares: dict[tuple[Any, ...], float] = defaultdict(float)
+        return {FirstHop(0, plan[c.REASON]): 1.0}
+    routes = shares_by_choice(put.candidates, put.clwlmruc or 1)
+    shares: dict[FirstHop, float] = defaultdict(float)
     # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
-    failures = Counter(
-        lowest.get(x, Reason.NO_DESTINATIONS_AVAILABLE.value) for x in range(plan["choices"])
-    )
-    shares |= {_failure(reason): float(count) for reason, count in failures.items() if reason}
-    for row, route in zip(survivors, put.routes, strict=plan[c.REASON] == 0):
-        if lowest[row[c.CHOICE]] or not route[EXPECTED_SHARE]:
+    for choice in range(plan["choices"]):
+        reasons = (row[c.PUT_REASON] or 0 for row, _ in routes.get(choice, ()))
+        if reason := min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value):
+            shares[FirstHop(choice, reason)] = 1.0
             continue
-        is_local = row[c.IS_LOCAL]
-        end = (
-            0,
-            row[c.DEST_QMGR],
-            row[c.DEST_OBJECT] if is_queue else None,
-            None if is_local else row[c.CHANNEL],
-            is_local,
-            not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
-        )
-        key = _failure(row[c.PUT_REASON]) if row[c.PUT_REASON] else end
-        shares[key] += route[EXPECTED_SHARE] * len(lowest)
+        for row, share in (x for x in routes[choice] if x[1]):
+            is_local = row[c.IS_LOCAL]
+            hop = FirstHop(
+                choice,
+                0,
+                row[c.DEST_QMGR],
+                row[c.DEST_OBJECT] if is_queue else None,
+                None if is_local else row[c.CHANNEL],
+                is_local,
+                not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
+            )
+            shares[FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop] += float(
+                share
+            )
     return shares
-
-
-def _failure(reason: int) -> tuple[Any, ...]:
-    return reason, None, None, None, False, False
 
 
 def _on_sides(ends: pa.Table, *sides: str) -> pa.Table:

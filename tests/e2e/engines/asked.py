@@ -22,7 +22,9 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.request import REQUEST_TYPES, Request
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.paths.changes.outages import OutageKind
+from clwl_spark.paths.changes.outages import OutageKind, components_of
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.network import network_of
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
 from clwl_spark.present.questions.running import prepared
 from clwl_spark.present.questions.texts import Question as Asked
@@ -31,8 +33,7 @@ from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, inline
-from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.sweep import base_of, case_ends
+from clwl_spark.studies.sweep.survival import FirstHopCosts
 from clwl_spark.tables import TOPOLOGY
 
 Row = dict[str, Any]
@@ -154,12 +155,15 @@ def _swept(spark: SparkSession, _: Path, folder: Path) -> Answers:
         put_rows(lake, name, rows)
     snapshot_id = min(row["snapshot_id"] for row in merged_tables(cases)["snapshots"])
     puts = {(x["qmgr"], x["object_name"] or "") for x in _messages(cases) if x["qmgr"]}
-    rows = [(snapshot_id, q, "QUEUE", o, "", "LOCAL", None, 3) for q, o in sorted(puts) if o]
-    asked = frame_from_rows(spark, rows, f"{REQUEST_TYPES}, {MESSAGES_OF} bigint")
-    topology = read_topology(lake, [snapshot_id], checkpoint)
-    base = base_of(asked.withColumn("plan_id", plan_id()), topology, Ladder())
-    outages = base.channels.outages([OutageKind.CHANNEL, OutageKind.QMGR])
-    return {"ends": _rows(case_ends(base, [(x,) for x in outages]))}
+    network = network_of(lake, snapshot_id)
+    components = components_of(network)
+    outages = components.outages([OutageKind.CHANNEL, OutageKind.QMGR])
+    costs = FirstHopCosts(components, [(x,) for x in outages])
+    costs.add(
+        Paths(network), {Request(snapshot_id, q, "QUEUE", o): 3 for q, o in sorted(puts) if o}
+    )
+    costs.finish()
+    return {"cases": [repr(x) for x in costs.survivals.values()]}
 
 
 def _views(spark: SparkSession, routed: Path, _: Path) -> Answers:

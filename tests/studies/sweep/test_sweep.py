@@ -11,7 +11,7 @@ from small_worlds import proxy, queue, rcvr, topic
 from small_worlds import sender as status_of
 from small_worlds import tables as tables_of
 from studies.what_if.plain import requests_of, topology_of
-from worlds import merged_tables, random_cases
+from worlds import frame, merged_tables, random_cases
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.algorithm.request import REQUEST, REQUEST_TYPES, Request
@@ -22,13 +22,19 @@ from clwl_spark.paths.changes.outages import (
     Outage,
     OutageKind,
     UnknownOutageError,
+    components_of,
     down_qmgrs,
 )
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.network import Network
 from clwl_spark.planning.plans import Ladder, make_plans, plan_id
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.snapshots.views import DEFAULTS
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.studies.shares.expected import route_shares
-from clwl_spark.studies.sweep.survival import copies_of, survivals, waiting_already
-from clwl_spark.studies.sweep.sweep import base_of, case_ends
+from clwl_spark.studies.sweep.survival import FirstHopCosts
 
 SNAPSHOT = "S4"
 FIGURES = (
@@ -97,12 +103,16 @@ def one_by_one(spark, tables, requests, cases, ladder):
         for name, rows in own.items():
             several[name] += [{**row, "snapshot_id": f"{number}"} for row in rows]
         asked += [(f"{number}", *request[1:]) for request in of_case[prefix]]
-    frame = spark.createDataFrame(asked, REQUEST_TYPES)
-    frame = checkpoint(frame.select(plan_id().alias("plan_id"), *REQUEST))
-    topology = topology_of(spark, several)
-    made = make_plans(frame, topology, ladder, checkpoint)
+    return planned_ends(spark, several, asked, ladder, lambda row: int(row["snapshot_id"]))
+
+
+def planned_ends(spark, tables, asked, ladder, number):
+    requests = spark.createDataFrame(asked, REQUEST_TYPES)
+    requests = checkpoint(requests.select(plan_id().alias("plan_id"), *REQUEST))
+    topology = topology_of(spark, tables)
+    made = make_plans(requests, topology, ladder, checkpoint)
     ends = route_shares(made.plans, made.candidates, topology)
-    return ends_by_request(ends.collect(), lambda row: int(row["snapshot_id"]))
+    return ends_by_request(ends.collect(), number)
 
 
 def end_of(row):
@@ -182,11 +192,18 @@ def world(seed, cases):
     return tables, {request: rng.choice([1.0, 2.0, 30.0]) for request in requests}
 
 
-def base_in(spark, tables, puts, ladder):
-    schema = f"{REQUEST_TYPES}, messages double"
-    traffic = spark.createDataFrame([(*Request(*x), count) for x, count in puts.items()], schema)
-    traffic = traffic.select(plan_id().alias("plan_id"), *REQUEST, "messages")
-    return base_of(traffic, topology_of(spark, tables), ladder)
+def network_in(spark, tables, snapshot_id):
+    rows = {x: to_arrow(frame(spark, x, tables.get(x, []))) for x in DEFAULTS}
+    return Network(Snapshot.of(MemoryTables(spark, tables=rows), snapshot_id))
+
+
+def costs_of(spark, tables, puts, cases, ladder):
+    network = network_in(spark, tables, next(iter(puts))[0])
+    costs, requests = FirstHopCosts(components_of(network), cases), sorted(puts, key=str)
+    for batch in (requests[::2], requests[1::2]):
+        costs.add(Paths(network, ladder), {Request(*x): puts[x] for x in batch})
+    costs.finish()
+    return costs
 
 
 def pairs(outages, rng, count):
@@ -218,27 +235,16 @@ def ends_by_request(rows, number):
 @pytest.mark.parametrize(("name", "cases"), [("v9", 8), ("v7", 3), ("exit", 3)])
 def test_failures_at_once_are_what_each_is_by_itself(spark, name, cases):
     tables, puts = world(31, cases)
-    base = base_in(spark, tables, puts, LADDERS[name])
-    single = base.channels.outages()
-    tried = [(x,) for x in single] + pairs(single, random.Random(5), 6)
+    single = components_of(network_in(spark, tables, SNAPSHOT)).outages()
+    tried = [*dict.fromkeys([(x,) for x in single] + pairs(single, random.Random(5), 6))]
     after = one_by_one(spark, tables, list(puts), tried, LADDERS[name])
-    before = {x: ends for (_, x), ends in ends_by_request(base.ends.collect(), len).items()}
-    rows = case_ends(base, tried).collect()
-    swept = ends_by_request(rows, lambda row: row["case_id"])
-
-    assert len({number for number, _ in swept}) > 10
-    for (number, request), ends in after.items():
-        if request[0] not in {x.name for x in tried[number] if x.part is OutageKind.QMGR}:
-            found = swept.get((number, request), before[request])
-            assert found == ends, (tried[number], request)
-    if name != "exit":
-        messages = {request[1:]: count for request, count in puts.items()}
-        compare_costs(base, tried, before, after, messages)
-
-
-def compare_costs(base, tried, before, after, messages):
+    before = {
+        x: ends for (_, x), ends in planned_ends(spark, tables, [*puts], LADDERS[name], len).items()
+    }
+    survivals = costs_of(spark, tables, puts, tried, LADDERS[name]).survivals.values()
+    messages = {request[1:]: count for request, count in puts.items()}
     seen = Counter()
-    for number, (case, survival) in enumerate(zip(tried, survivals(base, tried), strict=True)):
+    for number, (case, survival) in enumerate(zip(tried, survivals, strict=True)):
         own = {request: ends for (of, request), ends in after.items() if of == number}
         cost, load_before, load_after = cost_of(case, before, own, messages)
         told = asdict(survival)
@@ -259,8 +265,9 @@ ORDERS = ("S1", "ME", "QUEUE", "Q", "", "LOCAL")
 
 def stopped(spark, definitions, outage, ladder=None):
     """What one failure costs 12 messages that ME puts to Q."""
-    base = base_in(spark, tables_of(rcvr("ME"), *definitions), {ORDERS: 12.0}, ladder or Ladder())
-    return survivals(base, [(outage,)])[0]
+    tables = tables_of(rcvr("ME"), *definitions)
+    costs = costs_of(spark, tables, {ORDERS: 12.0}, [(outage,)], ladder or Ladder())
+    return costs.survivals[outage,]
 
 
 def test_the_others_take_what_a_stopped_channel_had(spark):
@@ -300,9 +307,9 @@ def test_copies_of_publications_are_what_moves_and_waits(spark):
     members = [rcvr("A"), rcvr("B"), topic("ME", "T", "a")]
     subscribers = [proxy("ME", "a", x) for x in ("A", "B")]
     published = {("S1", "ME", "TOPIC", "a", "", "LOCAL"): 3.0}
-    base = base_in(spark, tables_of(rcvr("ME"), *members, *subscribers), published, Ladder())
-    (found,) = survivals(base, [(Outage(OutageKind.CLUSTER, "K"),)])
-    assert (copies_of(base), found.messages_waiting) == (6.0, 6.0)
+    tables, case = tables_of(rcvr("ME"), *members, *subscribers), (Outage(OutageKind.CLUSTER, "K"),)
+    costs = costs_of(spark, tables, published, [case], Ladder())
+    assert (costs.copies, costs.survivals[case].messages_waiting) == (6.0, 6.0)
 
 
 def test_what_waits_already_is_stranded_as_it_is(spark):
@@ -310,9 +317,10 @@ def test_what_waits_already_is_stranded_as_it_is(spark):
     hosts = [rcvr("A"), rcvr("B"), queue("A", "Q", "K"), queue("B", "Q", "K"), queue("A", "R", "K")]
     down = [status_of("ME", "A", "STOPPED")]
     requests = {ORDERS: 12.0, ("S1", "ME", "QUEUE", "R", "", "LOCAL"): 5.0}
-    base = base_in(spark, tables_of(rcvr("ME"), *hosts, *down), requests, Ladder())
-    assert waiting_already(base) == (5.0, 1)
-    (survival,) = survivals(base, [(Outage(OutageKind.CHANNEL, "TO.B"),)])
+    case = (Outage(OutageKind.CHANNEL, "TO.B"),)
+    costs = costs_of(spark, tables_of(rcvr("ME"), *hosts, *down), requests, [case], Ladder())
+    assert (costs.waiting, costs.stranded) == (5.0, 1)
+    survival = costs.survivals[case]
     # What waited before is not lost by the failure; Q's messages are.
     assert (survival.messages_waiting, survival.requests_stranded) == (12.0, 1)
 

@@ -23,8 +23,8 @@ from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.inspection import STATE
+from clwl_spark.studies.what_if.comparison import replay
 from clwl_spark.studies.what_if.new_hosts import hosts_added
-from clwl_spark.studies.what_if.replay import replay
 from clwl_spark.tables import TABLES
 
 EVER = datetime(1970, 1, 1, tzinfo=UTC)
