@@ -19,6 +19,7 @@ from clwl_spark.paths.lookahead import with_later_hops
 from clwl_spark.paths.model import MOST_HOPS, Ending, Hop, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PutPlan, planned
+from clwl_spark.paths.queues import dead_lettering
 from clwl_spark.paths.subscriptions import Arrival, Subscription, subscriptions_at
 from clwl_spark.paths.transfers import Step, arrivals_of, step_of
 from clwl_spark.planning.plans import Ladder
@@ -84,6 +85,27 @@ class Paths:
             with queries_released(network.snapshot.spark):
                 flows = iter(part.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
             yield from flows
+
+    def merged_by_persistence(
+        self, traffic: Mapping[Place, float], *changed: Network
+    ) -> dict[Place, float]:
+        """Count nonpersistent messages apart only where a channel cannot dead-letter a message."""
+
+        def can_block(flow: Flow) -> bool:
+            links = {y.crossing.link for x in flow.steps for y in x.transfers if y.crossing}
+            return any(
+                dead_lettering(network, x.dest, x.channel, 0).consequence
+                for network in (self.network, *changed)
+                for x in links
+            ) or any(x.disposition == Disposition.BLOCKING for x in flow.eventual)
+
+        twins = {x: replace(x, is_persistent=True) for x in traffic if not x.is_persistent}
+        flows = self.flows(twins.values())
+        merged: dict[Place, float] = {}
+        for put, count in traffic.items():
+            key = twins[put] if put in twins and not can_block(flows[twins[put]]) else put
+            merged[key] = merged.get(key, 0) + count
+        return merged
 
     def replies(
         self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MOST_HOPS

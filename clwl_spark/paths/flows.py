@@ -10,7 +10,7 @@ from clwl_spark.paths.chances import ROUNDED, Chances, chances
 from clwl_spark.paths.model import Ending, Hop, Place, Row, refused, unknown
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import topic_string
-from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.paths.queues import as_nonpersistent, dead_lettering
 from clwl_spark.paths.transfers import Step, Transfer
 from clwl_spark.tables.journeys import Disposition
 
@@ -173,12 +173,20 @@ def flow_of(
                 totals[ending] += visits * transfer.share * share
     for loop in (x for x in odds.loops if x.is_closed):
         totals[_looping([[*levels][x] for x in loop.places])] += loop.share
+    totals = totals if put.is_persistent else _nonpersistent(network, totals)
     endings = {x: round(share, ROUNDED) for x, share in totals.items() if share > 0}
     endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
     eventual: Endings = endings
     if any(x.disposition == Disposition.WAITING for x in endings):
         eventual = flow_of(put, steps, network, most_hops, waits=False).endings
     return Flow(put, [*reached.values()], odds.visits, endings, eventual)
+
+
+def _nonpersistent(network: Network, endings: Endings) -> dict[Ending, float]:
+    totals: dict[Ending, float] = defaultdict(float)
+    for ending, share in endings.items():
+        totals[as_nonpersistent(network, ending)] += share
+    return totals
 
 
 def _refusals(step: Step) -> list[tuple[Ending, float]]:

@@ -36,6 +36,7 @@ class Place:
         bind: the application's bind option. Channels use DEFBIND.
         length: of the message in bytes; 0 = unknown.
         scope: QMGR for a publication that stays on its queue manager, otherwise blank.
+        is_persistent: False only if the message is known not to be.
     """
 
     qmgr: str
@@ -46,6 +47,7 @@ class Place:
     bind: str = Bind.AS_Q_DEF.value
     length: int = 0
     scope: str = ""
+    is_persistent: bool = True
 
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Place":

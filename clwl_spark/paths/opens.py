@@ -60,7 +60,8 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
         return None
     if not network.is_ingested(qmgr):
         return not_ingested(qmgr, qmgr)
-    if put.reason not in UNKNOWN_NAMES:
+    # A put-disabled object on the way fails the put even if the name does exist.
+    if put.reason not in UNKNOWN_NAMES or not all(x[c.PUT_ENABLED] for x in put.definitions):
         return None
     is_omitted = name.startswith("SYSTEM.") and not network.captured(qmgr, "DUMP")
     if is_omitted or not network.has_all_queues(qmgr):

@@ -3,6 +3,7 @@
 Source: SEMANTICS 11.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -22,6 +23,7 @@ XQH_LENGTH: Final = 428
 DLH_LENGTH: Final = 172
 _RETRIED: Final = (Reason.PUT_INHIBITED, Reason.Q_FULL)
 _RETRIES: Final = "the channel retries the put"
+_IF_FAST: Final = " (a fast nonpersistent message is discarded instead)"
 _LONG_RETRY_MS: Final = 3_600_000
 """A channel that retries a put for this long is taken to be blocked. MQ's default is 10 s."""
 
@@ -43,9 +45,17 @@ class Fallback(NamedTuple):
         disposition, queue, channel, why, retry = self
         if retry and refusal.reason in _RETRIED:
             disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
+        elif disposition == Disposition.BLOCKING:
+            why += _IF_FAST
         return replace(
             refusal, disposition=disposition, queue=queue, channel=channel, consequence=why
         )
+
+
+def length_limits(values: Iterable[int | None]) -> list[int]:
+    """Return the message lengths above which one of these values of MAXMSGL is exceeded."""
+    limits = {int(default_of(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
+    return sorted({x - header for x in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
 
 
 def exceeded(network: Network, row: Row, column: str, amount: int) -> str:
@@ -173,7 +183,7 @@ def as_nonpersistent(network: Network, ending: Ending) -> Ending:
         speed = network.attribute(row[c.QMGR], "channel", ending.channel, "NPMSPEED")
         if is_end and speed == "NORMAL":
             return ending
-    why = f"{ending.consequence}, and the message is not persistent"
+    why = f"{ending.consequence.removesuffix(_IF_FAST)}, and the message is not persistent"
     return replace(ending, disposition=Disposition.DISCARDED, consequence=why)
 
 

@@ -247,6 +247,9 @@ class Router:
         if given.columns & {c.BIND, c.GROUP_ID}:
             binds = F.array(F.lit(Bind.ON_OPEN.value), F.lit(Bind.NOT_FIXED.value))
             possible = possible.withColumn(c.BIND, F.explode(binds))
+        if c.PERSISTENT in given.columns:
+            both = F.array(F.lit(True), F.lit(False))
+            possible = possible.withColumn(c.PERSISTENT, F.explode(both))
         defaults = F.broadcast(frame_from_arrow(spark, plans.select([c.PLAN_ID, c.BIND_DEFAULT])))
         live, possible = (
             _bind_resolved(x, defaults) for x in (_options_restored(outcomes), possible)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, TypeVar
 
 from clwl_spark.checks.diagnosis.traffic import puts_in
@@ -39,4 +40,5 @@ def cached(
 
 def recorded_puts(context: Context) -> Mapping[Place, float]:
     """Count the lake's messages by put, whether or not they have been routed."""
-    return cached(context, "puts", [MESSAGES.name], lambda: puts_in(context.source))
+    count = partial(puts_in, context.source, by_persistence=False)
+    return cached(context, "puts", [MESSAGES.name], count)

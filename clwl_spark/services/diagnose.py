@@ -127,7 +127,7 @@ def _unranked(paths: Paths, traffic: Mapping[Place, float]) -> Diagnosis:
         [*snapshot_findings(usage), *risk_findings(network.snapshot)],
         examined,
         snapshot_id=network.snapshot_id,
-        assumption=assumption_of(usage.flows[x] for x in traffic or usage.flows),
+        assumption=assumption_of(usage.flows[x] for x in usage.traffic or usage.flows),
     )
 
 

@@ -332,7 +332,12 @@ def _traffic(
 
     versions = states_of(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
     latest = snapshot.memo.get("traffic", lambda: Memo(1))
-    return read() if versions is None else latest.get((versions, limits, id(paths)), read)
+    found = read() if versions is None else latest.get((versions, limits, id(paths)), read)
+    if found is None or all(x.is_persistent for x in found.messages):
+        return found
+    merged = paths.merged_by_persistence(found.messages, Network(changed))
+    apart = frozenset(x for x in merged if not x.is_persistent)
+    return found.memo.get(("merged", apart), lambda: Workload(found.basis, merged, paths))
 
 
 def sweep(context: Context, options: SweepOptions) -> SweepResult:

@@ -20,7 +20,7 @@ rules:
   - id: channel-cannot-start
     kind: lint
     severity: warn
-    title: A channel's address, receiver and CipherSpec match its partner's definitions.
+    title: The definitions of both ends let each channel start and put its messages.
     why: Otherwise the channel retries, and its messages wait.
     remedy: Correct the definition. Run clwl diagnose for the command.
     runs_on: any

@@ -220,6 +220,8 @@ class Reference:
         route = memory.bound.get(key)
         if route is not None and now - route.last <= self.binding_ttl:
             route.last = max(route.last, now)
+            if plan.reason == 2051 and plan.kind in ("QUEUE", "QMGR") and not plan.choices:
+                return [outcome(reason=2051, bound=True)]
             return [unless_it_fails(sent(view, route, bound=True), route, plan)]
         memory.bound.pop(key, None)
         before = memory.counter

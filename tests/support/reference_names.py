@@ -53,13 +53,22 @@ class NameWalk:
         self.steps = 0
         self.passed_remote_queue = False
         self.defbind: str | None = None
+        self.disabled: Resolution | None = None
 
     def run(self) -> Resolution:
         """Go on until something ends the walk."""
         end: Resolution | None = None
         while end is None:
             end = self._enter()
-        return end
+        if self.disabled is None:
+            return end
+        open_fails = end.reason not in (0, 2051) and self.view.settings["queues_complete"]
+        return end if open_fails else self.disabled
+
+    def _pass(self, queue: Row) -> None:
+        """Remember how the put ends at the first put-disabled object, if the open succeeds."""
+        if self.disabled is None and not queue["put_enabled"]:
+            self.disabled = self._fail(2051)
 
     def _enter(self) -> Resolution | None:
         """The loop test, then rows 1-10; null = go on with the new `(O, R)`."""
@@ -89,8 +98,7 @@ class NameWalk:
         return self._row_3(own) if own["qtype"] == "QREMOTE" else self._row_2(own)
 
     def _row_1(self, alias: Row) -> Resolution | None:
-        if not alias["put_enabled"]:
-            return self._fail(2051)
+        self._pass(alias)
         if not self._replace(alias["target"], self.qmgr):
             return self._fail(2189)
         self.been.add((self.name, self.qmgr))
@@ -116,8 +124,7 @@ class NameWalk:
     def _row_3(self, remote: Row) -> Resolution | None:
         if is_queue_manager_alias(remote) or self.passed_remote_queue:
             return self._fail(2184)
-        if not remote["put_enabled"]:
-            return self._fail(2051)
+        self._pass(remote)
         self.passed_remote_queue = True
         if remote["xmitq"] != "":
             self.name, self.qmgr = remote["rname"], remote["rqmname"]
@@ -152,8 +159,7 @@ class NameWalk:
 
     def _row_8(self, alias: Row) -> Resolution | None:
         self.path.append(alias["queue"])
-        if not alias["put_enabled"]:
-            return self._fail(2051)
+        self._pass(alias)
         if alias["xmitq"] != "":
             self.qmgr = alias["rqmname"]
             return self._transmit(alias["xmitq"])

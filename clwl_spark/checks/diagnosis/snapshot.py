@@ -24,6 +24,7 @@ from clwl_spark.tables import columns as c
 
 def usage_of(paths: Paths, traffic: Mapping[Place, float]) -> Usage:
     """Follow the traffic, and every name that an application could open."""
+    traffic = paths.merged_by_persistence(traffic)
     return Usage(paths.network, paths.flows([*traffic, *_sample_puts(paths.network)]), traffic)
 
 

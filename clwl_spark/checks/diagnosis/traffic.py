@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 import pyarrow as pa
@@ -29,16 +30,20 @@ _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
 
 
-def puts_in(lake: TableSource) -> Counter[Place]:
+def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Place]:
     """Count a lake's messages by put. Lengths within a factor of 16 count as the greatest."""
     puts: Counter[Place] = Counter()
     if lake.exists(MESSAGES.name):
         messages = with_requests(lake.read(MESSAGES.name), [Pin("any", _EVER)])
         length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
         size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
-        groups = messages.where(F.col(c.ERROR).isNull()).groupBy(*REQUEST, c.BIND, size)
-        for *request, bind, _, longest, count in groups.agg(F.max(length), F.count("*")).collect():
-            puts[Place.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)] += count
+        groups = messages.where(F.col(c.ERROR).isNull()).groupBy(
+            *REQUEST, c.BIND, c.PERSISTENT, size
+        )
+        rows = groups.agg(F.max(length), F.count("*")).collect()
+        for *request, bind, persistent, _, longest, count in rows:
+            put = Place.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+            puts[replace(put, is_persistent=persistent is not False or not by_persistence)] += count
     return puts
 
 

@@ -140,6 +140,7 @@ class _Walk:
         self.path: list[str] = []
         self.bind_default: str | None = None
         self.passed_remote = False
+        self.inhibited: Resolution | None = None
 
     def end(self, kind: str, reason: int = 0, xmitq: str | None = None) -> Resolution:
         """End here."""
@@ -162,6 +163,11 @@ class _Walk:
         """The first definition looked at gives DEFBIND (P9)."""
         if self.bind_default is None:
             self.bind_default = definition.defbind
+
+    def _inhibit(self, definition: QueueDefinition, step: FailedStep, at: str) -> None:
+        """Note the first put-disabled object. The walk continues, because the open ignores it."""
+        if not definition.put_enabled and self.inhibited is None:
+            self.inhibited = self.fail(Reason.PUT_INHIBITED, step, at)
 
     def note(self) -> None:
         """Note the place as been at."""
@@ -206,8 +212,7 @@ class _Walk:
     def _alias(self, alias: QueueDefinition) -> Resolution | None:
         """Row 1: a QALIAS. R stays as it is."""
         self.look_at(alias)
-        if not alias.put_enabled:
-            return self.fail(Reason.PUT_INHIBITED, FailedStep.ALIAS, self.name)
+        self._inhibit(alias, FailedStep.ALIAS, self.name)
         ended = self.go_to(alias.target, self.qmgr)
         if ended is not None:
             return ended
@@ -241,8 +246,7 @@ class _Walk:
         self.look_at(remote)
         if remote.is_qmgr_alias or self.passed_remote:
             return self.fail(Reason.REMOTE_Q_NAME_ERROR, FailedStep.REMOTE_QUEUE, self.name)
-        if not remote.put_enabled:
-            return self.fail(Reason.PUT_INHIBITED, FailedStep.REMOTE_QUEUE, self.name)
+        self._inhibit(remote, FailedStep.REMOTE_QUEUE, self.name)
         self.passed_remote = True
         if remote.xmitq:
             self.name, self.qmgr = remote.rname, remote.rqmname
@@ -275,8 +279,7 @@ class _Walk:
 
     def _qmgr_alias(self, alias: QueueDefinition) -> Resolution | None:
         """Row 8: a queue manager alias."""
-        if not alias.put_enabled:
-            return self.fail(Reason.PUT_INHIBITED, FailedStep.QMGR_ALIAS, self.qmgr)
+        self._inhibit(alias, FailedStep.QMGR_ALIAS, self.qmgr)
         if alias.xmitq:
             self.qmgr = alias.rqmname
             return self._transmit(alias.xmitq)
@@ -329,4 +332,6 @@ def resolve(knowledge: QmgrView, name: str, qmgr: str) -> Resolution:
     ended = None
     while ended is None:
         ended = walk.rows_1_to_10()
-    return ended
+    # MQOPEN fails before MQPUT can (P12). With incomplete definitions, only the put is certain to.
+    cannot_open = ended.reason not in (0, Reason.PUT_INHIBITED) and knowledge.queues_complete
+    return ended if cannot_open else walk.inhibited or ended

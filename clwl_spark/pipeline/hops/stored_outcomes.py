@@ -27,6 +27,7 @@ def follow_stored(here: Lake, reader: HopReader, outcomes: DataFrame) -> Followe
     since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
     messages = here.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
     is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
+    is_wanted |= ~F.col(c.PERSISTENT)
     ((has_any, longest),) = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH)).collect()
     limits = [x for x in reader.length_limits(outcomes) if x < longest] if longest else []
     if not has_any and not limits:

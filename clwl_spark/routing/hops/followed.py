@@ -15,7 +15,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Row
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.put_plans import PutPlan, candidate_order
-from clwl_spark.paths.queues import DLH_LENGTH, XQH_LENGTH
+from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.hops.legs import SETTLED, Leg, LegEnding, LegResult, evaluate, not_evaluated
@@ -52,7 +52,7 @@ NEXT_PUT: Final = {
 }
 """The columns that hold the next put, by their name in `messages`; null where the route ends."""
 NEXT_ARRIVAL: Final = "next_arrival"
-CARRIED: Final = (c.GROUP_ID, c.LOGICAL_ORDER, c.MSG_LENGTH)
+CARRIED: Final = (c.GROUP_ID, c.LOGICAL_ORDER, c.MSG_LENGTH, c.PERSISTENT)
 """Columns of `messages` that travel with a message."""
 
 OPTIONS: Final = (c.BIND, *CARRIED)
@@ -253,6 +253,7 @@ class HopReader:
                 j.AT_QMGR: F.col(c.QMGR),
                 j.AT_SEQ: F.col(c.PUT_SEQ),
                 "in_group": F.col(c.GROUP_ID).isNotNull(),
+                "nonpersistent": ~F.coalesce(c.PERSISTENT, F.lit(True)),
                 _LIMITS_EXCEEDED: exceeded.otherwise(len(limits)),
             }
         )
@@ -274,8 +275,8 @@ class HopReader:
         # A replay has one snapshot, and its lake holds only the tables that routing reads.
         source = self.paths_of(ids[0]).network.snapshot if len(ids) == 1 else self.lake
         frames = (source.read_or_empty(x, c.SNAPSHOT_ID, ids).select(c.MAXMSGL) for x in tables)
-        limits = reduce(DataFrame.union, frames).dropna().distinct().collect()
-        return sorted({x - header for (x,) in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
+        limits = reduce(DataFrame.union, frames).distinct().collect()
+        return length_limits(x for (x,) in limits)
 
 
 def _leg_id() -> Column:

@@ -16,7 +16,7 @@ from clwl_spark.paths.model import MOST_HOPS, Ending, Hop, Place, Row, refused, 
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import topic_string
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
-from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.paths.queues import as_nonpersistent, dead_lettering
 from clwl_spark.paths.transfers import Step, Transfer
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import Disposition, End
@@ -40,6 +40,7 @@ class Leg(NamedTuple):
     Attributes:
         bind: the message's bind option; None = AS_Q_DEF.
         in_group: it belongs to a group.
+        nonpersistent: the message is known not to be persistent.
         arrival: blank for a first put. Otherwise one of the letters above, then the channel.
         msg_length: None if it is unknown, or below every MAXMSGL.
     """
@@ -57,6 +58,7 @@ class Leg(NamedTuple):
     bound: bool
     bind: str | None
     in_group: bool
+    nonpersistent: bool
     arrival: str
     msg_length: int | None
 
@@ -105,6 +107,10 @@ def evaluate(
                 arrival = (_COPIED if has_copies else _SENT) + onward.crossing.link.channel
             if onward and is_last:
                 endings.append(LegEnding(_cut_off(paths, step, onward)))
+        if leg.nonpersistent:
+            endings = [
+                x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
+            ]
         end = branch.end.end if branch.end else None
         results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival))
     return results

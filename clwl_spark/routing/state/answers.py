@@ -137,6 +137,7 @@ class AnswerCodes:
             names = (taken[x].to_pylist() for x in (c.DEST_QMGR, c.CHANNEL))
             keys = zip(plan[is_route].tolist(), *names, strict=True)
             reasons[is_route] = [failing.get(key, 0) for key in keys]
+        reasons[is_route & self._plans.is_inhibited[plan]] = Reason.PUT_INHIBITED
         return reasons
 
     def _queues(

@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import Choices
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
-from clwl_spark.mq.vocabulary import DefBind, ObjectType, PlanKind
+from clwl_spark.mq.vocabulary import DefBind, ObjectType, PlanKind, Reason
 from clwl_spark.planning.facts import (
     BY_FACTOR,
     CHOICES,
@@ -127,6 +127,15 @@ class BucketPlans:
     def copies(self) -> NDArray[np.int32]:
         """(plans,) choices that a message makes."""
         return np.diff(self.first_choice).astype(np.int32)
+
+    @cached_property
+    def is_inhibited(self) -> NDArray[np.bool_]:
+        """(plans,) whether an alias or remote queue is put-disabled, which bound puts meet too."""
+        kinds = pa.array([PlanKind.QUEUE.value, PlanKind.QMGR.value])
+        is_refused = pc.equal(self.plans[c.REASON], Reason.PUT_INHIBITED.value)
+        found = np.array(pc.and_(is_refused, pc.is_in(self.plans[c.KIND], kinds)), np.bool_)
+        found[[plan for plan, _, _ in self.failing]] = False  # Only their own routes fail.
+        return found
 
     @cached_property
     def first_own_route(self) -> NDArray[np.int64]:

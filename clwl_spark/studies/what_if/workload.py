@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 from typing import Final
@@ -12,12 +12,12 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.paths import queues
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Place
-from clwl_spark.paths.queues import DLH_LENGTH, XQH_LENGTH
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
@@ -74,8 +74,7 @@ class Workload:
 def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
     """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
     limits = {x for y in snapshots for table in _LIMITED for (x,) in y.distinct(table, [c.MAXMSGL])}
-    headers = (0, DLH_LENGTH, XQH_LENGTH)
-    return tuple(sorted({x - header for x in limits - {None} for header in headers}))
+    return tuple(queues.length_limits(limits))
 
 
 def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Place, float]:
@@ -85,7 +84,7 @@ def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dic
     rows = to_arrow(
         routable_messages(lake, snapshot_id)
         .withColumns({"range": exceeded, c.BIND: F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))})
-        .groupBy(*REQUEST, c.BIND, "range")
+        .groupBy(*REQUEST, c.BIND, "range", c.PERSISTENT)
         .agg(F.count(F.lit(1)).alias("count"), F.max(length).alias(c.MSG_LENGTH))
     ).to_pylist()
     longest: dict[int, int] = defaultdict(int)
@@ -94,7 +93,8 @@ def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dic
     puts: dict[Place, float] = defaultdict(float)
     for row in rows:
         request = Request(*(row[x] for x in REQUEST))
-        puts[Place.of(request, row[c.BIND], longest[row["range"]])] += row["count"]
+        put = Place.of(request, row[c.BIND], longest[row["range"]])
+        puts[replace(put, is_persistent=row[c.PERSISTENT] is not False)] += row["count"]
     return dict(sorted(puts.items()))
 
 

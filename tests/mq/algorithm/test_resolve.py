@@ -181,3 +181,17 @@ def test_whatever_is_defined_resolution_ends_at_something_that_is_there(own, nam
         "XMITQ": found.xmitq == "X" or own.get(found.xmitq) == XMITQ,
     }
     assert found.reason or is_there[found.kind]
+
+
+@pytest.mark.parametrize(
+    ("place", "own", "reason"),
+    [
+        ("A", {"A": alias("NONE", put_enabled=False)}, 2082),
+        ("A", {"A": remote("B", "QM2", put_enabled=False, xmitq="NONE")}, 2196),
+        ("A@X", {"X": remote("", "NONE", put_enabled=False)}, 2087),
+        ("A", {"A": alias("B", put_enabled=False), "B": LOCAL}, 2051),
+    ],
+)
+def test_an_open_fails_before_a_put_is_inhibited(place, own, reason):
+    name, _, qmgr = place.partition("@")
+    assert resolve(QmgrView("QM1", own, queues_complete=True), name, qmgr).reason == reason
