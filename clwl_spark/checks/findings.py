@@ -23,8 +23,8 @@ _UNITS: Final = {
     "log_entries": ("log entry", "log entries"),
 }
 _WORDS: Final = frozenset(
-    "a advertise change channel check correct define find ingest leave look make no "  # noqa: SIM905
-    "open raise restore set share start the transmission use".split()
+    "a advertise change channel check correct define find ingest leave listener look make no "  # noqa: SIM905
+    "nothing open raise remove restore run set share start test the transmission unless use".split()
 )
 
 

@@ -61,6 +61,16 @@ def names_senders(network: Network, qmgr: str) -> bool:
     return any(x[c.SUBTYPE] == "QMGRMAP" for x in network.definitions(qmgr, CHLAUTH).values())
 
 
+def has_all_rules(network: Network, qmgr: str) -> bool:
+    """Return whether the files list every rule. A full dump shows at least MQ's default ones."""
+    is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
+    return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
+
+
+def _is_enabled(network: Network, qmgr: str) -> bool:
+    return network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") != "DISABLED"
+
+
 def _matches(pattern: str, text: str) -> bool:
     return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
@@ -68,7 +78,7 @@ def _matches(pattern: str, text: str) -> bool:
 def _applicable(network: Network, qmgr: str, channel: str) -> list[tuple[Row, dict[str, str]]]:
     """Return the rules whose profile matches a channel, with their values, in MQ's order."""
     rows = network.definitions(qmgr, CHLAUTH).values()
-    if not rows or network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") == "DISABLED":
+    if not (rows and _is_enabled(network, qmgr)):
         return []
 
     def precedence(rule: tuple[Row, dict[str, str]]) -> tuple[object, ...]:
@@ -173,26 +183,38 @@ def admission(network: Network, entrance: Entrance) -> Check:
     rule = next((x for was, x in pairs if x.blocks and (was or is_blocked)), None)
     if rule is None:
         has_blocks = any(x.blocks for x in _possible(network, entrance))
-        return Check([*_blocked_users(network, entrance)], is_assumed=has_blocks)
+        doubts = [*_unseen_rules(network, qmgr), *_blocked_users(network, entrance)]
+        return Check(doubts, is_assumed=has_blocks)
     is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
-    has_all = network.is_scripted(qmgr) or network.captured(qmgr, "CHLAUTH")
-    answer = Answer.NO if is_blocked and is_enabled and has_all else Answer.UNKNOWN
+    answer = (
+        Answer.NO if is_blocked and is_enabled and has_all_rules(network, qmgr) else Answer.UNKNOWN
+    )
     name, origin = rule.row[c.OBJECT], f" from {remote}" if remote else ""
     verb = "blocks" if answer == Answer.NO else "may block"
     text = f"CHLAUTH rule {name} on {qmgr} {verb} channel {channel}{origin}"
     is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
     caller = {"CLNTUSER": ...} if is_client else {"QMNAME": remote or ...}
     check = commands.display("CHLAUTH", channel, MATCH="RUNCHECK", ADDRESS=..., **caller)
-    fix = f"run {check} on {qmgr}"
+    fix = run = f"run {check} on {qmgr}"
     if answer == Answer.NO:
         allow = {"TYPE": "QMGRMAP", "QMNAME": remote or ..., "USERSRC": "CHANNEL"}
         command = commands.command("SET", "CHLAUTH", channel, **allow, ACTION="REPLACE")
         fix = f"remove the rule, or let the sender in with {command} on {qmgr}"
         if rule.row[c.SUBTYPE] in ("BLOCKADDR", "SSLPEERMAP") or is_client:
-            fix = f"remove the rule on {qmgr}"
+            fix = f"remove the rule or add one that lets the senders in, and then {run}"
     evidence = ((rule.row, f"CHLAUTH rule {name}"),)
     about = (qmgr, channel, text, fix, f"{check} on {qmgr}", evidence)
     return Check([Obstacle(answer, "CHLAUTH", *about)])
+
+
+def _unseen_rules(network: Network, qmgr: str) -> Iterator[Obstacle]:
+    before = network.before
+    is_switched_on = before and not _is_enabled(before, qmgr) and _is_enabled(network, qmgr)
+    if is_switched_on and not has_all_rules(network, qmgr):
+        shown = commands.display("CHLAUTH", "*", "ALL")
+        text = f"{qmgr} now has CHLAUTH(ENABLED), and its rules are not in the files"
+        fix = f"add the output of {shown} from {qmgr}"
+        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, qmgr, text, fix, f"{shown} on {qmgr}")
 
 
 def _blocked_users(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
@@ -203,7 +225,7 @@ def _blocked_users(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
         return
 
     def blocked(side: Network) -> set[str]:
-        if side.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") == "DISABLED":
+        if not _is_enabled(side, qmgr):
             return set()
         lists = (y for x, y in _applicable(side, qmgr, channel) if x[c.SUBTYPE] == "BLOCKUSER")
         # Scripts leave out MQ's default rule.

@@ -64,5 +64,5 @@ def _limits(statement: Statement) -> Iterator[str]:
         yield f"A secret that {where} sets is not restored, because secrets are not stored."
     if "PURGE" in statement.keywords or statement.action.startswith("CLEAR"):
         yield f"The messages that {where} discards cannot be restored."
-    elif not (statement.is_stored or statement.action.endswith(("AUTHREC", "SECURITY"))):
+    elif not (statement.is_stored or statement.action.endswith(("AUTHREC", "CHLAUTH", "SECURITY"))):
         yield f"{where} is not undone: {statement.cause.command}"

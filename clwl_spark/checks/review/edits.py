@@ -12,8 +12,9 @@ from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
 from clwl_spark.mq.quoting import cook, cook_list, spelled
+from clwl_spark.mq.read.channel_rules import is_about
 from clwl_spark.mq.read.initial_values import is_initial
-from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.model import Row
 from clwl_spark.snapshots.definitions import value_text
@@ -134,6 +135,10 @@ class Edit:
             was, now = ((x or State()).clusters for x in (old, new))
             suspended = map(commands.suspend, sorted(now - was))
             return "; ".join([*suspended, *map(commands.resume, sorted(was - now))])
+        if self.kind == CHLAUTH:
+            values = (x for x in self.keywords if x not in ("CHLAUTH", *RULE_CONDITIONS))
+            state = " ".join(map(new.text, values)) if new else "is removed"
+            return f"CHLAUTH rule {self.name} {state}".strip()
         word = last.subtype if self.kind == "queue" else self.kind.upper()
         label = commands.parameter(word, self.name) if self.name else word
         if self.kind == "qmgr" and not (old and new):
@@ -167,6 +172,11 @@ def edits_between(
             about["", "chstatus", x.key[2]] += [x] if is_scripted else []
         elif x.command:
             about[x.key].append(x)
+        elif x.rule:
+            for key in old.keys() | new.keys():
+                about[key] += (
+                    [x] if key[:2] == (x.qmgr, CHLAUTH) and is_about(x.rule, key[2]) else []
+                )
     edits = []
     for key in sorted(old.keys() | new.keys()):
         edit = Edit(*key, old.get(key), new.get(key), is_scripted=is_scripted)

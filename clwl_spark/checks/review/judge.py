@@ -111,7 +111,9 @@ def review_change(
     flows = FlowReview(effect, blame, acceptance, bool(traffic), not criteria.only_verdict)
     concerns = [*flows.concerns(comparison.changes), *change.concerns]
     if only is None:
-        concerns += source_concerns(effect, comparison.changes, blame, acceptance)
+        concerns += source_concerns(
+            effect, comparison.changes, change.statements, blame, acceptance
+        )
         concerns += _lost_repositories(after, edits, acceptance)
         concerns += _failing_gates(change, edits, acceptance)
         concerns += _failing_assertions(change, criteria)

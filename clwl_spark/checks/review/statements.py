@@ -11,6 +11,7 @@ from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.authorities import commanded, is_authority_command
+from clwl_spark.mq.read.channel_rules import commanded_rule, is_rule_command
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
 from clwl_spark.mq.read.mqsc import Command, attributes_behind, command_words, is_mqs_command, parse
 from clwl_spark.mq.read.needless import OPERATING
@@ -20,6 +21,7 @@ from clwl_spark.mq.read.records import (
     OtherLine,
     PieceRefusedError,
     Reject,
+    RuleChange,
     Script,
     SessionStart,
 )
@@ -104,6 +106,14 @@ class Statement:
             if is_authority_command(self.text):
                 return commanded(Script(self.line, self.text, self.words[0], cut=self.is_cut))
         return []
+
+    @cached_property
+    def rule(self) -> RuleChange | None:
+        """Its parts, if it is a valid SET CHLAUTH."""
+        with suppress(PieceRefusedError):
+            if is_rule_command(self.text):
+                return commanded_rule(Script(self.line, self.text, "SET", cut=self.is_cut))
+        return None
 
     @cached_property
     def key(self) -> Key:

@@ -93,9 +93,16 @@ def _list(items: Iterable[str]) -> str:
     return ",".join(spelled(x) for x in sorted({*items} - {""}))
 
 
-def _name(rule: RuleChange) -> str:
+def rule_name(rule: RuleChange) -> str:
+    """Return a rule's name in `definitions`."""
     matched = (f"{x}({rule.values[x]})" for x in RULE_CONDITIONS if x in rule.values)
     return " ".join([cook(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
+
+
+def is_about(change: RuleChange, name: str) -> bool:
+    """Return whether a command applies to the rule of this name."""
+    own = rule_name(change)
+    return name.split()[:2] == own.split()[:2] if change.action == "REMOVEALL" else name == own
 
 
 def _stored(row: Mapping[str, object]) -> RuleChange:
@@ -126,10 +133,9 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[Row]:
         if any(x and x.whole for x in lists):  # It supersedes the rules of the base snapshot.
             rules = {name: x for name, x in rules.items() if x[0].line}
         for change in state.rules:
-            name = _name(change)
+            name = rule_name(change)
             if change.action == "REMOVEALL":
-                prefix = name[: name.index(")", len(cook(change.values["CHLAUTH"]))) + 1]
-                rules = {x: rule for x, rule in rules.items() if not x.startswith(prefix)}
+                rules = {x: rule for x, rule in rules.items() if not is_about(change, x)}
             elif (rule := _applied(change, rules[name][0] if name in rules else None)) is None:
                 rules.pop(name, None)
             elif rule.line == change.line:

@@ -128,6 +128,26 @@ def test_replace_resets_attributes_and_the_back_out_restores_them():
     assert review.old_problems == 1
 
 
+def test_a_chlauth_rule_is_named_as_written_and_is_backed_out():
+    line = "SET CHLAUTH('APP.*') TYPE(QMGRMAP) QMNAME(APP) USERSRC(NOACCESS)"
+    review = cw.review("mq", script=write("change", SRV=line), back_out="undo")
+    assert [y["command"] for x in review.findings for y in x["causes"]] == [line]
+    assert (review.back_out["verified"], review.back_out["limits"]) == (True, [])
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["ALTER QMGR CHLAUTH(ENABLED)", "SET CHLAUTH(WEB) TYPE(ADDRESSMAP) ADDRESS(*) ACTION(REMOVE)"],
+)
+def test_a_change_that_depends_on_rules_that_were_not_captured_is_unknown(line):
+    Path(write("shown"), "SRV.txt").write_text(
+        "Starting MQSC for queue manager SRV.\n"
+        "AMQ8408I: Display Queue Manager details.\n   QMNAME(SRV) CHLAUTH(DISABLED)\n"
+        "AMQ8414I: Display Channel details.\n   CHANNEL(WEB) CHLTYPE(RCVR)\n"
+    )
+    assert found(cw.review("shown", script=write("change", SRV=line))) == {("channel", "unknown")}
+
+
 def test_a_stopped_channel_is_restarted_and_no_back_out_is_overwritten():
     cw.review("mq", script=write("change", APP="STOP CHANNEL(APP.SRV)"), back_out="undo")
     with pytest.raises(cw.UsageError):
