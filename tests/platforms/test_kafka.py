@@ -8,6 +8,7 @@ from pathlib import Path
 import pyspark
 import pytest
 from deltalake import DeltaTable
+from kafka_broker import BROKER
 from kafka_recipe import recipe
 
 from clwl_spark.cli import main
@@ -15,7 +16,6 @@ from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import RESOLVER
 
 ROOT = Path(__file__).parents[2]
-BROKER = "org.apache.kafka:kafka_2.13:3.9.2"
 
 pytestmark = pytest.mark.usefixtures("_without_java")
 

@@ -5,52 +5,16 @@ starts a broker of its own with the same JARs, runs the recipe twice for JSON an
 puts before the second run, and ends the broker.
 """
 
-import os
 import runpy
-import socket
-import subprocess
 import sys
-import time
 from pathlib import Path
 
-from ports import free_port
+from kafka_broker import kafka_broker
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.avro.functions import to_avro
 
-PROPERTIES = """
-process.roles=broker,controller
-node.id=1
-controller.quorum.voters=1@127.0.0.1:{controller}
-listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}
-controller.listener.names=CONTROLLER
-listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
-log.dirs={folder}/data
-offsets.topic.replication.factor=1
-num.partitions=2
-"""
-IDENTIFIER = "AAAAAAAAAAAAAAAAAAAAAQ"
-WAIT_SECONDS = 60
 FORMS = ("json", "avro")
-
-
-def begun(jars: list[str], folder: Path, port: int) -> subprocess.Popen[bytes]:
-    """A broker that listens."""
-    settings = folder / "server.properties"
-    settings.write_text(PROPERTIES.format(broker=port, controller=free_port(), folder=folder))
-    java = ["java", "-Xmx256m", "-cp", ":".join(jars)]
-    form = ["format", "-t", IDENTIFIER, "-c", str(settings)]
-    subprocess.run([*java, "kafka.tools.StorageTool", *form], check=True)
-    log = (folder / "broker.log").open("wb")
-    broker = subprocess.Popen([*java, "kafka.Kafka", str(settings)], stdout=log, stderr=log)
-    ends = time.monotonic() + WAIT_SECONDS
-    while time.monotonic() < ends:
-        with socket.socket() as one:
-            if one.connect_ex(("127.0.0.1", port)) == 0:
-                return broker
-        time.sleep(0.2)
-    broker.kill()
-    raise TimeoutError((folder / "broker.log").read_text())
 
 
 def puts(spark: SparkSession, first: int, count: int) -> DataFrame:
@@ -85,21 +49,14 @@ def main() -> None:
     recipe, folder = sys.argv[1], Path(sys.argv[2])
     spark = SparkSession.builder.getOrCreate()
     jars = [x.removeprefix("file://") for x in spark.conf.get("spark.jars").split(",")]
-    jars += map(str, (Path(os.environ["SPARK_HOME"]) / "jars").glob("scala-library-*.jar"))
-    port = free_port()
-    servers = f"127.0.0.1:{port}"
     schema = _avro_of(recipe)
-    broker = begun(jars, folder, port)
-    try:
+    with kafka_broker(jars, folder) as servers:
         for first in (0, 40):
             for form in FORMS:
                 produce(puts(spark, first, 40), form, schema, servers)
                 lake, checkpoint = str(folder / form), str(folder / f"{form}.checkpoint")
                 sys.argv = [recipe, servers, f"puts.{form}", form, lake, checkpoint]
                 runpy.run_path(recipe, run_name="__main__")
-    finally:
-        broker.terminate()
-        broker.wait()
 
 
 def _avro_of(recipe: str) -> str:

@@ -2,14 +2,17 @@
 
 import os
 import re
+import shlex
 import subprocess
+import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pyspark
 
+import clwl_spark
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 
@@ -23,12 +26,13 @@ _PATIENCE = 90.0
 
 
 @contextmanager
-def standalone_cluster(folder: Path, workers: int) -> Iterator[str]:
+def standalone_cluster(folder: Path, workers: int, *, isolated: bool = False) -> Iterator[str]:
     """Give the URL of a master with that many workers; all end with the block.
 
     Args:
         folder: for logs, and for what the workers keep.
         workers: each a process that offers one core and `WORKER_MEMORY`.
+        isolated: each worker has a file system of its own, as on another machine (Linux).
 
     Raises:
         TimeoutError: one of them did not start.
@@ -41,15 +45,37 @@ def standalone_cluster(folder: Path, workers: int) -> Iterator[str]:
         logs = [folder / f"worker{number}.log" for number in range(workers)]
         offered = ("--cores", "1", "--memory", WORKER_MEMORY)
         for log in logs:
-            kept = ("--work-dir", str(log.with_suffix("")))
-            running.enter_context(_daemon(log, _WORKER, *offered, *kept, url))
+            own = log.with_suffix("")
+            wrapper = _own_file_system(own) if isolated else ()
+            kept = ("--work-dir", str(own))
+            running.enter_context(_daemon(log, _WORKER, *offered, *kept, url, wrapper=wrapper))
         for log in logs:
             _said(log, _REGISTERED)
         yield url
 
 
+def _own_file_system(root: Path) -> list[str]:
+    """Return a command prefix that runs a program in an empty file system, in a mount namespace.
+
+    The system, Java, Python and this package are mounted into it read-only, like an installation.
+    """
+    root.mkdir()
+    java = java_home(cache_folder(os.environ), os.environ).path
+    system = [x for x in map(Path, ("/usr", "/etc", "/bin", "/lib", "/lib64")) if x.exists()]
+    software = [java, Path(sys.prefix), Path(sys.base_prefix), Path(clwl_spark.__file__).parent]
+    steps = [["mount", "-t", "tmpfs", "tmpfs", root], ["mkdir", root / "tmp"]]
+    for folder in dict.fromkeys([*system, *software, *(x.resolve() for x in software)]):
+        steps += [["mkdir", "-p", f"{root}{folder}"]]
+        steps += [["mount", "--bind", "-o", "ro", folder, f"{root}{folder}"]]
+    for folder in ("/dev", "/proc", "/sys"):
+        steps += [["mkdir", f"{root}{folder}"], ["mount", "--rbind", folder, f"{root}{folder}"]]
+    script = [shlex.join(map(str, x)) for x in steps]
+    script.append(f'exec unshare --root={shlex.quote(str(root))} env HOME=/tmp TMPDIR=/tmp "$@"')
+    return ["unshare", "--map-root-user", "--mount", "sh", "-ec", "\n".join(script), "sh"]
+
+
 @contextmanager
-def _daemon(log: Path, name: str, *words: str) -> Iterator[None]:
+def _daemon(log: Path, name: str, *words: str, wrapper: Sequence[str] = ()) -> Iterator[None]:
     """Run one of Spark's daemons for the block; its executors end with it."""
     spark = Path(pyspark.__file__).parent
     command = [str(spark / "bin/spark-class"), name, "--host", HOST, "--webui-port", "0", *words]
@@ -61,7 +87,7 @@ def _daemon(log: Path, name: str, *words: str) -> Iterator[None]:
         "SPARK_DAEMON_JAVA_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
     }
     with log.open("w") as said:
-        process = subprocess.Popen(command, stdout=said, stderr=said, env=environment)
+        process = subprocess.Popen([*wrapper, *command], stdout=said, stderr=said, env=environment)
     try:
         yield
     finally:
