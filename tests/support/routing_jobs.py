@@ -1,0 +1,72 @@
+"""Jobs that call `cw.route` in a session of their own, as a user's would.
+
+`routing_jobs.py SETTINGS JOB ARGUMENT ...` runs one. SETTINGS is Spark's, as JSON.
+"""
+
+import json
+import sys
+from pathlib import Path
+
+from pyspark.sql import SparkSession
+from pyspark.sql import functions as F
+
+import clwl_spark as cw
+
+COLUMNS = (
+    "qmgr string, put_seq bigint, message_id binary, put_time timestamp, object_name string, "
+    "bind string, open_id bigint, order_no string"
+)
+
+
+def _topology(spark, exports):
+    return cw.topology(exports, spark=spark, name="S1")
+
+
+def _to_delta(stream, table):
+    writer = stream.writeStream.format("delta").option("checkpointLocation", f"{table}.checkpoint")
+    writer.trigger(availableNow=True).start(table).awaitTermination()
+
+
+def from_kafka(spark, exports, servers, table, new_puts=None):
+    """Produce the puts of a Parquet file, if there is one. Then route the topic into a table."""
+    broker = {"kafka.bootstrap.servers": servers}
+    if new_puts:
+        puts = spark.read.parquet(new_puts).coalesce(1)
+        records = puts.select(F.col("qmgr").alias("key"), F.to_json(F.struct("*")).alias("value"))
+        records.write.format("kafka").options(**broker, topic="puts").save()
+    reader = spark.readStream.format("kafka").options(
+        **broker, subscribe="puts", startingOffsets="earliest", maxOffsetsPerTrigger=100
+    )
+    parsed = reader.load().select(F.from_json(F.col("value").cast("string"), COLUMNS).alias("put"))
+    _to_delta(cw.route(parsed.select("put.*"), _topology(spark, exports)), table)
+
+
+def in_store(spark, exports, root):
+    """Route `root/puts` as a batch, as chained batches, with hops and as a stream."""
+    visible = spark.sparkContext.parallelize([exports] * 4, 4).map(lambda x: Path(x).exists())
+    assert not any(visible.collect()), "the workers can see the driver's files"
+
+    def saved(frame, name):
+        frame.write.format("delta").mode("append").save(f"{root}/{name}")
+        return spark.read.format("delta").load(f"{root}/{name}")
+
+    topology, messages = _topology(spark, exports), spark.read.parquet(f"{root}/puts")
+    topology.validate().raise_if_failed()
+    outcomes = saved(cw.route(messages, topology), "batch")
+    cw.check(outcomes.where("error is null"), topology).raise_if_failed()
+    saved(cw.route(messages, topology, hops=3), "hops")
+    state = None
+    for number in range(2):
+        part = spark.read.parquet(f"{root}/puts/{number}.parquet")
+        outcomes, state = cw.route(part, topology, state=state, return_state=True)
+        saved(outcomes, "chained")
+        state = saved(state, f"state{number}")
+    stream = spark.readStream.schema(COLUMNS).option("maxFilesPerTrigger", 1)
+    _to_delta(cw.route(stream.parquet(f"{root}/puts"), topology), f"{root}/stream")
+
+
+if __name__ == "__main__":
+    settings, job, *arguments = sys.argv[1:]
+    session = SparkSession.builder.config(map=json.loads(settings)).getOrCreate()
+    {"from_kafka": from_kafka, "in_store": in_store}[job](session, *arguments)
+    session.stop()
