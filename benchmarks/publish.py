@@ -24,7 +24,11 @@ README: Final = DOCS.parent / "README.md"
 FLOOR: Final = "pyarrow copy"
 IMPORT: Final = "import of PySpark's Connect client"
 IN_CATALOG: Final = "spark, in a catalog"
+ROUND_ROBIN: Final = "hand-written round-robin"
 BASELINES: Final = {
+    "cw.route": ROUND_ROBIN,
+    "lake.route, in a catalog": ROUND_ROBIN,
+    ROUND_ROBIN: "Spark copy",
     "embedded": FLOOR,
     IN_CATALOG: "spark",
     "explain": IMPORT,
@@ -34,6 +38,8 @@ BASELINES: Final = {
 PROGRAMS: Final = {
     "timings": "run.py",
     "scale_out": "scale_out.py",
+    "transformation": "transformation.py",
+    "worker_memory": "transformation.py",
     "growth": "growth.py",
     "explorer": "explorer.py",
 }
@@ -195,6 +201,31 @@ def _scale_out(rows: Sequence[Row]) -> list[Row]:
     ]
 
 
+def _transformation(rows: Sequence[Row]) -> list[Row]:
+    return [
+        {
+            "Messages": _millions(x),
+            "Program": x["program"],
+            "Time": f"{x['seconds']:.1f} s",
+            "Spark jobs": x["jobs"],
+            **_compared(x, rows),
+        }
+        for x in rows
+    ]
+
+
+def _worker_memory(rows: Sequence[Row]) -> list[Row]:
+    return [
+        {
+            "Messages": _millions(x),
+            "Busiest sender": f"{x['busy']:.0%}" if x["busy"] else "even",
+            "Largest Python worker": f"{x['worker_mib']:,.0f} MiB",
+            "Python driver": f"{x['driver_mib']:,.0f} MiB",
+        }
+        for x in rows
+    ]
+
+
 def _millions(row: Row) -> str:
     return f"{row['messages'] / 1e6:g} million"
 
@@ -204,6 +235,8 @@ TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]
     "routing": ("timings", _routing),
     "commands": ("timings", _commands),
     "scale_out": ("scale_out", _scale_out),
+    "transformation": ("transformation", _transformation),
+    "worker_memory": ("worker_memory", _worker_memory),
     "growth": ("growth", list),
     "explorer": ("explorer", list),
 }
