@@ -66,6 +66,7 @@ nav:
   - Getting started: start.md
   - Limitations and supported versions: limitations.md
   - Run the pipeline:
+      - Route a DataFrame: how-to/transform.md
       - Run the routing pipeline: how-to/pipeline.md
       - Ingest a configuration: how-to/ingest.md
       - Collect from running queue managers: how-to/collect.md

@@ -74,7 +74,23 @@ def use(spark: SparkSession, place: dict[str, str], checkpoints: str = "") -> in
     lake.explain("SHOP1", "PARCEL.IN")
     routed = lake.route()
     lake.ask("busiest-channels")
+    outcomes = cw.route(lake.table(MESSAGES.name), topology := lake.topology())
+    cw.check(outcomes, topology).raise_if_failed()
+    assert outcomes.where("dest_qmgr IS NOT NULL").count() == routed.messages
     return routed.messages
+
+
+def transform(spark: SparkSession, folder: str) -> None:
+    """Route the lake's messages with hops and a state, and as a stream."""
+    topology, table = cw.topology(INGEST[1], spark=spark), f"{folder}/{MESSAGES.name}"
+    hops, state = cw.route(spark.read.load(table, "delta"), topology, hops=3, return_state=True)
+    assert hops.where("disposition IS NOT NULL").count() == 300
+    live = cw.route(spark.readStream.load(table, "delta"), topology, state=state, senders="SHOP1")
+    writer = live.writeStream.option("checkpointLocation", f"{folder}-checkpoint")
+    writer.trigger(availableNow=True).start(f"{folder}-live", "parquet").awaitTermination()
+    streamed = spark.read.parquet(f"{folder}-live")
+    assert streamed.count() == 300
+    assert streamed.where("qmgr = 'SHOP1'").agg({"out_of_order": "min"}).collect()[0][0]
 
 
 if __name__ == "__main__":
@@ -82,4 +98,5 @@ if __name__ == "__main__":
     session.range(1).createOrReplaceTempView("of_the_user")
     before = state_of(session)
     count = use(session, {"lake": sys.argv[1]})
+    transform(session, sys.argv[1])
     sys.stdout.write(json.dumps([before, count, state_of(session)]))

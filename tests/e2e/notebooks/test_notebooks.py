@@ -10,6 +10,7 @@ from clwl_spark.cli import main
 
 NOTEBOOKS = Path(__file__).parents[3] / "notebooks"
 SHOWN = {
+    "route_a_dataframe": ("<td>400</td>", "<td>200</td>", "<td>5.0</td>", "<td>delivered</td>"),
     "why_did_it_go_there": (
         "SHOP1 puts to PARCEL.IN: cluster queue PARCEL.BOOK, 2 routes from 3 candidates",
         "<caption>candidates</caption>",

@@ -1,0 +1,217 @@
+"""`cw.topology`, `cw.route` and `cw.check`, as a Spark job uses them."""
+
+from collections import Counter
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+from pyspark.sql import functions as F
+
+import clwl_spark as cw
+from clwl_spark.tables import HOPS, OUTCOMES
+
+SCRIPTS = {
+    "APP": "",
+    "GATE": "ALTER QMGR REPOS(C)\nDEFINE QALIAS(FAR) TARGET(WORK) CLUSTER(C) DEFBIND(NOTFIXED)",
+    "ONE": "ALTER QMGR REPOS(C)\nDEFINE QLOCAL(WORK) CLUSTER(C) DEFBIND(NOTFIXED) MAXMSGL(100)",
+    "TWO": "DEFINE QLOCAL(WORK) CLUSTER(C) DEFBIND(NOTFIXED)\nDEFINE QLOCAL(REPLY)",
+    "SPARE": "DEFINE QLOCAL(WORK) CLUSTER(C) DEFBIND(NOTFIXED) PUT(DISABLED)",
+}
+NOON = datetime(2026, 3, 2, 12, tzinfo=UTC)
+
+
+def write_scripts(folder, **more):
+    folder.mkdir()
+    for name, script in SCRIPTS.items():
+        lines = [
+            f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')",
+            f"DEFINE CHANNEL(TO.{(x := 'ONE' if name == 'GATE' else 'GATE')}) CHLTYPE(CLUSSDR) "
+            f"CLUSTER(C) CONNAME('{x}')",
+        ]
+        text = "\n".join([*lines, script, more.get(name, ""), ""])
+        (folder / f"{name}.mqsc").write_text(text)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def topology(spark, tmp_path_factory):
+    return cw.topology(write_scripts(tmp_path_factory.mktemp("api") / "in"), spark=spark)
+
+
+def puts(spark, count, name="WORK", first=1):
+    return spark.range(first, first + count).select(
+        F.lit("APP").alias("qmgr"),
+        F.col("id").alias("put_seq"),
+        F.lit(NOON).alias("put_time"),
+        F.lit(name).alias("object_name"),
+    )
+
+
+def destinations(outcomes):
+    return [x.dest_qmgr for x in outcomes.orderBy("put_seq").collect()]
+
+
+@pytest.mark.core
+def test_own_columns_pass_through_and_invalid_rows_come_back(spark, topology):
+    own = {
+        "order.no": F.col("put_seq") * 10,
+        "price": F.lit(Decimal("1.50")),
+        "tags": F.array(F.lit("a")),
+        "bind": F.when(F.col("put_seq") == 2, "SOMETIMES"),
+    }
+    messages = puts(spark, 3).select("*", *(x.alias(name) for name, x in own.items()))
+    outcomes = messages.transform(cw.route, topology)
+    assert outcomes.columns == [*OUTCOMES.names, "error", *own]
+    rows = outcomes.orderBy("put_seq").collect()
+    assert [(x.dest_qmgr, x.error, x["order.no"], x.bind) for x in rows] == [
+        ("ONE", None, 10, None),
+        (None, "UNKNOWN_BIND", 20, "SOMETIMES"),
+        ("TWO", None, 30, None),
+    ]
+    assert {(x.price, *x.tags, x.object_name) for x in rows} == {(Decimal("1.50"), "a", "WORK")}
+
+
+def test_no_messages_give_no_rows_and_keep_the_state(spark, topology):
+    _, first = cw.route(puts(spark, 1), topology, return_state=True)
+    none, same = cw.route(puts(spark, 0), topology, state=first, return_state=True)
+    assert (none.count(), same.collect()) == (0, first.collect())
+    assert cw.route(puts(spark, 0), topology, hops=2).count() == 0
+    assert destinations(cw.route(puts(spark, 1, first=2), topology, state=same)) == ["TWO"]
+
+
+def test_a_stored_state_can_be_overwritten_before_the_outcomes_are_read(spark, topology, tmp_path):
+    cw.route(puts(spark, 1), topology, return_state=True)[1].write.parquet(str(tmp_path / "s"))
+    stored = spark.read.parquet(str(tmp_path / "s"))
+    outcomes, state = cw.route(puts(spark, 1, first=2), topology, state=stored, return_state=True)
+    for file in (tmp_path / "s").glob("*.parquet"):
+        file.unlink()
+    assert (destinations(outcomes), [x.batch_id for x in state.collect()]) == (["TWO"], [1])
+    with pytest.raises(cw.InputError, match="2 rows for APP"):
+        cw.route(puts(spark, 1), topology, state=state.union(state))
+
+
+@pytest.mark.parametrize(
+    ("change", "options", "error", "words"),
+    [
+        (lambda x: x.drop("put_seq"), {}, cw.UsageError, "unix_micros"),
+        (lambda x: x.drop("object_name"), {}, cw.InputError, "object_name"),
+        (lambda x: x.withColumn("Channel", F.lit(1)), {}, cw.InputError, "'Channel'"),
+        (lambda x: x.toPandas(), {}, cw.UsageError, "Spark DataFrame"),
+        (lambda x: x, {"senders": ["APP"]}, cw.UsageError, "only to a stream"),
+        (lambda x: x, {"hops": 65}, cw.UsageError, "out of range"),
+        (lambda x: x, {"algorithm": "v8"}, cw.UsageError, "v8"),
+        (lambda x: x, {"bind_ttl": "1h"}, cw.UsageError, "binding_ttl"),
+    ],
+)
+def test_bad_input_is_refused(spark, topology, change, options, error, words):
+    with pytest.raises(error, match=words):
+        cw.route(change(puts(spark, 1)), topology, **options)
+
+
+def test_stored_outcomes_are_explained_by_the_same_files_only(spark, topology, tmp_path):
+    outcomes = cw.route(puts(spark, 4), topology)
+    again = cw.topology(write_scripts(tmp_path / "copy"), spark=spark)
+    lost = (
+        again.candidates(outcomes)
+        .where("rule IS NOT NULL")
+        .join(outcomes.select("plan_id"), "plan_id")
+    )
+    assert {(x.dest_qmgr, x.eliminated_by) for x in lost.collect()} == {("SPARE", 5)}
+    assert [x.resolved_object for x in again.plans().collect()] == ["WORK"]
+    other = cw.topology(write_scripts(tmp_path / "other", TWO="DEFINE QLOCAL(X)"), spark=spark)
+    assert "outcomes.plan" in {*cw.check(outcomes, other).findings["gate"]}
+
+
+def test_messages_on_both_sides_of_a_change(spark, topology, tmp_path):
+    files = write_scripts(tmp_path / "in", ONE="ALTER QLOCAL(WORK) PUT(DISABLED)")
+    both = cw.topology(files, after=topology, valid_from="2026-03-02T12:00:03Z", name="later")
+    at = F.timestamp_seconds(F.col("put_seq") + int(NOON.timestamp()))
+    outcomes = cw.route(puts(spark, 4).withColumn("put_time", at), both)
+    assert destinations(outcomes) == ["ONE", "TWO", "TWO", "TWO"]
+    assert [x.valid_until is None for x in both.snapshots().collect()] == [False, True]
+    with pytest.raises(cw.UsageError, match="valid_from"):
+        cw.topology(files, after=topology)
+
+
+def test_hops_end_with_dispositions_and_keep_own_columns(spark, topology):
+    messages = puts(spark, 4, "FAR").withColumns({"msg_length": F.lit(500), "own": F.lit("x")})
+    hops = cw.route(messages, topology, hops=4)
+    assert hops.columns == [*HOPS.names, "error", "msg_length", "own"]
+    ends = hops.where("disposition IS NOT NULL")
+    assert Counter((x.final_qmgr, x.final_reason, x.own) for x in ends.collect()) == {
+        ("ONE", 2030, "x"): 2,
+        ("TWO", 0, "x"): 2,
+    }
+    assert ends.join(topology.endings().select("ending_id"), "ending_id", "left_anti").isEmpty()
+
+
+def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topology, tmp_path):
+    messages = puts(spark, 10)
+    outcomes = cw.route(messages, topology)
+    passed = cw.check(outcomes, topology, messages=messages).raise_if_failed()
+    assert passed.findings.empty
+    alone = cw.check(outcomes, topology).value
+    assert "outcomes.lost" not in {x.gate for x in alone.results}
+    assert "outcomes.lost" in " ".join(alone.notes)
+    spare = outcomes.withColumns({"dest_qmgr": F.lit("SPARE"), "channel": F.lit("TO.SPARE")})
+    (tmp_path / "own.yml").write_text(
+        "suite: own\nscope: outcomes\nrules:\n  - id: own.spare\n    title: t\n    why: w\n"
+        "    remedy: r\n    sql: SELECT dest_qmgr AS detail FROM outcomes WHERE dest_qmgr = 'SPARE'\n"
+    )
+    failed = cw.check(spare.limit(9), topology, messages=messages, gates=tmp_path / "own.yml")
+    assert {*failed.findings["gate"]} >= {"outcomes.eliminated", "outcomes.lost", "own.spare"}
+    with pytest.raises(cw.GateError):
+        failed.raise_if_failed()
+
+
+def test_validate_fails_as_a_lake_would(spark, topology, tmp_path):
+    topology.validate().raise_if_failed()
+    twice = "DEFINE CHANNEL(TO.ONE) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('two')"
+    broken = cw.topology(write_scripts(tmp_path / "in", TWO=twice), spark=spark)
+    mended = cw.topology(write_scripts(tmp_path / "new"), after=broken, valid_from=NOON)
+    assert broken.validate().failed
+    assert mended.validate().failed
+
+
+@pytest.mark.spark
+def test_a_changed_input_fails_instead_of_losing_rows(spark, topology, tmp_path):
+    table = str(tmp_path / "puts")
+    puts(spark, 2).write.format("delta").save(table)
+    outcomes = cw.route(spark.read.format("delta").load(table), topology)
+    puts(spark, 1, "FAR", first=3).write.format("delta").mode("append").save(table)
+    with pytest.raises(Exception, match="have changed since"):
+        outcomes.collect()
+
+
+@pytest.mark.spark
+def test_a_stream_gives_the_first_hop_and_the_expected_disposition(spark, topology, tmp_path):
+    rows = [
+        ("APP", 1, "FAR", "", 50),
+        ("APP", 2, "FAR", "", 500),
+        ("APP", 3, "AMQ.1234", "TWO", 1),
+        ("APP", 4, "WORK", "", 1),
+        ("APP", 5, "UNKNOWN", "", 1),
+        ("GATE", 6, "WORK", "", 1),
+        ("APP", 7, None, "", 1),
+    ]
+    names = "qmgr string, put_seq long, object_name string, object_qmgr string, msg_length int"
+    batch = spark.createDataFrame(rows, names).withColumn("put_time", F.lit(NOON))
+    batch.write.parquet(str(tmp_path / "in"))
+    stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
+    live = cw.route(stream, topology, hops=4, senders="APP")
+    writer = live.writeStream.option("checkpointLocation", str(tmp_path / "checkpoint"))
+    writer.trigger(availableNow=True).start(str(tmp_path / "out"), "parquet").awaitTermination()
+    found = spark.read.parquet(str(tmp_path / "out")).orderBy("put_seq").collect()
+    assert [(x.dest_qmgr, x.dest_object, x.disposition, x.error) for x in found] == [
+        ("GATE", "FAR", "delivered", None),
+        ("GATE", "FAR", "blocking", None),
+        ("TWO", "AMQ.1234", "unknown", None),
+        ("ONE", "WORK", "delivered", None),
+        (None, None, "unknown", "NOT_PLANNED"),
+        (None, None, "unknown", "NOT_PLANNED"),
+        (None, None, "rejected", "NO_OBJECT"),
+    ]
+    shares = topology.endings().where(f"ending_id = {found[1].ending_id} AND copies > 0").collect()
+    assert {(x.final_qmgr, x.copies) for x in shares} == {("ONE", 0.5), ("TWO", 0.5)}
+    with pytest.raises(cw.InputError, match="NOBODY"):
+        cw.route(stream, topology, senders=["NOBODY"])
