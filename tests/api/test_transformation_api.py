@@ -23,10 +23,10 @@ NOON = datetime(2026, 3, 2, 12, tzinfo=UTC)
 def write_scripts(folder, **more):
     folder.mkdir()
     for name, script in SCRIPTS.items():
+        other = "ONE" if name == "GATE" else "GATE"
         lines = [
-            f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')",
-            f"DEFINE CHANNEL(TO.{(x := 'ONE' if name == 'GATE' else 'GATE')}) CHLTYPE(CLUSSDR) "
-            f"CLUSTER(C) CONNAME('{x}')",
+            f"DEFINE CHANNEL(TO.{x}) CHLTYPE({kind}) CLUSTER(C) CONNAME('{x}')"
+            for x, kind in ((name, "CLUSRCVR"), (other, "CLUSSDR"))
         ]
         text = "\n".join([*lines, script, more.get(name, ""), ""])
         (folder / f"{name}.mqsc").write_text(text)
@@ -156,7 +156,7 @@ def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topolog
     spare = outcomes.withColumns({"dest_qmgr": F.lit("SPARE"), "channel": F.lit("TO.SPARE")})
     (tmp_path / "own.yml").write_text(
         "suite: own\nscope: outcomes\nrules:\n  - id: own.spare\n    title: t\n    why: w\n"
-        "    remedy: r\n    sql: SELECT dest_qmgr AS detail FROM outcomes WHERE dest_qmgr = 'SPARE'\n"
+        "    remedy: r\n    sql: SELECT qmgr AS detail FROM outcomes WHERE dest_qmgr = 'SPARE'\n"
     )
     failed = cw.check(spare.limit(9), topology, messages=messages, gates=tmp_path / "own.yml")
     assert {*failed.findings["gate"]} >= {"outcomes.eliminated", "outcomes.lost", "own.spare"}

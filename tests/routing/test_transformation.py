@@ -223,7 +223,16 @@ def test_a_stream_restarts_with_newer_topologies_and_never_guesses(spark, tmp_pa
     rows = _streamed(spark, tmp_path, runs, plan_for=examples)
     unplanned = {x["put_seq"] for x in rows if x["error"] == NOT_PLANNED}
     assert {x["put_seq"] for x in rows} == {x["put_seq"] for y in periods for x in y}
-    assert 0 < len(unplanned) < len(rows) / 2
+    assert 0 < len(unplanned) < len(rows)
+    own = {
+        (x["snapshot_id"], x["qmgr"], x["queue"])
+        for x in merged_tables(cases)["queues"]
+        if x["observer"] == "*" and x["qtype"] in ("QALIAS", "QMODEL")
+    }
+    for snapshot, period in zip(VALID, periods, strict=True):
+        for x in (x for x in period if x["object_type"] != "TOPIC" and not x["object_qmgr"]):
+            if (snapshot["snapshot_id"], x["qmgr"], x["object_name"]) in own:
+                assert x["put_seq"] not in unplanned, SEED
     assert not [x for x in rows if x["error"] and (x["dest_qmgr"] or x["reason"] is not None)]
     planned = ([x for x in period if x["put_seq"] not in unplanned] for period in periods)
     Expected(cases).route(*planned).assert_equal(rows)

@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.mq.vocabulary import ObjectType, Reach, Via
+from clwl_spark.mq.vocabulary import ObjectType, QueueType, Reach, Via
 from clwl_spark.paths.entry_points import entry_points, known_names
 from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.paths.network import Network, network_of
@@ -26,7 +26,7 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import fitting, releasing
 from clwl_spark.spark.small_queries import interpreting
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, SNAPSHOT_RESETS
+from clwl_spark.tables import QUEUES, ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
 _OWN: Final = tuple(x.name for x in (ROUTE_PLANS, ROUTE_CANDIDATES, SNAPSHOT_RESETS, RUNS))
@@ -134,6 +134,9 @@ def _requests_in(
     names = defaultdict(set)
     for put in puts:
         names[put.object_type].add((put.qmgr, put.object_name, put.object_qmgr))
+    own = network.snapshot.distinct(QUEUES.name, (c.QMGR, c.QUEUE, c.QTYPE))
+    models = ((x, name, "") for x, name, qtype in own if qtype == QueueType.QMODEL and x in senders)
+    names[ObjectType.QUEUE.value].update(models)
     if is_addressed:  # A reply to a queue on the replying queue manager names that one.
         for owner, _, kind, name, _ in known_names(network):
             if owner in senders and kind == ObjectType.QUEUE and name != ANY_QUEUE:
@@ -144,8 +147,8 @@ def _requests_in(
         scopes[ObjectType.TOPIC.value] = [None, *[Reach.QMGR.value] * (c.SCOPE in columns)]
     return (
         Request(network.snapshot_id, qmgr, kind, name, object_qmgr, via, scope)
-        for kind, own in scopes.items()
+        for kind, reaches in scopes.items()
         for qmgr, name, object_qmgr in sorted(names[kind])
         for via in vias
-        for scope in own
+        for scope in reaches
     )
