@@ -31,7 +31,7 @@ from clwl_spark.snapshots.views import (
     own_rows,
 )
 from clwl_spark.spark.frames import known_to_have
-from clwl_spark.spark.materialize import Materialize, is_seen_to_differ, mapped
+from clwl_spark.spark.materialize import Materialize, inline, is_seen_to_differ, mapped
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.arrow import from_arrow_schema
 
@@ -104,7 +104,9 @@ def resolutions(
     Grain: one row per row of `requests`, with the columns of `resolve.Resolution`.
     Source: SEMANTICS 2, S2a, P6.
     """
-    definitions = keep(own_definitions(known, topology))
+    definitions = own_definitions(known, topology)
+    if keep is not inline:  # Reading a few rows twice costs less than a job.
+        definitions = keep(definitions)
     names = keep(_names_of_interest(requests, definitions, known))
     gathered = (
         requests.groupBy(*VIEW_KEY)

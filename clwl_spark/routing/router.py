@@ -62,6 +62,8 @@ _STREAM_BUCKETS: Final = 64
 """A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
 _MESSAGES_PER_TASK: Final = 100_000
 """Starting another task costs about as much as routing this many messages."""
+_MOST_MIB: Final = 128
+"""Of `worker_memory_mib`. Using more is no faster, and lets a worker grow with the batch."""
 _MESSAGE_TYPES: Final = {x.name: x.type for x in MESSAGES.columns}
 _Amend = Callable[[DataFrame], DataFrame]
 
@@ -276,9 +278,8 @@ class Router:
 
     def _bucket_options(self, pins: Sequence[Pin], buckets: int) -> BucketOptions:
         options = self.options
-        how = BucketOptions(
-            pins, binding_rules(options, self.semantics), buckets, options.worker_memory_mib
-        )
+        memory_mib = min(options.worker_memory_mib, _MOST_MIB)
+        how = BucketOptions(pins, binding_rules(options, self.semantics), buckets, memory_mib)
         return replace(how, message_exit=options.message_exit, operator=options.operator)
 
 

@@ -5,6 +5,7 @@ blocks must be there before the first choice. One hot queue manager may have ten
 messages in a batch; the worker still holds only a window of them.
 """
 
+import mmap
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -22,7 +23,9 @@ BYTES_PER_MESSAGE: Final = 400
 """Working memory of a window: keys, orders, choices, codes (measured with 2 million messages)."""
 SAMPLE_EVERY: Final = 1024
 _FASTEST_WINDOW: Final = 1 << 20
-"""Messages. Larger windows are slower, and pay only where they save reading from disk again."""
+"""Messages. Larger windows are slower."""
+_MOST_HELD: Final = 1 << 24
+"""Bytes. More blocks wait in a file, which the page cache makes nearly as fast."""
 
 
 @dataclass(slots=True)
@@ -59,13 +62,15 @@ class Spool:
     def __init__(self, memory_mib: int) -> None:
         """Hold at most half of `memory_mib` in memory; windows get the other half."""
         self._file = SpooledTemporaryFile(max_size=1)  # noqa: SIM115 - closed by close()
-        self._most = memory_mib * 2**20 // 2
-        self._window = max(self._most // BYTES_PER_MESSAGE, SAMPLE_EVERY)
+        half = memory_mib * 2**20 // 2
+        self._most = min(half, _MOST_HELD)
+        self._window = min(max(half // BYTES_PER_MESSAGE, SAMPLE_EVERY), _FASTEST_WINDOW)
         self._samples: list[NDArray[np.int64]] = []
         self._next: dict[int, int] = {}
         """By block that has messages left, the put_seq of the first."""
         self._held = 0
         self._on_disk = 0
+        self._mapped: pa.Buffer | None = None
         self.blocks: list[Block] = []
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
@@ -88,6 +93,7 @@ class Spool:
         """
         for up_to in self._bounds():
             due = sorted((first, at) for at, first in self._next.items() if first <= up_to)
+            self._mapped = None  # so that a window holds only the pages that it uses
             yield [self._slice(at, up_to) for _, at in due]
 
     def payload(self, block: int) -> bytes:
@@ -96,17 +102,23 @@ class Spool:
 
     def keys(self, block: int) -> pa.Table:
         """The keys of a block."""
-        return from_ipc(self._read(self.blocks[block].keys))
+        keys = self.blocks[block].keys
+        if not isinstance(keys, tuple):
+            return from_ipc(keys)
+        if self._mapped is None or self._mapped.size < keys[1]:
+            self._file.flush()
+            self._mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
+        return from_ipc(self._mapped[keys[0] : keys[1]])
 
     def close(self) -> None:
         """Give memory and disk back."""
+        self._mapped = None
         self._file.close()
 
     def _bounds(self) -> list[int]:
         """Last put_seq of each window, from a sample of every block."""
         samples = np.sort(np.concatenate(self._samples))
-        window = self._window if self._on_disk else min(self._window, _FASTEST_WINDOW)
-        every = max(window // SAMPLE_EVERY, 1)
+        every = max(self._window // SAMPLE_EVERY, 1)
         bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
         return [int(x) for x in bounds]
 
