@@ -162,9 +162,11 @@ def _sections(
         sections["Back-out"] = [head, *_first(undo.limits, limit * _BRIEF_PER_FULL)]
     failing = (x for x in review.concerns if review.fails(x.verdict))
     names = dict.fromkeys(name for x in failing for name in _accepting_names(x))
-    if 0 < len(names) <= limit:
-        options = shlex.join(word for x in names for word in ("--accept", x))
-        sections["If this is intended"] = [f"Add {options}, or list each name in {ACCEPT_FILE}."]
+    if names:
+        options = shlex.join(word for x in [*names][:limit] for word in ("--accept", x))
+        more = f" and so on for {len(names):,} names" if len(names) > limit else ""
+        advice = f"Add {options}{more}, or list each name in {ACCEPT_FILE}."
+        sections["If this is intended"] = [advice]
     yield from sections.items()
 
 

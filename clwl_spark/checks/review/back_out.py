@@ -41,8 +41,6 @@ def back_out(
     remaining += [
         f"{x.qmgr} still differs: {x.cause.command}" for x in differing if x.qmgr in before.qmgrs()
     ]
-    if any(changed_rows(before, restored, ["authorities"])):
-        remaining.append("Authority records still differ.")
     return BackOut(texts, [*remaining, *limits], not remaining)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 
 from clwl_spark.checks.findings import Cause
-from clwl_spark.checks.review.edits import Edit
+from clwl_spark.checks.review.edits import AUTHREC, Edit
 from clwl_spark.mq.attributes import steering
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.compare import FlowChange
@@ -27,7 +27,9 @@ class Blame:
     def __init__(self, edits: Sequence[Edit], networks: Sequence[Network]) -> None:
         """Take the edits, and the networks before and after them."""
         self._networks, self._every_edit = networks, edits
-        self._edits = [x for x in edits if x.interpreted or not x.is_altered]
+        self._edits = [
+            x for x in edits if x.kind != AUTHREC and (x.interpreted or not x.is_altered)
+        ]
         self._named: dict[tuple[str, str], list[Edit]] = defaultdict(list)
         self._by_name: dict[str, list[Edit]] = defaultdict(list)
         for edit in self._edits:
@@ -79,6 +81,8 @@ class Blame:
         is_of_access = obstacle.cause in ("CHLAUTH", "AUTHORITY")
 
         def is_relevant(edit: Edit) -> bool:
+            if edit.kind == AUTHREC:
+                return obstacle.cause == "AUTHORITY" and edit.qmgr == obstacle.owner
             if edit.kind == CHLAUTH:
                 profile = edit.name.partition(" ")[0]
                 is_own = is_of_access and edit.qmgr == obstacle.owner

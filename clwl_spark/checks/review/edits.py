@@ -2,7 +2,7 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
@@ -14,6 +14,7 @@ from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
 from clwl_spark.mq.quoting import cook, cook_list, spelled
 from clwl_spark.mq.read.channel_rules import is_about
 from clwl_spark.mq.read.initial_values import is_initial
+from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.model import Row
@@ -25,6 +26,7 @@ from clwl_spark.tables import columns as c
 Values = dict[str, str | bool]
 """Keyword -> value in MQSC syntax, or a Boolean for a flag. Defaults are left out."""
 
+AUTHREC: Final = "AUTHREC"
 _STATUSES: Final = {
     "channel_status": ("chstatus", c.CHANNEL),
     "message_channel_status": ("chstatus", c.CHANNEL),
@@ -154,10 +156,26 @@ class Edit:
         return f"{text}, was {' '.join(map(old.text, shown))}" if old and self.is_altered else text
 
 
+@dataclass(eq=False)
+class AuthorityEdit(Edit):
+    """An authority record that differs. Its name is the profile, or else the queue manager."""
+
+    record: AuthorityKey = field(default=AuthorityKey("", "", "", ""))
+
+    @cached_property
+    def cause(self) -> Cause:
+        """The last command about the record, or else the difference."""
+        if self.statements:
+            return self.statements[-1].cause
+        who = commands.parameter(self.record.entity_type, self.record.entity)
+        was, now = (x.get("AUTHLIST") if x else "NONE" for x in (self.old, self.new))
+        return Cause(self.qmgr, f"{who} has {now} for {self.name}, was {was}")
+
+
 def edits_between(
     before: Snapshot,
     after: Snapshot,
-    statements: Iterable[Statement] = (),
+    statements: Sequence[Statement] = (),
     *,
     is_scripted: bool = False,
 ) -> list[Edit]:
@@ -187,7 +205,29 @@ def edits_between(
             found = next((about[x] for x in related if about.get(x)), [])
             edit.statements = [x for x in found if x.qmgr == edit.qmgr] or found
             edits.append(edit)
-    return edits
+    return [*edits, *_authority_edits(before, after, statements, is_scripted=is_scripted)]
+
+
+def _authority_edits(
+    before: Snapshot, after: Snapshot, statements: Sequence[Statement], *, is_scripted: bool
+) -> Iterator[AuthorityEdit]:
+    about: dict[tuple[str, AuthorityKey], list[Statement]] = defaultdict(list)
+    for statement in statements:
+        for change in statement.authorities:
+            about[statement.qmgr, change.key].append(statement)
+    for row in changed_rows(before, after, ["authorities"]):
+        qmgr, key = row.versions[0][c.QMGR], record_key(row.versions[0])
+        old, new = (
+            x and State(values={"AUTHLIST": x[c.AUTHORITIES] or "NONE"})
+            for x in (row.before, row.after)
+        )
+        name, own = qmgr if key.objtype == "QMGR" else key.profile, about[qmgr, key]
+        yield AuthorityEdit(qmgr, AUTHREC, name, old or None, new or None, own, is_scripted, key)
+
+
+def record_key(row: Row) -> AuthorityKey:
+    """Return the key of a row of `authorities`."""
+    return AuthorityKey(*(row[x] for x in AuthorityKey._fields))
 
 
 def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.acceptance import Acceptance
-from clwl_spark.checks.review.edits import Edit, State
+from clwl_spark.checks.review.edits import AUTHREC, AuthorityEdit, Edit, State
 from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.statements import UNNAMED, Key, Statement
 from clwl_spark.mq.algorithm.authority import deciding, fits
@@ -61,7 +61,7 @@ _WHO_USES: Final = {
     "topic": "DISPLAY TPSTATUS('#') TYPE(SUB)",
     "sub": "DISPLAY SBSTATUS({}) ALL",
     "listener": "DISPLAY LSSTATUS({}) ALL",
-    "AUTHREC": "DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",
+    "namelist": "DISPLAY NAMELIST({}) ALL",
 }
 """The command that shows what depends on an object, where the declaration names no better one."""
 
@@ -135,14 +135,14 @@ class UnprovenChanges:
 
     def _of_object(self, edit: Edit) -> Iterator[_Doubt]:
         old, new, key = edit.old, edit.new, (edit.qmgr, edit.kind, edit.name)
-        if edit.kind not in (*_WHO_USES, "namelist") or edit.name in _TEMPLATES:
+        if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
         commands = [x.command for x in edit.statements if x.command and x.key == key]
         if new and not old and commands and not commands[0].replace and commands[0].verb == "ALTER":
             old = State(new.subtype)  # The files omit it, as most scripts omit MQ's own objects.
         if not old:
             return
-        confirm = _WHO_USES.get(old.subtype) or _WHO_USES.get(edit.kind, "DISPLAY NAMELIST({})")
+        confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
         is_followed = self.only_these_flows or self._is_followed(edit)
         if not new or new.subtype != old.subtype:
             if not is_followed:
@@ -280,28 +280,23 @@ class UnprovenChanges:
 
     def _of_authorities(self) -> Iterator[_Doubt]:
         """Yield the losses of authority. The files show neither the applications nor the groups."""
-        commands: dict[tuple[str, AuthorityKey], list[Cause]] = defaultdict(list)
+        causes: dict[tuple[str, AuthorityKey], Cause] = {}
         revoked: dict[tuple[str, AuthorityKey], frozenset[str]] = {}
-        for x in self.statements:
-            for change in x.authorities:
-                commands[x.qmgr, change.key].append(x.cause)
-                if not x.is_removed and (change.gone or change.removed):
-                    revoked[x.qmgr, change.key] = change.removed or frozenset({"ALL"})
-        rows = (x.versions[0] for x in self.effect.differences if x.table == AUTHORITIES.name)
-        changed = {(x[c.QMGR], AuthorityKey(*(x[y] for y in AuthorityKey._fields))) for x in rows}
-        for qmgr, key in sorted(changed | revoked.keys()):
+        for x in (y for y in self.statements if not y.is_removed):
+            for change in (y for y in x.authorities if y.gone or y.removed):
+                causes[x.qmgr, change.key] = x.cause
+                revoked[x.qmgr, change.key] = change.removed or frozenset({"ALL"})
+        causes |= {(x.qmgr, x.record): x.cause for x in self.edits if isinstance(x, AuthorityEdit)}
+        for (qmgr, key), cause in causes.items():
             if lost := self._lost(qmgr, key, revoked.get((qmgr, key), frozenset())):
                 name = qmgr if key.objtype == "QMGR" else key.profile
                 who = f"{key.entity_type.lower()} {key.entity}"
-                causes = commands.get((qmgr, key)) or [
-                    Cause(qmgr, f"{who} loses {','.join(sorted(lost))} for {name}")
-                ]
                 yield _Doubt(
-                    (qmgr, "AUTHREC", name),
+                    (qmgr, AUTHREC, name),
                     f"taking {','.join(sorted(lost))} for {name} from {who}",
                     "an application or channel that needs this authority fails with 2035",
-                    _WHO_USES["AUTHREC"],
-                    causes,
+                    "DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",
+                    [cause],
                 )
 
     def _lost(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
