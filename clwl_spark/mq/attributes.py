@@ -423,6 +423,7 @@ class Alteration(NamedTuple):
         new: the value after.
         subtype: the type of the queue or channel.
         before: returns any attribute of the object before the change.
+        after: does the same after it.
         takes_messages: returns whether a name is a usable local queue after the change.
     """
 
@@ -430,11 +431,13 @@ class Alteration(NamedTuple):
     new: str
     subtype: str
     before: Callable[[str], str]
+    after: Callable[[str], str]
     takes_messages: Callable[[str], bool]
 
 
 Test = Callable[[Alteration], bool]
 UNSTATED: Final = "?"
+_BRIEF_RETRY_MS: Final = 600_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -447,7 +450,7 @@ class Declaration:
         is_safe: whether a particular change takes nothing away, as when a limit is raised.
         confirm: the command that would settle it; `{}` stands for the object's name.
         modelled_on: the types of object on which it is modelled although `risk` is CAN_STOP.
-            XMITQ stands for a transmission queue.
+            XMITQ stands for the transmission queue of a sender or server channel.
         steers: it can change the path of a put that does not name the object, or that is made on
             another queue manager.
     """
@@ -490,6 +493,18 @@ def _shares_enough(x: Alteration) -> bool:
     return _raised()(x) or (is_unlimited and x.new != "0")
 
 
+def _retries_briefly(other: str) -> Test:
+    """Build the test that MRRTY times MRTMR does not grow, or stays within ten minutes."""
+
+    def is_brief(x: Alteration) -> bool:
+        factor = x.after(other)
+        is_known = x.new.isdecimal() and factor.isdecimal()
+        is_lower = _raised()(x._replace(old=x.new, new=x.old))
+        return is_lower or (is_known and int(x.new) * int(factor) <= _BRIEF_RETRY_MS)
+
+    return is_brief
+
+
 def _each(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
     return dict.fromkeys(keywords.split(), declaration)
 
@@ -520,6 +535,7 @@ _EXPIRY: Final = _can_stop(
 )
 _TOO_LONG: Final = "longer messages are rejected"
 _HANDSHAKE: Final = "the TLS handshake depends on certificates, which are not in the files"
+_HOLDS_UP: Final = "one undeliverable message holds up the channel while it is retried"
 _NOT_RUN: Final = "clwl does not run exits, which can reject or redirect messages"
 _CLUSTER_CHANNELS: Final = ("CLUSRCVR", "CLUSSDR")
 
@@ -529,7 +545,7 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_harmless("ACCTQ BOQNAME BOTHRESH DEFPRESP DEFPRTY DISTL HARDENBO IMGRCOVQ MONQ MSGDLVSQ"
                     " QDEPTHHI QDEPTHLO QDPHIEV QDPLOEV QDPMAXEV QSVCIEV QSVCINT RETINTVL STATQ"),
         **_modelled("CLCHNAME CLWLUSEQ RNAME RQMNAME STREAMQ STRMQOS TARGET TARGTYPE USAGE XMITQ"),
-        **_modelled("CLUSNL"),
+        **_modelled("CLUSNL TARGQ"),
         **_modelled("CLUSTER", is_safe=_was_blank, steers=True),
         **_modelled("CLWLPRTY CLWLRANK DEFBIND", steers=True),
         **_modelled("PUT", is_safe=_to("ENABLED"), steers=True),
@@ -554,7 +570,7 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
     },
     "channel": {
         **_harmless("AFFINITY AMQPKA BATCHHB BATCHINT BATCHLIM BATCHSZ CLNTWGHT COMPHDR COMPMSG"
-                    " HBINT KAINT LONGTMR MCANAME MCATYPE MONCHL MRRTY MRTMR SHORTRTY SHORTTMR"
+                    " HBINT KAINT LONGTMR MCANAME MCATYPE MONCHL SHORTRTY SHORTTMR"
                     " STATCHL"),
         **_modelled("CLUSNL CONNAME MCAUSER PUTAUT SEQWRAP"),
         **_modelled("CLUSTER CLWLPRTY CLWLRANK CLWLWGHT NETPRTY SSLCIPH XMITQ", steers=True),
@@ -562,6 +578,8 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
                     is_safe=_raised("0"), modelled_on=("SDR", "SVR", *_CLUSTER_CHANNELS)),
         **_can_stop("LONGRTY", "the channel stops for good when its retries are used up",
                     is_safe=_raised()),
+        **_can_stop("MRRTY", _HOLDS_UP, is_safe=_retries_briefly("MRTMR")),
+        **_can_stop("MRTMR", _HOLDS_UP, is_safe=_retries_briefly("MRRTY")),
         **_can_stop("MAXINST MAXINSTC", "further clients are refused with 2537", is_safe=_raised()),
         **_can_stop("SHARECNV", "clients need more channel instances, or lose features",
                     is_safe=_shares_enough),

@@ -288,7 +288,7 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
         else:
             changes, scripts = [*map(understood, options.change)], [*map(Path, options.script)]
             statements, _ = read_scripts(paths.network, script_texts(scripts), None)
-            acts = any(not (x.is_stored or x.operates_channel) for x in statements)
+            acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
             sides = changed_by_words(snapshot, snapshot.snapshot_id, changes, scripts, acts=acts)
         return sides, Effect(paths, Network(sides.changed, paths.network.stated))
 

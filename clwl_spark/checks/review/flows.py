@@ -74,9 +74,15 @@ class FlowReview:
         # whether there are any, and those that it lacks are delayed at worst.
         is_probe = self.has_traffic and change.put.object_name == ANY_QUEUE and not change.messages
         is_delay = is_probe and all(x.cause == "CHANNEL_DOWN" for x in harm)
+        # A new name for a partner's queue can never be followed, but it takes nothing away.
+        leaving = {x: y for x, y in change.unknowns.items() if x.cause == "NOT_INGESTED"}
+        unknowns = {
+            x: y for x, y in change.unknowns.items() if not (change.is_new and x in leaving)
+        }
         parts = [
             (Kind.STOPPED, Verdict.OK if is_delay else Verdict.HARM, harm),
-            (Kind.UNCONFIRMED, Verdict.UNKNOWN, change.unknowns),
+            (Kind.UNCONFIRMED, Verdict.UNKNOWN, unknowns),
+            (Kind.UNCONFIRMED, Verdict.OK, leaving if change.is_new else {}),
             (Kind.NO_READER, Verdict.OK, change.newly_unread),
             (Kind.REPAIRED, Verdict.OK, change.repaired),
         ]

@@ -34,6 +34,7 @@ class Kind(StrEnum):
 _RESERVATIONS: Final = {
     Kind.STOPPED: "messages that name a queue manager, of which none are recorded, would wait",
     Kind.DIVERTED: "a new cluster instance keeps its own queue manager's messages",
+    Kind.UNCONFIRMED: "a new flow leaves these files",
     Kind.NO_READER: "some go to a queue that nothing reads",
     Kind.SINGLE_POINT: "there is a new single point of failure",
     Kind.REJECTED: "MQ may reject a command",

@@ -7,7 +7,7 @@ an object that the compared flows use, because other objects serve senders outsi
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.findings import Cause, Finding
@@ -51,8 +51,10 @@ _SYSTEM: Final = "SYSTEM."
 _TEMPLATES: Final = {name for (_, subtype), name in DEFAULT_OBJECTS.items() if subtype != "QMODEL"}
 """They only supply the attributes of later DEFINE commands."""
 _ADMINISTRATIVE: Final = frozenset({"ALLADM", "CHG", "CLR", "CRT", "CTRL", "CTRLX", "DLT", "DSP"})
-_NO_ATTRIBUTES: Final = frozenset({"CHLTYPE", "IGNSTATE", "NOREPLACE", "REPLACE"})
+_NO_ATTRIBUTES: Final = frozenset({"CHLTYPE", "FORCE", "IGNSTATE", "NOREPLACE", "REPLACE"})
 _UNSEEN: Final = declaration_of("queue", "PUT").danger
+_NO_REPOSITORY: Final = "it needs a manually defined CLUSSDR to exchange updates with a repository"
+_DROPPED: Final = "clwl does not apply it, and MQ may reject the whole command"
 _WHO_USES: Final = {
     "QLOCAL": "DISPLAY QSTATUS({}) TYPE(HANDLE) ALL",
     "queue": "DISPLAY CONN(*) TYPE(ALL) WHERE(OBJNAME EQ {})",
@@ -147,7 +149,8 @@ class UnprovenChanges:
         if not new or new.subtype != old.subtype:
             if not is_followed:
                 what = f"deleting {old.subtype or edit.kind} {edit.name}"
-                yield _Doubt(key, what, _UNSEEN, confirm, [edit.cause], is_removal=True)
+                danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
+                yield _Doubt(key, what, danger, confirm, [edit.cause], is_removal=True)
             return
         risky = {
             keyword: declaration
@@ -166,13 +169,16 @@ class UnprovenChanges:
     ) -> Declaration | None:
         """Return an attribute's declaration, unless its change is checked or takes nothing away."""
         declaration = declaration_of(edit.kind, keyword)
-        subtype = Usage.XMITQ if old.get("USAGE") == Usage.XMITQ else old.subtype
+        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
+            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
+        )
+        subtype = Usage.XMITQ if is_sent else old.subtype
         is_modelled = declaration.risk == Risk.MODELLED or subtype in declaration.modelled_on
         if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
             return None
-        was, now = (
-            _value(x, edit, y, keyword) for x, y in ((self._before, old), (self._after, new))
-        )
+        before = partial(_value, self._before, edit, old)
+        after = partial(_value, self._after, edit, new)
+        was, now = before(keyword), after(keyword)
         # Two captures can show different attributes of an object that has not changed.
         if UNSTATED in (was, now) and not any(keyword in x.keywords for x in edit.statements):
             return None
@@ -184,11 +190,8 @@ class UnprovenChanges:
                 not queue and name == "SYSTEM.DEAD.LETTER.QUEUE"
             )
 
-        def before(other: str) -> str:
-            return _value(self._before, edit, old, other)
-
-        is_safe = declaration.is_safe(Alteration(was, now, old.subtype, before, takes_messages))
-        return None if is_safe else declaration
+        alteration = Alteration(was, now, old.subtype, before, after, takes_messages)
+        return None if declaration.is_safe(alteration) else declaration
 
     @property
     def _after(self) -> Network:
@@ -332,7 +335,10 @@ class UnprovenChanges:
             for x in own:
                 verb, word = x.words
                 declaration = command_declaration(verb, word)
-                if verb in ("DEFINE", "ALTER", "DELETE") and declaration == Declaration():
+                if self.is_scripted and (dropped := _dropped_keywords(x)):
+                    what = f"{verb} {word} with {listed(dropped)}"
+                    declaration = Declaration(danger=_DROPPED)
+                elif verb in ("DEFINE", "ALTER", "DELETE") and declaration == Declaration():
                     what, declaration = self._of_definition(x, own, edited.get(key))
                 else:
                     what = self._of_action(x, own, declaration)
@@ -402,6 +408,17 @@ class UnprovenChanges:
             or name.startswith(_SYSTEM)
             or any(y[c.OBJECT] == name or any(z in y[c.ATTRIBUTES] for z in mentions) for y in rows)
         )
+
+
+def _dropped_keywords(statement: Statement) -> set[str]:
+    """Return the keywords of a DEFINE or ALTER that the reader ignores, such as ALTDATE."""
+    command = statement.command
+    if not (command and statement.is_stored and command.verb in ("DEFINE", "ALTER")):
+        return set()
+    kept = {x[1:] for x in command.kept} | {"TRIGGER", *_NO_ATTRIBUTES}
+    ignored = {command.kind.upper(), "LIKE" if command.verb == "ALTER" else ""}
+    dropped = {x for x in command.others if x.removeprefix("NO") not in kept}
+    return dropped | (ignored & command.attributes.keys())
 
 
 def _value(network: Network, edit: Edit, state: State, keyword: str) -> str:

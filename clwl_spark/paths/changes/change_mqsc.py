@@ -349,7 +349,7 @@ def _set_channel(change: ChannelState, known: SnapshotOutline, written: _ChangeD
                 written.show(sender, change.channel, owner, change.status)
                 places.add(sender)
     for qmgr in places:
-        written.commands[qmgr].append(_channel_command(change))
+        written.commands[qmgr].append(channel_command(change))
     if not places:
         who = change.on or "no queue manager"
         verb = "shares no cluster" if change.on else "shares a cluster"
@@ -370,14 +370,15 @@ def _set_message_channel(
     ends = {x: y for x, y in ends.items() if change.on in ("", x)}
     for qmgr, (_, xmitq) in ({x: y for x, y in ends.items() if y[0] in SENDING} or ends).items():
         written.operations.append(Operation(qmgr, change.channel, change.status, change.to))
-        written.commands[qmgr].append(_channel_command(change))
+        written.commands[qmgr].append(channel_command(change))
         # A sender disables gets from its transmission queue when it stops, and enables them again.
         if change.status == "RUNNING" and (qmgr, xmitq) in known.unreadable:
             written.lines[qmgr].append(commands.alter("QLOCAL", xmitq, GET=True))
     return bool(ends)
 
 
-def _channel_command(change: ChannelState) -> str:
+def channel_command(change: ChannelState) -> str:
+    """Return the START or STOP CHANNEL command of a change."""
     if change.status == "RUNNING":
         return commands.start_channel(change.channel)
     return commands.stop_channel(change.channel, to=change.to, status=change.status)

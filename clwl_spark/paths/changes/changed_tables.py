@@ -20,6 +20,7 @@ from clwl_spark.paths.changes.change_mqsc import (
     Instance,
     NothingHitError,
     SnapshotOutline,
+    channel_command,
     texts_of,
 )
 from clwl_spark.paths.changes.change_parser import (
@@ -53,7 +54,7 @@ from clwl_spark.snapshots.snapshot import Condition, Row, Snapshot, among, every
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import CHANNEL_STATUS, QUEUE_STATUS, TABLES
+from clwl_spark.tables import CHANNEL_STATUS, DEFINITIONS, QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
 
 _SHOWN: Final = 3
@@ -125,8 +126,18 @@ def changed_by_words(
     """
     original = Snapshot.of(lake, snapshot_id)
     readings = read_here(sources_of(scripts), ignore_progress) if scripts else []
+    changes = [_of_client_channel(original, x) or x for x in changes]
     sides = _sides(original, readings, changes, _refuse)
     return sides if acts or any(isinstance(x, OtherCommand) for x in changes) else _checked(sides)
+
+
+def _of_client_channel(snapshot: Snapshot, change: Change) -> OtherCommand | None:
+    """Return the STOP or START of a SVRCONN, whose status no table holds, as a plain command."""
+    if isinstance(change, ChannelState):
+        rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
+        if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
+            return OtherCommand(change.words, channel_command(change), change.on)
+    return None
 
 
 def apply_readings(
@@ -390,7 +401,7 @@ def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], In
 
 def _checked(sides: Sides) -> Sides:
     """Reject a change that changes nothing."""
-    rows = changed_rows(sides.original, sides.changed, (*COMPARED, "definitions"))
+    rows = changed_rows(sides.original, sides.changed, (*COMPARED, DEFINITIONS.name))
     if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
         return sides
     raise NothingHitError(
