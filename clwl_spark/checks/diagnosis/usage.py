@@ -53,18 +53,6 @@ class Usage:
                 steps.setdefault(step.hop.place, (step, []))[1].append((put, min(visits, 1.0)))
         return [*steps.values()]
 
-    @cached_property
-    def by_channel(self) -> Mapping[tuple[str, str], Shares]:
-        """The puts that take each channel, by the queue manager at either end and its name."""
-        found: dict[tuple[str, str], Shares] = defaultdict(list)
-        for step, shares in self.steps:
-            for x in step.transfers:
-                if x.crossing:
-                    link = x.crossing.link
-                    for end in (link.qmgr, link.dest):
-                        found[end, link.channel] += [(put, y * x.share) for put, y in shares]
-        return found
-
 
 def if_used(impact: Impact, use: object) -> Impact:
     """Return the impact of a fault, unless there is no sign that anything uses the object."""
