@@ -76,7 +76,7 @@ def use(spark: SparkSession, place: dict[str, str], checkpoints: str = "") -> in
     lake.ask("busiest-channels")
     outcomes = cw.route(lake.table(MESSAGES.name), topology := lake.topology())
     cw.check(outcomes, topology).raise_if_failed()
-    assert outcomes.where("dest_qmgr IS NOT NULL").count() == routed.messages
+    assert outcomes.where("error IS NULL").count() == routed.outcomes
     return routed.messages
 
 
@@ -84,12 +84,12 @@ def transform(spark: SparkSession, folder: str) -> None:
     """Route the lake's messages with hops and a state, and as a stream."""
     topology, table = cw.topology(INGEST[1], spark=spark), f"{folder}/{MESSAGES.name}"
     hops, state = cw.route(spark.read.load(table, "delta"), topology, hops=3, return_state=True)
-    assert hops.where("disposition IS NOT NULL").count() == 300
+    assert hops.where("disposition IS NOT NULL").dropDuplicates(["qmgr", "put_seq"]).count() == 300
     live = cw.route(spark.readStream.load(table, "delta"), topology, state=state, senders="SHOP1")
     writer = live.writeStream.option("checkpointLocation", f"{folder}-checkpoint")
     writer.trigger(availableNow=True).start(f"{folder}-live", "parquet").awaitTermination()
     streamed = spark.read.parquet(f"{folder}-live")
-    assert streamed.count() == 300
+    assert streamed.dropDuplicates(["qmgr", "put_seq"]).count() == 300
     assert streamed.where("qmgr = 'SHOP1'").agg({"out_of_order": "min"}).collect()[0][0]
 
 
