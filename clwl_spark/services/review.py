@@ -265,6 +265,9 @@ def _scripted(before: _Side, texts: Mapping[str, str], observer: str | None) -> 
     if len(texts) > 1:
         notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
     after = Network(run.snapshot, before.network.stated)
+    omitted = {
+        x.key for x in run.statements if not x.is_stored and x.words[0] in ("DEFINE", "ALTER")
+    }
     return Change(
         before.network,
         after,
@@ -273,6 +276,7 @@ def _scripted(before: _Side, texts: Mapping[str, str], observer: str | None) -> 
         is_scripted=True,
         notes=notes,
         rejects=(before.rejects, before.rejects),
+        existing=before.files.definitions(omitted) if before.files else {},
     )
 
 

@@ -289,7 +289,10 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
             changes, scripts = [*map(understood, options.change)], [*map(Path, options.script)]
             statements, _ = read_scripts(paths.network, script_texts(scripts), None)
             acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
-            sides = changed_by_words(snapshot, snapshot.snapshot_id, changes, scripts, acts=acts)
+            qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
+            sides = changed_by_words(
+                snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts
+            )
         return sides, Effect(paths, Network(sides.changed, paths.network.stated))
 
     # A script may have been edited.

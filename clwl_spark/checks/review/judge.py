@@ -19,7 +19,7 @@ from clwl_spark.checks.review.order import StepCheck
 from clwl_spark.checks.review.result import Kind, Review, concern
 from clwl_spark.checks.review.scripts import resets
 from clwl_spark.checks.review.sources import source_concerns
-from clwl_spark.checks.review.statements import Statement
+from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.checks.review.unproven import UnprovenChanges
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import QmType
@@ -54,6 +54,7 @@ class Change:
         is_scripted: the statements run in order.
         notes: what was assumed while reading.
         rejects: the records that could not be read, before and after.
+        existing: the earlier DEFINE of each object that a script changes and snapshots omit.
         is_quarantined: `after` is a stored snapshot that failed its validation.
     """
 
@@ -64,6 +65,7 @@ class Change:
     is_scripted: bool = False
     notes: Sequence[str] = ()
     rejects: tuple[Sequence[Reject], Sequence[Reject]] = ((), ())
+    existing: Mapping[Key, Statement] = field(default_factory=dict)
     is_quarantined: bool = False
 
 
@@ -118,7 +120,13 @@ def review_change(
         concerns += _failing_gates(change, edits, acceptance)
         concerns += _failing_assertions(change, criteria)
     unproven = UnprovenChanges(
-        effect, comparison.changes, edits, change.statements, change.is_scripted, only is not None
+        effect,
+        comparison.changes,
+        edits,
+        change.statements,
+        change.is_scripted,
+        change.existing,
+        only is not None,
     )
     concerns += [*unproven.concerns(acceptance, concerns)]
     concerns += resets(edits) if change.is_scripted else ()

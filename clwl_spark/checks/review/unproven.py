@@ -5,7 +5,7 @@ an object that the compared flows use, because other objects serve senders outsi
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Final, NamedTuple
@@ -89,6 +89,7 @@ class UnprovenChanges:
         edits: the objects that differ.
         statements: as in `Change`.
         is_scripted: as in `Change`.
+        existing: as in `Change`.
         only_these_flows: report only what can affect `flows`.
     """
 
@@ -97,6 +98,7 @@ class UnprovenChanges:
     edits: Sequence[Edit]
     statements: Sequence[Statement]
     is_scripted: bool
+    existing: Mapping[Key, Statement]
     only_these_flows: bool = False
 
     def concerns(self, acceptance: Acceptance, reported: Iterable[Finding]) -> Iterator[Finding]:
@@ -382,7 +384,10 @@ class UnprovenChanges:
             is_unseen = not x.is_stored or (name.startswith(_SYSTEM) and not edit)
             return (deleting, Declaration()) if is_unseen and not is_kept else safe
         earlier = [y for y in defining if y.is_removed and y.words[0] == verb]
+        earlier += [self.existing[x.key]] if x.key in self.existing else []
         old, new = earlier[-1].parameters if earlier else {}, x.parameters
+        if self.is_scripted and verb == "ALTER":
+            new = old | new
         if not (earlier or verb == "ALTER" or ("REPLACE" in new and self._may_exist(x))):
             return safe
         keywords = {y for y in old.keys() | new.keys() if old.get(y) != new.get(y)} - _NO_ATTRIBUTES
@@ -416,6 +421,7 @@ def _dropped_keywords(statement: Statement) -> set[str]:
     if not (command and statement.is_stored and command.verb in ("DEFINE", "ALTER")):
         return set()
     kept = {x[1:] for x in command.kept} | {"TRIGGER", *_NO_ATTRIBUTES}
+    kept |= {"TYPE"} if command.kind == "topic" else set()  # Its only value is LOCAL.
     ignored = {command.kind.upper(), "LIKE" if command.verb == "ALTER" else ""}
     dropped = {x for x in command.others if x.removeprefix("NO") not in kept}
     return dropped | (ignored & command.attributes.keys())

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import partial
@@ -16,6 +16,7 @@ import pyarrow.compute as pc
 from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.review.statements import (
     UNNAMED,
+    Key,
     Statement,
     is_mqsc_file,
     rejected_line,
@@ -138,6 +139,17 @@ class Version:
                 if x.qmgr == UNNAMED:
                     names = [*own] or ["" if x.is_stored else UNNAMED]
                 found += (replace(x, qmgr=name) for name in names)
+        return found
+
+    def definitions(self, keys: Collection[Key]) -> dict[Key, Statement]:
+        """Return the last DEFINE command of each of some objects."""
+        qmgrs, by_file = {x[0] for x in keys}, self.qmgrs_by_file()
+        found: dict[Key, Statement] = {}
+        for file, text in self.texts.items():
+            own = qmgrs.intersection(by_file.get(file, ()))
+            for x in statements_in(text, file)[0] if own else ():
+                named = (replace(x, qmgr=y) for y in own if x.qmgr in (y, UNNAMED))
+                found |= {y.key: y for y in named if y.words[0] == "DEFINE" and y.key in keys}
         return found
 
     def qmgrs_by_file(self) -> dict[str, tuple[str, ...]]:

@@ -13,7 +13,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.attributes import default_of
 from clwl_spark.mq.read.records import Reject, TextState
-from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.mq.read.texts import FileReading, read_states
 from clwl_spark.mq.vocabulary import ChannelType, QueueType
 from clwl_spark.paths.changes.change_mqsc import (
     ChangeTexts,
@@ -108,6 +108,7 @@ def changed_by_words(
     changes: Sequence[Change],
     scripts: Sequence[Path] = (),
     *,
+    qmgrs: Mapping[str, str] | None = None,
     acts: bool = False,
 ) -> Sides:
     """Apply scripts and then commands to a snapshot.
@@ -116,7 +117,8 @@ def changed_by_words(
         lake: where the snapshot is.
         snapshot_id: the snapshot.
         changes: in order.
-        scripts: MQSC files that name their queue managers.
+        scripts: MQSC files.
+        qmgrs: by file name, the queue manager of a script that does not name one.
         acts: the scripts have commands, such as STOP LISTENER, that need not change any row.
 
     Raises:
@@ -125,7 +127,13 @@ def changed_by_words(
         IngestError: a script names no queue manager.
     """
     original = Snapshot.of(lake, snapshot_id)
-    readings = read_here(sources_of(scripts), ignore_progress) if scripts else []
+
+    def parse(text: str, file: str, observer: str | None) -> FileReading:
+        return read_states(text, file, (qmgrs or {}).get(file, observer))
+
+    readings = (
+        read_here(replace(sources_of(scripts), parse=parse), ignore_progress) if scripts else []
+    )
     changes = [_of_client_channel(original, x) or x for x in changes]
     sides = _sides(original, readings, changes, _refuse)
     return sides if acts or any(isinstance(x, OtherCommand) for x in changes) else _checked(sides)

@@ -299,6 +299,27 @@ def test_two_versions_of_the_files(context, tmp_path, old, new, verdict):
     assert result.assessment.verdict == verdict, result.assessment
 
 
+@pytest.mark.parametrize(("program", "verdict"), [("stamp", "ok"), ("typo", "unknown")])
+def test_a_script_that_repeats_the_files(context, tmp_path, program, verdict):
+    text = f"DEFINE PROCESS(STAMPER) APPLICID('/opt/{program}') REPLACE\n"
+    text += "DEFINE TOPIC(RATES) TOPICSTR('rates') TYPE(LOCAL) REPLACE"
+    script = [write(tmp_path / "change", {"DESK": text})]
+    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE), script=script))
+    assert result.assessment.verdict == verdict, result.assessment
+
+
+def test_what_if_takes_the_queue_manager_from_the_name_of_a_script(context, tmp_path):
+    (tmp_path / "DESK.mqsc").write_text("STOP LISTENER(TCP)\n")
+    answer = what_if(context, WhatIfOptions(script=[tmp_path / "DESK.mqsc"])).to_json()
+    assert (answer["verdict"], answer["findings"][0]["qmgr"]) == ("unknown", "DESK")
+
+
+def test_with_given_puts_only_changes_on_their_path_count(context):
+    for queue, verdict in (("STAMPS", "unknown"), ("STARTER", "ok")):
+        options = WhatIfOptions([f"ALTER QLOCAL({queue}) MAXDEPTH(10)"], puts=["DESK:STAMPS"])
+        assert what_if(context, options).assessment.verdict == verdict
+
+
 def test_a_result_that_validate_would_quarantine_never_passes(context, tmp_path):
     copied = "DEFINE CHANNEL(POST.DESK) CHLTYPE(CLUSRCVR) CLUSTER(OTHER) CONNAME('KIOSK')"
     faulty = write(tmp_path / "faulty", ESTATE | {"KIOSK": ESTATE["KIOSK"] + copied})
