@@ -65,7 +65,7 @@ def planned(
     """
     if not requests:
         return {}
-    spark, keep = topology.queues.sparkSession, fitting(len(requests))
+    spark, keep = topology.queues.sparkSession, topology.keep(len(requests))
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):

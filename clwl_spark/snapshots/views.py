@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import reduce
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import numpy as np
 import pyarrow as pa
@@ -20,10 +20,18 @@ from pyspark.sql.types import StructType
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import Role, columns_of, default_of
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import rows_at_hand
-from clwl_spark.spark.materialize import FEW, Materialize, as_it_is, frame_at_hand, inline
+from clwl_spark.spark.materialize import (
+    Materialize,
+    as_it_is,
+    checkpoint,
+    fitting,
+    frame_at_hand,
+    inline,
+)
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.spark.small_queries import in_one_task
+from clwl_spark.spark.small_queries import INTERPRETED_REQUESTS, ONE_TASK_ROWS, in_one_task
 from clwl_spark.tables import TABLES, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 
@@ -47,6 +55,10 @@ FILLED: Final = {
 
 _MOST_HERE: Final = 100_000
 """Rows of a table that this process reads for the engine within it."""
+_MOST_CANDIDATES: Final = 200_000
+"""Candidates that the driver holds while it plans inline."""
+_LEAST_WIDTH: Final = 10
+"""A request's own row costs about as much as this many candidates."""
 _OWNERS: Final = "_clwl_owners"
 """Attribute of a topology table at hand: `_of_owners` by key."""
 _ROW: Final = "row"
@@ -76,8 +88,32 @@ class TopologyFrames:
 
     def planning(self, requests: int) -> AbstractContextManager[None]:
         """Suit the session to planning so many requests from these tables."""
-        is_small = all(rows_at_hand(getattr(self, x)) is not None for x in DEFAULTS)
-        return in_one_task(self.queues.sparkSession, when=is_small and requests <= FEW)
+        is_small = self._is_at_hand and self.keep(requests) is inline
+        return in_one_task(self.queues.sparkSession, when=is_small)
+
+    def keep(self, requests: int) -> Materialize:
+        """Return how to materialize the steps of planning so many requests.
+
+        On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
+        """
+        if is_embedded(self.queues.sparkSession) or not self._is_at_hand:
+            return fitting(requests)
+        is_few = requests <= INTERPRETED_REQUESTS
+        return inline if is_few or requests * self._widest() <= _MOST_CANDIDATES else checkpoint
+
+    @property
+    def _is_at_hand(self) -> bool:
+        return all(rows_at_hand(getattr(self, x)) is not None for x in DEFAULTS)
+
+    def _widest(self) -> int:
+        """Estimate the most candidates of a request: a queue's instances, or the subscribers."""
+        queues, subscriptions = (
+            cast("pa.Table", rows_at_hand(x)) for x in (self.queues, self.subscriptions)
+        )
+        shared = queues.filter(pc.field(c.CLUSTER) != "")
+        hosts = shared.group_by(c.QUEUE).aggregate([(c.QMGR, "count_distinct")])
+        instances = pc.max(hosts[f"{c.QMGR}_count_distinct"]).as_py() or 0
+        return int(max(instances, pc.count_distinct(subscriptions[c.QMGR]).as_py(), _LEAST_WIDTH))
 
 
 def read_topology(
@@ -96,7 +132,7 @@ def read_topology(
 
     Grain: as CONTRACT has it, one row per object, cluster and observer.
     """
-    most = _MOST_HERE if lake.is_embedded else FEW
+    most = _MOST_HERE if lake.is_embedded else ONE_TASK_ROWS
 
     def read(name: str) -> DataFrame:
         few = lake.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, most)

@@ -17,6 +17,8 @@ from clwl_spark.spark.local_settings import INTERPRETED
 
 ONE_TASK_ROWS: Final = 50_000
 """Up to this many rows, one task is faster than several."""
+INTERPRETED_REQUESTS: Final = 2_000
+"""Up to this many requests, compiling the planning queries takes longer than interpreting them."""
 _LOG_PARTITIONS: Final = "spark.databricks.delta.snapshotPartitions"
 _PARTITIONS: Final = ("spark.sql.shuffle.partitions", "spark.sql.leafNodeDefaultParallelism")
 _FEW_PARTITIONS: Final = 16

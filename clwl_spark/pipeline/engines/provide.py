@@ -27,13 +27,10 @@ from clwl_spark.routing.intake.by_spark import distinct_requests, each_once, rou
 from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.plans.plan_maker import PlanMaker, by_plan_id, requests_in
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.spark.small_queries import interpreting
+from clwl_spark.spark.small_queries import INTERPRETED_REQUESTS, interpreting
 from clwl_spark.spark.streams import run_batches
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-
-_FEW = 2_000
-"""Up to so many requests, what is about them is interpreted: compiling would take longer."""
 
 
 class PlanProvider:
@@ -119,7 +116,7 @@ class PlanProvider:
         """
         if not requests:
             return
-        self._is_quick = len(requests) <= _FEW
+        self._is_quick = len(requests) <= INTERPRETED_REQUESTS
         self._used |= frozenset(requests)
         with self._quickly():
             self._maker.make(requests)

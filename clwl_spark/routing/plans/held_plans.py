@@ -2,10 +2,12 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from threading import Lock
 from typing import Final
 
 import pyarrow as pa
+from pyspark.sql import SparkSession
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.request import Request
@@ -24,8 +26,8 @@ from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.snapshots.views import VIEWER
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.spark.materialize import fitting, releasing
-from clwl_spark.spark.small_queries import interpreting
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.spark.small_queries import INTERPRETED_REQUESTS, interpreting
 from clwl_spark.tables import QUEUES, ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
@@ -54,7 +56,7 @@ class HeldPlans:
     def make(self, requests: Mapping[int, Request], pins: Sequence[Pin]) -> PlanMaker:
         """Plan the requests that have no plan yet."""
         spark, maker = self.tables.spark, PlanMaker(self.tables, pins, self.ladder)
-        with self._lock, queries_released(spark), releasing(), interpreting(spark):
+        with self._lock, queries_released(spark), releasing(), _suited(spark, len(requests)):
             maker.make_in_parts(requests)
         return maker
 
@@ -85,14 +87,20 @@ class HeldPlans:
         if new := [x for x in senders if x not in self._available]:
             pairs = [(name, x) for name in names for x in new]
             viewers = frame_from_rows(spark, pairs, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-            with queries_released(spark), releasing(), interpreting(spark):
+            with queries_released(spark), releasing(), _suited(spark, len(pairs)):
                 topology = PlanMaker(self.tables, pins, self.ladder).topology(names)
                 with topology.planning(len(pairs)):
-                    rows = to_arrow(available_channels(viewers, topology, fitting(len(pairs))))
+                    rows = to_arrow(
+                        available_channels(viewers, topology, topology.keep(len(pairs)))
+                    )
             found = {(x.as_py(), y.as_py()): z.values for x, y, z in zip(*rows, strict=True)}
             for x in new:
                 self._available[x] = [*encoded_changes(found.get((y, x), ()) for y in names)]
         return self._available
+
+
+def _suited(spark: SparkSession, requests: int) -> AbstractContextManager[None]:
+    return interpreting(spark) if requests <= INTERPRETED_REQUESTS else nullcontext()
 
 
 def requests_ahead(

@@ -144,8 +144,8 @@ class PlanMaker:
         """Plan requests that have no plan, each in its own snapshot."""
         if not new:
             return
-        keep, types = fitting(len(new)), {x.object_type for x in new.values()}
         topology = self.topology(sorted({x.snapshot_id for x in new.values()}))
+        keep, types = topology.keep(len(new)), {x.object_type for x in new.values()}
         rows = self._rows(new)
         if len(new) >= _PLANNED_AT_ONCE:
             rows = checkpoint(rows)  # otherwise every query of the planning holds all the rows
