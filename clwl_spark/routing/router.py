@@ -28,6 +28,7 @@ from clwl_spark.routing.intake.blocks import (
     INSTANCE_NAME,
     KIND,
     OF_TEMPLATE,
+    OPTIONAL_KEYS,
     TEMPLATE,
     carried_for,
 )
@@ -120,13 +121,15 @@ class Router:
         rejects = self.options.duplicates == Duplicates.REJECT
         amend = partial(_mark_duplicates, earlier) if rejects else None
         if not hops:
-            rows = self._route_hop(given.messages, given.passed, 1, state, amend)
+            rows = self._route_hop(given, given.passed, 1, state, amend)
             return given.result(rows, OUTCOMES)
         parts, messages, paths_of = [], given.messages, self._paths_of()
         options = [x for x in OPTIONS if x in given.columns]
         for hop in range(1, hops + 1):
             messages, passed = _with_options(messages, options, given.passed)
-            rows = self._route_hop(messages, passed, hop, state, amend, is_reread=True)
+            rows = self._route_hop(
+                replace(given, messages=messages), passed, hop, state, amend, is_reread=True
+            )
             reader = HopReader(self.plans(hop).tables, paths_of, hop, is_last=hop == hops)
             routed = _options_restored(rows.where(F.col(c.ERROR).isNull()))
             limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
@@ -142,7 +145,7 @@ class Router:
 
     def _route_hop(
         self,
-        messages: DataFrame,
+        given: UserFrame,
         passed: Sequence[str],
         hop: int,
         state: StateFrame,
@@ -150,7 +153,7 @@ class Router:
         *,
         is_reread: bool = False,
     ) -> DataFrame:
-        spark = messages.sparkSession
+        messages, spark = given.messages, given.messages.sparkSession
         counted = to_arrow(routable_requests(messages, self.pins).groupBy(*REQUEST).count())
         requests = _by_id(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
         facts = self.plans(hop).facts(requests, self.pins, has_state=state.is_used)
@@ -158,6 +161,7 @@ class Router:
         if buckets > self.options.state_partitions:
             buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
         rows = for_blocks(messages, self.pins, None, self._carried(passed), amend)
+        rows = rows.drop(*(OPTIONAL_KEYS.keys() - given.columns))
         known = _with_memories(frame_from_arrow(spark, facts), state.memories(hop))
         options, unpack = self._bucket_options(self.pins, buckets), _unpack(messages, passed)
         if not (is_reread or state.is_returned):

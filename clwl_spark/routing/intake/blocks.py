@@ -85,6 +85,12 @@ _BLOCK_ARROW: Final = pa.schema(
     ]
 )
 _KEY_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.PLAN_ID, c.BIND, c.OPEN_ID, c.GROUP_ID)
+OPTIONAL_KEYS: Final = {
+    c.BIND: pa.scalar(BIND_CODES["AS_Q_DEF"], pa.int8()),
+    c.OPEN_ID: pa.scalar(None, pa.int64()),
+    c.GROUP_ID: pa.scalar(None, pa.binary()),
+}
+"""Columns that `pack` fills in, because the JVM takes as long to send a null as a number."""
 _NOT_CARRIED: Final = frozenset({c.QMGR, REJECT, *_KEY_COLUMNS, *OF_TEMPLATE})
 _DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID)
 _AS_IT_IS: Final = pa.ipc.IpcWriteOptions()
@@ -168,7 +174,7 @@ def pack(
     """
     seen_qmgrs: set[str] = set()
     for table in gathered((pa.Table.from_batches([batch]) for batch in batches), buckets):
-        routable, rejected = apart(table)
+        routable, rejected = apart(_with_all_keys(table))
         carried = [x for x in table.column_names if x not in _NOT_CARRIED]
         blocks = [*message_blocks(routable, buckets, seen_qmgrs, carried, compress=True)]
         if TEMPLATE in table.column_names:
@@ -179,6 +185,13 @@ def pack(
             parts = bounded_parts(rejected.select([REJECT, *carried]))
             blocks += [reject_block(bucket, x, compress=True) for x in parts]
         yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
+
+
+def _with_all_keys(messages: pa.Table) -> pa.Table:
+    for name, default in OPTIONAL_KEYS.items():
+        if name not in messages.column_names:
+            messages = messages.append_column(name, pa.repeat(default, messages.num_rows))
+    return messages
 
 
 def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, object]]:
