@@ -7,7 +7,6 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark import StorageLevel
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
@@ -166,8 +165,7 @@ class Router:
         options, unpack = self._bucket_options(self.pins, buckets), _unpack(messages, passed)
         if not (is_reread or state.is_returned):
             return _ungrouped(routed_blocks(rows, known, options, unpack))
-        # With MEMORY_AND_DISK, Spark would read a busy sender's partition back in one piece.
-        blocks = checkpoint(routed_blocks(rows, known, options), StorageLevel.DISK_ONLY)
+        blocks = checkpoint(routed_blocks(rows, known, options), on_disk=True)
         state.update(hop, state_rows(blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)))
         return _ungrouped(blocks.mapInArrow(*unpack))
 

@@ -88,14 +88,15 @@ def as_it_is(frame: DataFrame) -> DataFrame:
     return frame
 
 
-def checkpoint(frame: DataFrame, level: StorageLevel | None = None) -> DataFrame:
+def checkpoint(frame: DataFrame, *, on_disk: bool = False) -> DataFrame:
     """Work the frame out now: later steps start from its rows, not from its plan.
 
     Not `eager=False`: Spark then forgets the frame's metrics before they are used, and says so.
     Sail's own `localCheckpoint` takes the rows to be spread as the plan had them before it was
     optimized, and then finds a group in two places: its rows are kept in Parquet files instead.
+    Use `on_disk` for partitions that may not fit in the heap (see `persisted`).
     """
-    stored = _worked_out(frame, level)
+    stored = _worked_out(frame, StorageLevel.DISK_ONLY if on_disk else None)
     setattr(stored, _IS_KEPT, True)
     return stored
 

@@ -248,7 +248,7 @@ def block_rows(
     for block in blocks:
         data = [x for x in block.values() if isinstance(x, bytes)]
         group, size = str(block[BUCKET]), sum(map(len, data))
-        if has_side_groups and size > _SIDE_BYTES and block[KIND] != KIND_INSTANCES:
+        if has_side_groups and size > _SIDE_BYTES and block.get(KIND) != KIND_INSTANCES:
             group = side_key(group, sum(map(zlib.crc32, data)) % _SIDE_GROUPS)
         rows.append({**block, BUCKET: group})
         rows.extend({BUCKET: group} for _ in range(empty_rows(size, rows_per_byte)))
