@@ -12,10 +12,11 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 
 from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, ranked
+from clwl_spark.checks.quality.arrow_expectations import unexpected_rows
 from clwl_spark.checks.quality.engines import SparkSqlEngine, SqliteEngine, SqlView
 from clwl_spark.checks.quality.path_tables import COLUMNS, PathTables
 from clwl_spark.checks.quality.results import GateResult, Scope, Severity
-from clwl_spark.checks.quality.suites import Rule, load_gates, tables_of
+from clwl_spark.checks.quality.suites import Gates, Rule, load_gates, tables_of
 from clwl_spark.checks.quality.views import (
     INDEXES,
     RAW,
@@ -149,31 +150,40 @@ def risk_findings(snapshot: Snapshot) -> list[Finding]:
 
 
 def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[Finding]:
-    """Return the failures of the built-in rules for which `clwl validate` quarantines a snapshot.
-
-    The expectations are left out, because the reader rejects each value that would fail one.
-    """
-    rules = _error_rules()
-    tables = {x: snapshot.select(x) for rule in rules for x in tables_of(rule) if x in CONTENT}
+    """Return the failures of built-in gates for which `clwl validate` quarantines a snapshot."""
+    gates = _error_gates()
+    # Loading a table into SQLite takes time, so only those that the rules name are loaded.
+    sql = " ".join(x.words.sql for x in gates.rules)
+    tables = {x: snapshot.select(x) for x in CONTENT if re.search(rf"\b{x}(_\w+)?\b", sql)}
     rows = [{"file": x.file, "line": x.line, "text": x.text, "reason": x.reason} for x in rejects]
     schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
     tables[INGEST_REJECTS.name] = pa.Table.from_pylist(rows, schema)
+    results = zip(gates.rules, _evaluated(gates.rules, snapshot, tables), strict=True)
+    select = cache(snapshot.select)
+    failures = (
+        *((x.words, unexpected_rows(x.words, select(x.table))) for x in gates.expectations),
+        *((x.words, result.found.rows) for x, result in results),
+    )
     return [
         Finding(
-            gate.gate,
+            gate.id,
             str(row.get(c.QMGR) or ""),
             _object_of(row),
             f"{gate.title} Found: {row.get('detail')}",
             gate.remedy,
         )
-        for gate in _evaluated(rules, snapshot, tables)
-        for row in gate.found.rows
+        for gate, failing in failures
+        for row in failing
     ]
 
 
 @cache
-def _error_rules() -> list[Rule]:
-    return [x for x in load_gates(Scope.TOPOLOGY).rules if x.severity == Severity.ERROR]
+def _error_gates() -> Gates:
+    gates = load_gates(Scope.TOPOLOGY)
+    return Gates(
+        tuple(x for x in gates.expectations if x.severity == Severity.ERROR),
+        tuple(x for x in gates.rules if x.severity == Severity.ERROR),
+    )
 
 
 def _evaluated(
@@ -189,7 +199,7 @@ def _evaluated(
 
 
 def _object_of(row: Mapping[str, object]) -> str:
-    names = (c.CHANNEL, c.QUEUE, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
+    names = (c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
     return next((str(row[x]) for x in names if row.get(x)), "")
 
 
