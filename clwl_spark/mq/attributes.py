@@ -424,7 +424,8 @@ class Alteration(NamedTuple):
         subtype: the type of the queue or channel.
         before: returns any attribute of the object before the change.
         after: does the same after it.
-        takes_messages: returns whether a name is a usable local queue after the change.
+        takes_messages: returns whether a name is a usable local queue after the change. A blank
+            name stands for the dead-letter queue.
     """
 
     old: str
@@ -453,6 +454,7 @@ class Declaration:
             XMITQ stands for the transmission queue of a sender or server channel.
         steers: it can change the path of a put that does not name the object, or that is made on
             another queue manager.
+        overrides: a new object that sets it also affects the existing publications that it covers.
     """
 
     risk: Risk = Risk.CAN_STOP
@@ -461,6 +463,7 @@ class Declaration:
     confirm: str = ""
     modelled_on: tuple[str, ...] = ()
     steers: bool = False
+    overrides: bool = False
 
 
 def _to(*values: str) -> Test:
@@ -481,6 +484,32 @@ def _raised(*unlimited: str) -> Test:
         return is_comparable and int(x.new) >= int(x.old)
 
     return is_raised
+
+
+def _at_most(usual: int) -> Test:
+    """Build the test for an interval, which is safe if it is lowered or stays short."""
+    return lambda x: x.new.isdecimal() and int(x.new) <= max(usual, _number(x.old))
+
+
+def _at_least(usual: int, unlimited: str) -> Test:
+    return lambda x: _raised(unlimited)(x) or _number(x.new) >= usual
+
+
+def _number(value: str) -> int:
+    return int(value) if value.isdecimal() else 0
+
+
+def _requeues(x: Alteration) -> bool:
+    """Return whether a message that readers keep backing out still has somewhere to go."""
+    was, now = (_number(y("BOTHRESH")) for y in (x.before, x.after))
+    if not now:
+        return not was
+    is_raised = 0 < was <= now and x.before("BOQNAME") == x.after("BOQNAME")
+    return is_raised or x.takes_messages(x.after("BOQNAME"))
+
+
+def _has_trigger_priority(x: Alteration) -> bool:
+    return _number(x.after("DEFPRTY")) >= _number(x.after("TRIGMPRI"))
 
 
 def _still_triggers(x: Alteration) -> bool:
@@ -533,6 +562,10 @@ _PERSISTENCE: Final = _can_stop(
 _EXPIRY: Final = _can_stop(
     "CAPEXPRY", "messages can expire before they are read", is_safe=_raised("NOLIMIT")
 )
+_RESPONSE: Final = _can_stop(
+    "DEFPRESP", "a client is not told that its put failed", is_safe=lambda x: x.new != "ASYNC"
+)
+_LONG_WAIT: Final = "messages wait that long after a channel failure"
 _TOO_LONG: Final = "longer messages are rejected"
 _HANDSHAKE: Final = "the TLS handshake depends on certificates, which are not in the files"
 _HOLDS_UP: Final = "one undeliverable message holds up the channel while it is retried"
@@ -542,8 +575,8 @@ _CLUSTER_CHANNELS: Final = ("CLUSRCVR", "CLUSSDR")
 # fmt: off
 _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
     "queue": {
-        **_harmless("ACCTQ BOQNAME BOTHRESH DEFPRESP DEFPRTY DISTL HARDENBO IMGRCOVQ MONQ MSGDLVSQ"
-                    " QDEPTHHI QDEPTHLO QDPHIEV QDPLOEV QDPMAXEV QSVCIEV QSVCINT RETINTVL STATQ"),
+        **_harmless("ACCTQ DISTL HARDENBO IMGRCOVQ MONQ QDEPTHHI QDEPTHLO QDPHIEV QDPLOEV QDPMAXEV"
+                    " QSVCIEV QSVCINT RETINTVL STATQ"),
         **_modelled("CLCHNAME CLWLUSEQ RNAME RQMNAME STREAMQ STRMQOS TARGET TARGTYPE USAGE XMITQ"),
         **_modelled("CLUSNL TARGQ"),
         **_modelled("CLUSTER", is_safe=_was_blank, steers=True),
@@ -558,6 +591,10 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_can_stop("INITQ PROCESS TRIGDATA TRIGDPTH TRIGGER TRIGMPRI TRIGTYPE",
                     "the program that reads the queue may no longer be started",
                     is_safe=_still_triggers, modelled_on=("XMITQ",)),
+        **_can_stop("DEFPRTY MSGDLVSQ", "messages below TRIGMPRI do not trigger the queue's reader",
+                    is_safe=_has_trigger_priority),
+        **_can_stop("BOQNAME BOTHRESH", "a message that is backed out can be discarded, or block "
+                    "its reader", is_safe=_requeues),
         **_can_stop("DEFSOPT SHARE", "a second reader fails with 2042",
                     is_safe=_to("SHARED", "TRUE")),
         **_can_stop("DEFREADA", "messages that were read ahead are lost if the client ends",
@@ -566,18 +603,21 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_can_stop("PROPCTL", "readers get message properties in another form"),
         **_can_stop("SCOPE", "other queue managers may find it through a name service",
                     is_safe=_to("CELL")),
-        **_PERSISTENCE, **_EXPIRY,
+        **_PERSISTENCE, **_EXPIRY, **_RESPONSE,
     },
     "channel": {
-        **_harmless("AFFINITY AMQPKA BATCHHB BATCHINT BATCHLIM BATCHSZ CLNTWGHT COMPHDR COMPMSG"
-                    " HBINT KAINT LONGTMR MCANAME MCATYPE MONCHL SHORTRTY SHORTTMR"
-                    " STATCHL"),
+        **_harmless("AFFINITY AMQPKA BATCHHB BATCHLIM BATCHSZ CLNTWGHT COMPHDR COMPMSG HBINT KAINT"
+                    " MCANAME MCATYPE MONCHL SHORTRTY STATCHL"),
         **_modelled("CLUSNL CONNAME MCAUSER PUTAUT SEQWRAP"),
         **_modelled("CLUSTER CLWLPRTY CLWLRANK CLWLWGHT NETPRTY SSLCIPH XMITQ", steers=True),
         **_can_stop("DISCINT", "an idle channel ends sooner, and may not be started again",
                     is_safe=_raised("0"), modelled_on=("SDR", "SVR", *_CLUSTER_CHANNELS)),
         **_can_stop("LONGRTY", "the channel stops for good when its retries are used up",
                     is_safe=_raised()),
+        **_can_stop("SHORTTMR", _LONG_WAIT, is_safe=_at_most(600)),
+        **_can_stop("LONGTMR", _LONG_WAIT, is_safe=_at_most(3600)),
+        **_can_stop("BATCHINT", "messages cannot be read until their batch ends",
+                    is_safe=_at_most(60_000)),
         **_can_stop("MRRTY", _HOLDS_UP, is_safe=_retries_briefly("MRTMR")),
         **_can_stop("MRTMR", _HOLDS_UP, is_safe=_retries_briefly("MRRTY")),
         **_can_stop("MAXINST MAXINSTC", "further clients are refused with 2537", is_safe=_raised()),
@@ -601,7 +641,7 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
     "qmgr": {
         **_harmless("ACCTCONO ACCTINT ACCTMQI ACCTQ ACTIVREC ACTVCONO ACTVTRC AUTHOREV BRIDGEEV"
                     " CHADEV CHLEV CMDEV CONFIGEV EXPRYINT IMGINTVL IMGLOGLN IMGRCOVO IMGRCOVQ"
-                    " IMGSCHED INHIBTEV LOCALEV LOGGEREV LSTRTMR MARKINT MONACLS MONCHL MONQ"
+                    " IMGSCHED INHIBTEV LOCALEV LOGGEREV LSTRTMR MONACLS MONCHL MONQ"
                     " PERFMEV REMOTEEV ROUTEREC SSLEV SSLRKEYC STATACLS STATCHL STATINT STATMQI"
                     " STATQ STRSTPEV TCPKEEP TRAXSTR TRAXTBL TREELIFE TRIGINT"),
         **_modelled("CHAD CHLAUTH QSGNAME REPOS REPOSNL SQQMNAME UNIFORMCL"),
@@ -623,29 +663,38 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_can_stop("CLWLEXIT", _NOT_RUN, steers=True),
         **_can_stop("PARENT PSCLUS PSMODE", "subscribers may no longer get publications",
                     is_safe=_to("ENABLED"), confirm="DISPLAY PUBSUB ALL"),
+        **_can_stop("MARKINT", "a message loses its mark before the chosen reader can get it",
+                    is_safe=_at_least(5000, "NOLIMIT")),
         **_can_stop("SCHINIT", "after a restart, nothing starts channels", is_safe=_to("QMGR")),
         **_can_stop("QMID", "the cluster still sends to the earlier queue manager of this name",
                     is_safe=lambda x: not (x.old and x.new), confirm="DISPLAY CLUSQMGR(*) QMID"),
     },
     "topic": {
-        **_harmless("DEFPRESP DEFPRTY"),
+        **_harmless("DEFPRTY"),
         **_modelled("CLROUTE CLSTATE PROXYSUB TOPICSTR"),
         **_modelled("CLUSTER", is_safe=_was_blank),
         **_modelled("PUB PUBSCOPE SUBSCOPE WILDCARD", is_safe=_to("ENABLED", "ALL", "PASSTHRU")),
         **_can_stop("DURSUB SUB", "applications can no longer subscribe",
-                    is_safe=_to("YES", "ENABLED")),
+                    is_safe=_to("YES", "ENABLED"), overrides=True),
         **_can_stop("NPMSGDLV PMSGDLV USEDLQ", "a copy that cannot be delivered is lost, or fails "
                     "the whole publication"),
-        **_PERSISTENCE, **_EXPIRY,
+        **_PERSISTENCE, **_EXPIRY, **_RESPONSE,
     },
     "sub": {
-        **_harmless("PUBACCT PUBAPPID PUBPRTY SUBTYPE USERDATA VARUSER"),
+        **_harmless("PUBACCT PUBAPPID PUBPRTY SUBTYPE USERDATA"),
         **_modelled("DEST DESTQMGR SUBSCOPE TOPICOBJ TOPICSTR WSCHEMA"),
-        **_can_stop("REQONLY SELECTOR SUBLEVEL", "the subscriber may get fewer publications",
+        **_can_stop("REQONLY SELECTOR", "the subscriber may get fewer publications",
                     is_safe=_to("", "NO")),
+        **_can_stop("SUBLEVEL", "only the subscribers at the highest level get a publication",
+                    overrides=True),
+        **_can_stop("VARUSER", "other users cannot resume it, and get 2434", is_safe=_to("ANY")),
         **_can_stop("EXPIRY", "the subscription ends by itself", is_safe=_raised("UNLIMITED")),
     },
-    "listener": {**_harmless("BACKLOG"), **_modelled("CONTROL IPADDR PORT STATUS")},
+    "listener": {
+        **_modelled("CONTROL IPADDR PORT STATUS"),
+        **_can_stop("BACKLOG", "connections are refused when many arrive at once",
+                    is_safe=_at_least(100, "0")),
+    },
     "namelist": _modelled("NAMES"),
 }
 
@@ -656,6 +705,9 @@ _COMMANDS: Final[dict[str, Declaration]] = {
     **_modelled("STOP_CHANNEL", confirm="DISPLAY CHSTATUS({}) ALL"),
     **_can_stop("CLEAR_QLOCAL MOVE_QLOCAL", "the messages on the queue are not delivered",
                 confirm="DISPLAY QSTATUS({}) CURDEPTH"),
+    **_can_stop("REFRESH_SECURITY_SSL", "TLS clients are disconnected, and channels restart with "
+                "certificates that are not in the files",
+                confirm="DISPLAY CHSTATUS(*) SSLCIPH SSLCERTI"),
     **_can_stop("REFRESH_CLUSTER RESET_CLUSTER", "puts can fail until the cluster has learned "
                 "the names again", confirm="DISPLAY CLUSQMGR(*) STATUS QMTYPE"),
     **_can_stop("RESET_CHANNEL RESOLVE_CHANNEL", "if the two ends then disagree, the channel "
@@ -666,7 +718,7 @@ _COMMANDS: Final[dict[str, Declaration]] = {
     **_can_stop("STOP_SERVICE", "the program may be what reads or triggers a queue",
                 confirm="DISPLAY SVSTATUS({}) ALL"),
 }
-"""By verb, or by verb and object type. DEFINE, ALTER and DELETE are judged by their attributes."""
+"""By verb, object type and TYPE. DEFINE, ALTER and DELETE are judged by their attributes."""
 # fmt: on
 
 
@@ -680,6 +732,7 @@ def steering(kind: str) -> frozenset[str]:
     return frozenset(x for x, declaration in _CHANGES[kind].items() if declaration.steers)
 
 
-def command_declaration(verb: str, object_type: str) -> Declaration:
-    """Return what a command can do, given its first two words without abbreviations."""
-    return _COMMANDS.get(f"{verb}_{object_type}") or _COMMANDS.get(verb) or Declaration()
+def command_declaration(verb: str, object_type: str, variant: str = "") -> Declaration:
+    """Return what a command can do, given its first two words in full, and its TYPE."""
+    names = (f"{verb}_{object_type}_{variant}", f"{verb}_{object_type}", verb)
+    return next((_COMMANDS[x] for x in names if x in _COMMANDS), Declaration())

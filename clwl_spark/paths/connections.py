@@ -550,6 +550,23 @@ def _starter(ends: _Ends) -> Iterator[Obstacle]:
         yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm, rows[:1])
 
 
+def _calling_server(ends: _Ends) -> Iterator[Obstacle]:
+    """Doubt a server that messages used to start, if it loses its address or its trigger."""
+    (qmgr, channel, *_), old = ends.connection, ends.old
+    if not (old and old.sender.get(c.CHLTYPE) == "SVR" and old.sender[c.CONNAME]):
+        return
+    if not ends.sender or (ends.receiver and not ends.is_requested):
+        return  # The other checks treat it as a sender.
+    was, now = (
+        trigger_fault(x.network, qmgr, x.sender.get(c.XMITQ) or "", channel) for x in (old, ends)
+    )
+    if not was and (now or {*_addresses(old.sender)} - {*_addresses(ends.sender)}):
+        text = f"messages may no longer start the server channel {channel} on {qmgr}"
+        fix = "check that its requester starts it, or restore its CONNAME and trigger"
+        confirm = f"{commands.display('CHSTATUS', channel)} on {qmgr}"
+        yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm)
+
+
 def _is_left_to_itself(ends: _Ends, fault: str) -> bool:
     """Return whether a change makes a channel without a trigger depend on a manual start."""
     qmgr, channel, *_ = ends.connection
@@ -564,4 +581,13 @@ def _is_left_to_itself(ends: _Ends, fault: str) -> bool:
 
 
 _Inspection = Callable[[_Ends], Iterator[Obstacle]]
-_CHECKS: Final = (_pair, _cipher, _sequence_wrap, _loopback, _listener, _address, _starter)
+_CHECKS: Final = (
+    _pair,
+    _cipher,
+    _sequence_wrap,
+    _loopback,
+    _listener,
+    _address,
+    _starter,
+    _calling_server,
+)

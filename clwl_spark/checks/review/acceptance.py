@@ -21,7 +21,8 @@ class Acceptance:
     Attributes:
         patterns: those given for this change.
         inherited: those left in the file by earlier changes. They accept only that a name no
-            longer exists, so that a forgotten line does not hide a later fault.
+            longer exists, or that a gate already failed, so that a forgotten line does not hide
+            a later fault.
     """
 
     patterns: Sequence[str] = ()

@@ -17,7 +17,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Place
 from clwl_spark.paths.planned_put import UNKNOWN_NAMES, listed
 from clwl_spark.paths.verdicts import Verdict, percent
-from clwl_spark.tables import QUEUES
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
 _TOLERANCE: Final = 1e-9
@@ -37,12 +37,15 @@ class _Difference(NamedTuple):
 
 @dataclass(frozen=True)
 class FlowReview:
-    """Turns the compared flows of a change into concerns."""
+    """Turns the compared flows of a change into concerns.
+
+    `recorded_senders` are the queue managers on which the traffic has puts.
+    """
 
     effect: Effect
     blame: Blame
     acceptance: Acceptance
-    has_traffic: bool = False
+    recorded_senders: frozenset[str] = frozenset()
     finds_single_points: bool = True
 
     def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
@@ -70,10 +73,7 @@ class FlowReview:
 
     def _differences(self, change: FlowChange) -> list[_Difference]:
         harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
-        # Any stopped channel holds up the messages that name its queue manager. Traffic shows
-        # whether there are any, and those that it lacks are delayed at worst.
-        is_probe = self.has_traffic and change.put.object_name == ANY_QUEUE and not change.messages
-        is_delay = is_probe and all(x.cause == "CHANNEL_DOWN" for x in harm)
+        is_delay = bool(harm) and self._is_unused_route(change, harm)
         # A new name for a partner's queue can never be followed, but it takes nothing away.
         leaving = {x: y for x, y in change.unknowns.items() if x.cause == "NOT_INGESTED"}
         unknowns = {
@@ -96,6 +96,20 @@ class FlowReview:
         if moved and not change.is_new and all(x.kind == Kind.NO_READER for x in found):
             found.append(_Difference(Kind.SHIFTED, Verdict.OK, change, min(moved / 2, 1.0)))
         return found
+
+    def _is_unused_route(self, change: FlowChange, harm: Iterable[Ending]) -> bool:
+        """Return whether a stopped cluster channel holds up only puts that nobody seems to make.
+
+        Any stopped channel holds up the messages that name its queue manager. Traffic often lacks
+        replies, which do so, and a queue manager that makes puts can be waiting for them.
+        """
+        senders, snapshot = self.recorded_senders, self.effect.changed.snapshot
+        if not senders or change.put.object_name != ANY_QUEUE or change.messages:
+            return False
+        return senders.isdisjoint(x.qmgr for x in change.before.eventual) and all(
+            x.cause == "CHANNEL_DOWN" and snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x.object])
+            for x in harm
+        )
 
     def _is_inherited(self, change: FlowChange, ending: Ending) -> bool:
         """Return whether a new flow is disabled from the start, or only meets an old fault."""

@@ -110,7 +110,8 @@ def review_change(
         puts += entry_points(before) if is_small else ()
         comparison = effect.comparison({x: traffic.get(x, 0.0) for x in puts})
     blame = Blame(edits, (before, after))
-    flows = FlowReview(effect, blame, acceptance, bool(traffic), not criteria.only_verdict)
+    senders = frozenset(x.qmgr for x in traffic)
+    flows = FlowReview(effect, blame, acceptance, senders, not criteria.only_verdict)
     concerns = [*flows.concerns(comparison.changes), *change.concerns]
     if only is None:
         concerns += source_concerns(
@@ -214,7 +215,8 @@ def _failing_gates(
             about=(x.qmgr, name),
             fix=x.fix,
             confirm="clwl validate",
-            accepted=is_old and acceptance.covers(Place(x.qmgr, name)),
+            # A line left in the accept file cannot hide a later fault here, so it counts too.
+            accepted=is_old and acceptance.covers(Place(x.qmgr, name), is_removed=True),
         )
     if change.is_quarantined and not failures:
         text = f"snapshot {change.after.snapshot_id} is quarantined"

@@ -4,6 +4,7 @@
 an object that the compared flows use, because other objects serve senders outside the files.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -23,16 +24,18 @@ from clwl_spark.mq.attributes import (
     Risk,
     command_declaration,
     declaration_of,
+    effective,
 )
 from clwl_spark.mq.quoting import named
 from clwl_spark.mq.read.initial_values import initial_value
 from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.words import DEFAULT_OBJECTS
-from clwl_spark.mq.vocabulary import QmType, QueueType, Usage
+from clwl_spark.mq.vocabulary import QmType, QueueType, StreamQuality, Usage
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.message_channels import SENDING
 from clwl_spark.paths.changes.scope import scope_through
 from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import listed
@@ -44,6 +47,9 @@ from clwl_spark.tables import (
     DEFINITIONS,
     MESSAGE_CHANNEL_STATUS,
     MESSAGE_CHANNELS,
+    QUEUE_STATUS,
+    QUEUES,
+    SUBSCRIPTIONS,
 )
 from clwl_spark.tables import columns as c
 
@@ -141,10 +147,10 @@ class UnprovenChanges:
         old, new, key = edit.old, edit.new, (edit.qmgr, edit.kind, edit.name)
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
-        commands = [x.command for x in edit.statements if x.command and x.key == key]
-        if new and not old and commands and not commands[0].replace and commands[0].verb == "ALTER":
-            old = State(new.subtype)  # The files omit it, as most scripts omit MQ's own objects.
+        if new and not old and self._is_omitted(edit):
+            old = State(new.subtype)
         if not old:
+            yield from self._of_new_object(edit, edit.sides[0])
             return
         confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
         is_followed = self.only_these_flows or self._is_followed(edit)
@@ -159,12 +165,65 @@ class UnprovenChanges:
             for keyword in edit.keywords
             if (declaration := self._risk(edit, old, new, keyword, is_followed=is_followed))
         }
-        if risky:
-            values = " ".join(map(new.text, risky))
-            dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))
-            confirm = next((x.confirm for x in risky.values() if x.confirm), confirm)
-            what = f"{values} for {edit.name}" if edit.name else values
-            yield _Doubt(key, what, dangers, confirm, [edit.cause])
+        yield from _of_attributes(edit, risky, confirm)
+
+    def _is_omitted(self, edit: Edit) -> bool:
+        """Return whether a seemingly new object exists. Most scripts omit MQ's own objects."""
+        key = (edit.qmgr, edit.kind, edit.name)
+        first = next((x.command for x in edit.statements if x.command and x.key == key), None)
+        if not first or not first.replace:
+            return bool(first and first.verb == "ALTER")
+        is_own = edit.name.startswith(_SYSTEM) and edit.qmgr in self._before.defined
+        return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
+
+    def _of_new_object(self, edit: Edit, new: State) -> Iterator[_Doubt]:
+        """Judge a new object by what it takes from the flows that already exist."""
+        if new.subtype == QueueType.QLOCAL:
+            keywords = self._lower_limits(edit.qmgr, edit.name)
+        else:
+            keywords = [
+                x
+                for x in edit.keywords
+                if declaration_of(edit.kind, x).overrides
+                and new.get(x) not in ("YES", "ENABLED", "0")
+                and self._is_subscribed(new.get("TOPICSTR"))
+            ]
+        risky = {x: declaration_of(edit.kind, x) for x in keywords}
+        yield from _of_attributes(edit, risky, _WHO_USES[edit.kind])
+
+    def _is_subscribed(self, topic: str) -> bool:
+        """Return whether an earlier subscription can be above, at or below a topic string."""
+        strings = self._before.snapshot.names(SUBSCRIPTIONS.name, c.TOPICSTR)
+        own, *others = (re.split("[#+*?]", x)[0] for x in (topic, *strings))
+        return any(x.startswith(own) or own.startswith(x) for x in others)
+
+    def _lower_limits(self, qmgr: str, name: str) -> list[str]:
+        """Return the limits of a new queue that are below those on the paths that it joins."""
+
+        def limit(network: Network, queue: tuple[str, str], keyword: str) -> int:
+            value = network.queue(*queue).get(keyword.lower())
+            return int(str(effective(QUEUES.name, keyword.lower(), value)))
+
+        def is_lower(keyword: str, earlier: set[tuple[str, str]]) -> bool:
+            lowest = min(limit(self._before, x, keyword) for x in earlier)
+            if keyword == "MAXDEPTH":  # The queue can share the load, so MQ's default is enough.
+                lowest = min(lowest, limit(self._before, (qmgr, name), keyword))
+            return limit(self._after, (qmgr, name), keyword) < lowest
+
+        paths = self._earlier_queues.get((qmgr, name), ())
+        return [x for x in ("MAXDEPTH", "MAXMSGL") if any(is_lower(x, y) for y in paths)]
+
+    @cached_property
+    def _earlier_queues(self) -> dict[tuple[str, str], list[set[tuple[str, str]]]]:
+        """For each queue that flows begin to use, the queues that each of them used before."""
+        found = defaultdict(list)
+        for x in self._affected:
+            if x.before.is_publication or not x.is_touched:
+                continue
+            if old := _queues_of(self._before, x.before):
+                for queue in _queues_of(self._after, x.after) - old:
+                    found[queue].append(old)
+        return found
 
     def _risk(
         self, edit: Edit, old: State, new: State, keyword: str, *, is_followed: bool
@@ -186,6 +245,7 @@ class UnprovenChanges:
             return None
 
         def takes_messages(name: str) -> bool:
+            name = name or self._after.snapshot.qmgr(edit.qmgr).get(c.DEADQ) or ""
             queue = self._after.queue(edit.qmgr, name)
             is_local = queue.get(c.QTYPE) == QueueType.QLOCAL and queue[c.USAGE] != Usage.XMITQ
             return bool(is_local and queue[c.PUT_ENABLED]) or (
@@ -336,10 +396,13 @@ class UnprovenChanges:
         for key, own in about.items():
             for x in own:
                 verb, word = x.words
-                declaration = command_declaration(verb, word)
+                variant = x.parameters.get("TYPE", "") if verb == "REFRESH" else ""
+                declaration = command_declaration(verb, word, variant.strip().upper())
                 if self.is_scripted and (dropped := _dropped_keywords(x)):
                     what = f"{verb} {word} with {listed(dropped)}"
                     declaration = Declaration(danger=_DROPPED)
+                elif self.is_scripted and (verb, word) == ("DELETE", "QLOCAL") and self._purges(x):
+                    what, declaration = f"purging {key[2]}", command_declaration("CLEAR", word)
                 elif verb in ("DEFINE", "ALTER", "DELETE") and declaration == Declaration():
                     what, declaration = self._of_definition(x, own, edited.get(key))
                 else:
@@ -349,6 +412,11 @@ class UnprovenChanges:
                     confirm = declaration.confirm or _WHO_USES.get(key[1], other)
                     is_removal = x.is_removed or verb == "DELETE"
                     yield _Doubt(key, what, declaration.danger, confirm, [x.cause], is_removal)
+
+    def _purges(self, x: Statement) -> bool:
+        """Return whether a DELETE discards messages, unless the queue was captured empty."""
+        depth = self._before.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.key[2]).get(c.CURDEPTH)
+        return "PURGE" in x.keywords and depth != 0
 
     def _of_action(self, x: Statement, own: Sequence[Statement], declaration: Declaration) -> str:
         """Name a command such as STOP or RESET, or return nothing if it is safe."""
@@ -413,6 +481,24 @@ class UnprovenChanges:
             or name.startswith(_SYSTEM)
             or any(y[c.OBJECT] == name or any(z in y[c.ATTRIBUTES] for z in mentions) for y in rows)
         )
+
+
+def _of_attributes(edit: Edit, risky: Mapping[str, Declaration], confirm: str) -> Iterator[_Doubt]:
+    if risky:
+        values = " ".join(map(edit.sides[-1].text, risky))
+        dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))
+        confirm = next((x.confirm for x in risky.values() if x.confirm), confirm)
+        what = f"{values} for {edit.name}" if edit.name else values
+        yield _Doubt((edit.qmgr, edit.kind, edit.name), what, dangers, confirm, [edit.cause])
+
+
+def _queues_of(network: Network, flow: Flow) -> set[tuple[str, str]]:
+    """Return the queues that must accept a flow's messages."""
+    links = (y.crossing.link for x in flow.steps for y in x.transfers if y.crossing)
+    ends = {(x.qmgr, x.queue) for x in flow.eventual if x.has_arrived}
+    if any(network.queue(*x).get(c.STRMQOS) == StreamQuality.MUSTDUP for x in ends):
+        ends |= {(x.qmgr, x.queue) for x in flow.streamed if x.has_arrived}
+    return ends | {(x.qmgr, x.xmitq) for x in links}
 
 
 def _dropped_keywords(statement: Statement) -> set[str]:

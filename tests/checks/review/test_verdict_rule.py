@@ -52,6 +52,7 @@ DEFINE QLOCAL(LETTERS.LOST)
 DEFINE PROCESS(STAMPER) APPLICID('/opt/stamp')
 DEFINE QLOCAL(STAMPS) TRIGGER INITQ(STARTER) PROCESS(STAMPER) DEFPSIST(YES) MAXDEPTH(20000)
 DEFINE QLOCAL(STARTER)
+DEFINE QLOCAL(EXPRESS) TRIGMPRI(5) DEFPRTY(5) BOTHRESH(3) BOQNAME(LETTERS.LOST)
 DEFINE QALIAS(STAMPS.READ) TARGET(STAMPS)
 DEFINE QMODEL(REPLIES) DEFTYPE(TEMPDYN)
 DEFINE NAMELIST(OFFICES) NAMES(POST)
@@ -121,6 +122,13 @@ DESK DELETE CHANNEL(POST.SORT2)
 DESK ALTER NAMELIST(OFFICES) NAMES(POST,MORE)
 DESK STOP LISTENER(TCP) ; START LISTENER(TCP)
 DESK STOP CHANNEL(DESK.BANK) ; START CHANNEL(DESK.BANK) ; RESET QSTATS(STAMPS)
+DESK ALTER QLOCAL(EXPRESS) BOTHRESH(5) DEFPRTY(6) MSGDLVSQ(FIFO)
+DESK ALTER QLOCAL(STAMPS) BOTHRESH(3)
+DESK ALTER CHANNEL(DESK.BANK) CHLTYPE(SDR) LONGTMR(1800) BATCHINT(500)
+DESK DEFINE QLOCAL(OUT) USAGE(XMITQ) CLCHNAME('POST.*')
+DESK DEFINE QLOCAL(COPY) MAXDEPTH(10) ; ALTER QLOCAL(STAMPS) STREAMQ(COPY)
+DESK DEFINE TOPIC(QUIET) TOPICSTR('quiet') DURSUB(NO)
+DESK DEFINE QLOCAL(SYSTEM.DEAD.LETTER.QUEUE) MAXDEPTH(999999999) DESCR('Unused') REPLACE
 """
 OUTAGES = """\
 DESK ALTER QLOCAL(STAMPS) PUT(DISABLED)
@@ -204,6 +212,20 @@ DESK ALTER TOPIC(RATES) PUB(DISABLED)
 DESK ALTER TOPIC(RATES) SUB(DISABLED)
 DESK ALTER SUB(RATES) EXPIRY(10)
 DESK DELETE SUB(RATES)
+DESK ALTER QLOCAL(EXPRESS) BOQNAME(TYPO)
+DESK ALTER QLOCAL(EXPRESS) BOTHRESH(0)
+DESK ALTER QLOCAL(EXPRESS) DEFPRTY(4)
+KIOSK ALTER QREMOTE(SEND) DEFPRESP(ASYNC)
+KIOSK ALTER CHANNEL(KIOSK.DESK) CHLTYPE(SDR) BATCHINT(999999999)
+DESK REFRESH SECURITY(*) TYPE(SSL)
+SORT1 DELETE QLOCAL(LETTERS) PURGE
+DESK DEFINE QLOCAL(SMALL) USAGE(XMITQ) CLCHNAME('POST.SORT1') MAXDEPTH(10)
+DESK DEFINE QLOCAL(SHORT) USAGE(XMITQ) CLCHNAME('POST.SORT2') MAXMSGL(100)
+DESK DEFINE QLOCAL(TINY) MAXDEPTH(1) ; ALTER QLOCAL(STAMPS) STREAMQ(TINY) STRMQOS(MUSTDUP)
+DESK DEFINE TOPIC(CLOSED) TOPICSTR('rates/abroad') SUB(DISABLED)
+DESK DEFINE SUB(FIRST) TOPICSTR('rates') DEST(LETTERS.LOST) SUBLEVEL(9)
+DESK DEFINE QLOCAL(SYSTEM.CLUSTER.TRANSMIT.QUEUE) USAGE(XMITQ) MAXDEPTH(10) REPLACE
+DESK DEFINE QMODEL(SYSTEM.DEFAULT.MODEL.QUEUE) PUT(DISABLED) REPLACE
 """
 
 
@@ -331,9 +353,58 @@ def test_a_result_that_validate_would_quarantine_never_passes(context, tmp_path)
     for accept, verdict in (([], "unknown"), (["POST.DESK"], "ok")):
         result = review(context, ReviewOptions(faulty, script=script, accept=accept))
         assert result.assessment.verdict == verdict
-    # These fail an expectation, which review leaves to the reader.
+    (faulty / ".clwl-accept").write_text("POST.DESK\n")
+    assert not review(context, ReviewOptions(faulty, script=script)).failed
     for command in ("DEFINE QLOCAL('a b')", f"DEFINE CHANNEL({'C' * 21}) CHLTYPE(RCVR)"):
         assert reviewed(context, f"DESK {command}").failed
+
+
+def test_a_failed_expectation_fails_the_review(context, tmp_path):
+    after = write(tmp_path / "b", ESTATE)
+    (after / "status.txt").write_text(
+        "Starting MQSC for queue manager DESK.\nAMQ8417I: Display Channel Status details.\n"
+        f"   CHANNEL(POST.SORT1) CHLTYPE(CLUSSDR)\n   RQMNAME({'R' * 49}) STATUS(RUNNING)\n"
+    )
+    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
+    assert [(x.kind, x.verdict) for x in result.concerns] == [("gate", "harm")]
+
+
+@pytest.mark.parametrize(
+    ("line", "senders", "verdict"),
+    [
+        ("DESK STOP CHANNEL(POST.SORT1)", ["DESK"], "ok"),
+        ("DESK STOP CHANNEL(POST.SORT1)", ["DESK", "SORT1"], "harm"),
+        ("KIOSK STOP CHANNEL(KIOSK.DESK)", ["SORT1"], "harm"),
+    ],
+)
+def test_traffic_excuses_only_a_cluster_channel_that_no_reply_needs(
+    context, tmp_path, line, senders, verdict
+):
+    puts = "".join(f"{x},2026-01-01T00:00:00Z,LETTERS\n" for x in senders)
+    (tmp_path / "puts.csv").write_text(f"qmgr,put_time,object_name\n{puts}")
+    script = [write(tmp_path / "change", scripts_of(line))]
+    result = review(context, ReviewOptions(script=script, traffic=[tmp_path / "puts.csv"]))
+    probes = {x.verdict for x in result.concerns if any(y.object_qmgr for y in x.flows)}
+    assert probes == {verdict}, result.concerns
+
+
+@pytest.mark.parametrize(
+    ("command", "verdict"),
+    [
+        ("ALTER CHANNEL(KIOSK.DESK) CHLTYPE(SVR) CONNAME(' ')", "unknown"),
+        ("ALTER QLOCAL(DESK) NOTRIGGER", "unknown"),
+        ("ALTER CHANNEL(KIOSK.DESK) CHLTYPE(SVR) CONNAME('DESK(1414),spare(1414)')", "ok"),
+    ],
+)
+def test_a_server_that_no_longer_calls_its_requester(context, tmp_path, command, verdict):
+    files = {
+        "KIOSK": ESTATE["KIOSK"].replace("(SDR)", "(SVR)")
+        + "DEFINE LISTENER(TCP) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)",
+        "DESK": ESTATE["DESK"].replace("(RCVR) MCAUSER", "(RQSTR) CONNAME('KIOSK(1414)') MCAUSER"),
+    }
+    script = [write(tmp_path / "change", {"KIOSK": command})]
+    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE | files), script=script))
+    assert result.assessment.verdict == verdict, result.assessment
 
 
 @pytest.mark.parametrize("case", range(CASES))
@@ -374,9 +445,11 @@ WORSE = {
     "GET": "(DISABLED)", "USEDLQ": "(NO)", "SUB": "(DISABLED)", "PSMODE": "(DISABLED)",
     "PSCLUS": "(DISABLED)", "REQONLY": "(YES)", "SUBLEVEL": "(2)", "NOSHARE": "", "NOTRIGGER": "",
     "NOHARDENBO": "", "MRRTY": "(999999)", "MRTMR": "(999999)", "SHARECNV": "(0)",
+    "BOQNAME": "(TYPO) BOTHRESH(2)", "BOTHRESH": "(2) BOQNAME(TYPO)", "DEFPRESP": "(ASYNC)",
+    "BATCHINT": "(999999)", "SHORTTMR": "(999999)", "LONGTMR": "(999999)", "VARUSER": "(FIXED)",
 }  # fmt: skip
-CANNOT_BE_WORSE = {"DEFXMITQ", "SHARE", "TRIGGER"}
-"""In this estate, every other value of these takes nothing away."""
+CANNOT_BE_WORSE = {"DEFPRTY", "DEFXMITQ", "MSGDLVSQ", "SHARE", "TRIGGER"}
+"""On these objects, every other value of these takes nothing away."""
 
 
 def every_command():
