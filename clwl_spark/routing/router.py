@@ -202,7 +202,7 @@ class Router:
         rows = for_blocks(messages, pins, None, [*self._carried(passed), *OF_TEMPLATE], amend)
         known = _with_memories(frame_from_arrow(spark, facts), state.memories(1))
         known = known.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
-        how = self._bucket_options(pins, _STREAM_BUCKETS)
+        how = replace(self._bucket_options(pins, _STREAM_BUCKETS), operator=self.options.operator)
         outcomes = _ungrouped(routed_blocks(rows, known, how, _unpack(messages, passed)))
         if not hops:
             return given.result(outcomes, OUTCOMES)
@@ -282,7 +282,7 @@ class Router:
         options = self.options
         memory_mib = min(options.worker_memory_mib, _MOST_MIB)
         how = BucketOptions(pins, binding_rules(options, self.semantics), buckets, memory_mib)
-        return replace(how, message_exit=options.message_exit, operator=options.operator)
+        return replace(how, message_exit=options.message_exit)
 
 
 def _by_id(requests: Iterable[Request]) -> dict[int, Request]:

@@ -50,7 +50,7 @@ from clwl_spark.routing.intake.blocks import (
 )
 from clwl_spark.routing.intake.duplicates import TOLD
 from clwl_spark.routing.intake.side_groups import bucket_of_side_key
-from clwl_spark.routing.options import APPLY, TRANSFORM, RouteOptions
+from clwl_spark.routing.options import TRANSFORM, RouteOptions
 from clwl_spark.routing.output.block_results import KIND_MEMORY, RoutedBlock
 from clwl_spark.routing.output.unpack import ANSWERS, DATA
 from clwl_spark.routing.plans.templates import with_instances
@@ -83,6 +83,8 @@ _ARROW_ROWS_OF_SPARK: Final = "10000"
 _TAKEN_AT_ONCE: Final = 1 / 4
 _SENT_AT_ONCE: Final = 1 / 8
 """Shares of `worker_memory_mib` that blocks and answers may take on their way to and from Java."""
+_BATCH_BYTES: Final = 1 << 22
+"""Bytes of a batch's blocks that reach a worker at once. It holds about four copies of them."""
 _FRAME_BYTES: Final = 1 << 20
 """Bytes of routed blocks that go to Java as one frame."""
 StateFunction = Callable[
@@ -105,7 +107,7 @@ class BucketOptions:
         memory_mib: what a worker may use.
         rejects_duplicates: messages that were routed before are rejected.
         message_exit: `module:function` that is called for each message; blank = none.
-        operator: keeps the state of a stream, APPLY or TRANSFORM.
+        operator: keeps the state of a stream, APPLY or TRANSFORM; None for a batch.
     """
 
     pins: Sequence[Pin]
@@ -114,7 +116,7 @@ class BucketOptions:
     memory_mib: int
     rejects_duplicates: bool = False
     message_exit: str = ""
-    operator: str = APPLY
+    operator: str | None = None
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
@@ -145,18 +147,19 @@ def routed_blocks(
     )
     if TOLD not in facts.columns:
         facts = facts.withColumn(TOLD, F.lit(None).cast("boolean"))
-    blocks = packed(messages, options.buckets, taken)
-    if not messages.isStreaming:
+    if options.operator is None:
+        blocks = packed(messages, options, max(taken, arrow_rows / _BATCH_BYTES))
         return _routed_batch(blocks, facts, options, unpack)
+    blocks = packed(messages, options, taken)
     rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_Input._fields)
     routed = _with_state(rows.groupBy(BUCKET), route_bucket(options, sent), options.operator)
     routed = routed.where(F.col(KIND).isNotNull())
     return routed if unpack is None else routed.mapInArrow(*unpack)
 
 
-def packed(messages: DataFrame, buckets: int, rows_per_byte: float) -> DataFrame:
+def packed(messages: DataFrame, options: BucketOptions, rows_per_byte: float) -> DataFrame:
     """Pack the result of `for_blocks` into blocks, each followed by its `empty_rows`."""
-    has_side_groups = messages.isStreaming
+    buckets, has_side_groups = options.buckets, options.operator is not None
 
     def pack_all(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         return pack(batches, buckets, rows_per_byte, has_side_groups=has_side_groups)

@@ -181,7 +181,7 @@ class _Query:
             options.worker_memory_mib,
             run.rejects_duplicates,
             options.message_exit,
-            run.operator,
+            run.operator if run.restates is None else None,
         )
         carried = carried_for(options.message_exit, rejects_duplicates=run.rejects_duplicates)
         messages = for_blocks(new_messages(lake, run), run.pins, known.set_aside, carried)

@@ -170,7 +170,8 @@ class HopReader:
         evaluated = keyed if possible is None else self._keyed(possible, limits)
         distinct = evaluated.groupBy(*_LEG_KEY).agg(longest).select(_leg_id(), *Leg._fields)
         cells = zip(*(x.to_pylist() for x in to_arrow(distinct).columns), strict=True)
-        ids = {Leg(*x[1:]): x[0] for x in cells}
+        # Equal endings share the first leg's explanation, so the order must not be the engine's.
+        ids = {Leg(*x[1:]): x[0] for x in sorted(cells, key=lambda x: x[0])}
         results, endings = self._tables((ids[x], x, y) for x, y in self._evaluated(ids))
         legs = frame_from_rows(self.lake.spark, results, _RESULT_TYPES)
         legs = F.broadcast(legs) if len(results) <= BROADCAST_ROWS else legs

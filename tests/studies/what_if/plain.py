@@ -12,8 +12,8 @@ from reference_rules import Choice
 from worlds import frame
 
 from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.snapshots import views
-from clwl_spark.snapshots.views import DEFAULTS, TopologyFrames
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.snapshots.views import DEFAULTS, TopologyFrames, read_topology
 
 Row = dict[str, Any]
 End = tuple[int, int, str | None, str | None, str | None, bool]
@@ -25,7 +25,9 @@ _AT_FIRST: Final = 50
 
 def topology_of(spark: SparkSession, tables: dict[str, list[Row]]) -> TopologyFrames:
     """The tables as `read_topology` would give them."""
-    return views.topology_of({x: frame(spark, x, tables.get(x, [])) for x in DEFAULTS})
+    frames = {x: frame(spark, x, tables.get(x, [])) for x in DEFAULTS}
+    names = sorted({row["snapshot_id"] for x in DEFAULTS for row in tables.get(x, [])})
+    return read_topology(MemoryTables(spark, frames), names)
 
 
 def requests_of(case: Case, snapshot_ids: Sequence[str]) -> list[Request]:
