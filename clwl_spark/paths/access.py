@@ -297,7 +297,7 @@ def _grant(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _
     objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})
     records: dict[tuple[str, str], dict[str, Row]] = {}
     for row in network.rows(AUTHORITIES, qmgr, c.OBJTYPE, objtype):
-        if row[c.PROFILE] != "@class":
+        if row[c.PROFILE].lower() != "@class":
             whose = (row[c.ENTITY_TYPE], row[c.ENTITY].partition("@")[0])
             records.setdefault(whose, {})[row[c.PROFILE]] = row
     name, own, groups, rows = user.partition("@")[0], set[str](), set(), []

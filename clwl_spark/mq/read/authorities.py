@@ -130,9 +130,10 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[Row]:
             if not key.entity:
                 records = {x: y for x, y in records.items() if x[:2] != key[:2]}
                 continue
-            if key.objtype == "QMGR" and key.profile != _CLASS:
+            if key.objtype == "QMGR" and key.profile.lower() != _CLASS:
                 # A dump names the queue manager's profile 'self', and scripts often omit it.
-                key = next((x for x in records if x[1:] == key[1:] and x.profile != _CLASS), key)
+                same = (x for x in records if x[1:] == key[1:] and x.profile.lower() != _CLASS)
+                key = next(same, key)
             if change.gone:
                 records.pop(key, None)
                 continue

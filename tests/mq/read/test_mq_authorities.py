@@ -115,6 +115,13 @@ def test_a_removal_finds_the_record_of_the_queue_manager(granted, removed, left)
     assert words(ON_QMGR.format(granted) + removal) == {("self", "app"): left}
 
 
+@pytest.mark.parametrize("name", ["@class", "@CLASS"])
+def test_the_class_record_is_not_the_record_of_the_queue_manager(name):
+    grant = f"SET AUTHREC PROFILE('{name}') OBJTYPE(QMGR) GROUP('app') AUTHADD(CRT)\n"
+    for script in (grant + ON_QMGR.format("INQ"), ON_QMGR.format("INQ") + grant):
+        assert words(script) == {("self", "app"): "INQ", (name, "app"): "CRT"}
+
+
 @pytest.mark.parametrize(("option", "count"), [("", 0), ("AUTHREC(NO)", 1)])
 def test_deleting_a_queue_deletes_its_records(option, count):
     grant = "SET AUTHREC PROFILE(Q) OBJTYPE(QUEUE) GROUP('app') AUTHADD(PUT)"
