@@ -6,7 +6,7 @@
 import re
 import sys
 import tomllib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from importlib import resources
@@ -60,6 +60,15 @@ def duration(text: str) -> timedelta:
             f"{text!r} is not a valid duration; use a number and a unit, such as 5s, 90m, 24h or 7d"
         )
     return sum((int(n) * _UNITS[unit] for n, unit in re.findall(_PART, text)), timedelta())
+
+
+def duration_text(time: timedelta) -> str:
+    """Return the text that `duration` reads as this time, such as `1h30m`."""
+    parts = []
+    for name, unit in reversed(_UNITS.items()):
+        count, time = divmod(time, unit)
+        parts.append(f"{count}{name}" if count else "")
+    return "".join(parts) or "0s"
 
 
 def moment(text: str) -> datetime:
@@ -134,7 +143,10 @@ _EXITS: Final = ("exit", "message_exit")
 
 
 class Settings(BaseModel):
-    """Every setting; `conf/default.toml` has their meaning and defaults."""
+    """Every setting; `conf/default.toml` has their meaning and defaults.
+
+    `model_fields_set` names those that the user specified.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -250,7 +262,7 @@ def _option(setting: str) -> str:
     return f"--{setting.replace('_', '-')}"
 
 
-def _merged(sources: Iterable[_Source]) -> Settings:
+def _merged(sources: Sequence[_Source]) -> Settings:
     """The settings that the later of the sources win, checked."""
     values: dict[str, Any] = {"spark": {}}
     origin: dict[str, str] = {}
@@ -282,7 +294,8 @@ def _merged(sources: Iterable[_Source]) -> Settings:
                 f"{origin[name]}: the object store URI {place} has no bucket name; add it after "
                 "the ://"
             )
-    return settings.model_copy(update={x: tidied(getattr(settings, x)) for x in _URIS})
+    checked = dict(settings) | {x: tidied(getattr(settings, x)) for x in _URIS}
+    return Settings.model_construct({x for source in sources[1:] for x in source.values}, **checked)
 
 
 def _put_over(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whatever TOML has)

@@ -62,6 +62,7 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.state.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule
+from clwl_spark.settings import duration, duration_text
 from clwl_spark.snapshots.catalog import apart
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import queries_released
@@ -230,7 +231,14 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         structlog.get_logger().warning(
             "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
         )
-    run = replace(run, exit_function=call.options.exit_function)
+    if run.binding_ttl is not None:  # a killed attempt may have written results with it
+        call = replace(call, options=replace(call.options, binding_ttl=duration(run.binding_ttl)))
+    run = replace(
+        run,
+        exit_function=call.options.exit_function,
+        binding_ttl=duration_text(call.options.binding_ttl),
+        message_exit=call.options.message_exit,
+    )
     ladder = Ladder(run.semantics, call.exit_function, call.options.is_onward)
     if call.exit_function is not None:
         run = replace(run, pins=apart(run.pins))

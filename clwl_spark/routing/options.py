@@ -1,6 +1,6 @@
 """How to route, as the settings say."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Final
 
@@ -31,6 +31,7 @@ class RouteOptions:
         engine: "embedded", "spark" (or its alias "arrow") or "auto": see `pipeline.engines.choose`.
         is_onward: the messages are on their way (`planning.plans.Ladder`).
         operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
+        given: the settings that the user specified, even if with their default value.
     """
 
     wanted: SemanticsOptions = ANY
@@ -43,6 +44,7 @@ class RouteOptions:
     engine: str = AUTO
     is_onward: bool = False
     operator: str = APPLY
+    given: frozenset[str] = field(default=frozenset(), compare=False)
 
 
 def of_lake(options: RouteOptions, lake: TableSource) -> RouteOptions:
@@ -62,4 +64,5 @@ def route_options(settings: Settings) -> RouteOptions:
         worker_memory_mib=settings.worker_memory_mib,
         state_partitions=settings.state_partitions,
         engine=settings.engine,
+        given=frozenset(settings.model_fields_set),
     )

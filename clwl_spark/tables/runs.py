@@ -157,6 +157,18 @@ RUNS: Final = Table(
             "JSON: the period whose results the run replaced; null = it routed new messages",
             optional=True,
         ),
+        Column(
+            "binding_ttl",
+            "string",
+            "The run's binding_ttl setting, such as 1d; null = unknown",
+            optional=True,
+        ),
+        Column(
+            "message_exit",
+            "string",
+            "Message exit used by the run; blank = none, null = unknown",
+            optional=True,
+        ),
     ),
 )
 ROUTER_MEMORY: Final = Table(

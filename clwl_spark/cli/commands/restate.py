@@ -33,7 +33,8 @@ def restate(common: Common, options: RestateWords) -> int:
     later hops. The results then equal those of a new lake with the same inputs. If nothing is
     stale, nothing is replaced, so you can run it in every scheduled job.
 
-    Use the same settings as for clwl route.
+    It uses the binding_ttl that the messages were routed with. If they were routed with an exit,
+    specify it again, with --config or --set.
 
     [bold]Examples[/bold]
 

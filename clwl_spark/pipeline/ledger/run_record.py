@@ -85,6 +85,8 @@ class Run:
         resumed: a killed run of the same batch is gone on with.
         written: messages of the batch where all its tables were written, else None.
         exit_function: the cluster workload exit, at first that of the run before; None = not known.
+        binding_ttl: its setting, as text; None = not known.
+        message_exit: its setting; None = not known.
         omitted_snapshots: how many of the first pins its row of `runs` does not list.
         restates: the period that it routes again; None = it routes new messages.
         newest_put_time: of its outcomes, once it has routed; FIRST = none.
@@ -108,6 +110,8 @@ class Run:
     resumed: bool = False
     written: int | None = None
     exit_function: str | None = None
+    binding_ttl: str | None = None
+    message_exit: str | None = None
     omitted_snapshots: int = 0
     restates: Period | None = None
     newest_put_time: int = FIRST

@@ -288,6 +288,8 @@ def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
         resumed=True,
         written=row["messages"] if row[c.STATUS] == DONE else None,
         exit_function=row.get(_EXIT),
+        binding_ttl=row.get("binding_ttl"),
+        message_exit=row.get("message_exit"),
         omitted_snapshots=omitted or 0,
         restates=Period.from_text(row[RESTATES]) if row.get(RESTATES) else None,
     )
@@ -373,6 +375,8 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
         None if run.newest_put_time == FIRST else moment_at(run.newest_put_time),
         None if run.stale_from == LAST else moment_at(run.stale_from),
         run.restates and run.restates.to_text(),
+        run.binding_ttl,
+        run.message_exit,
     )
     return lake.arrow_rows(RUNS.name, [row])
 

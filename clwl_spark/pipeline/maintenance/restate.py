@@ -6,7 +6,7 @@ each, and a row in `data_changes` stays until all of them are done.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 import pyarrow as pa
@@ -19,7 +19,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.periods import PERIOD_COLUMNS, Period
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.pipeline.hops.following import HopFollower, replace_hops
 from clwl_spark.pipeline.hops.hop_batches import followed_hops
 from clwl_spark.pipeline.hops.journeys import follow_messages, onward_options, routed_paths
@@ -29,6 +28,7 @@ from clwl_spark.pipeline.ledger.changes import forget, record, recorded
 from clwl_spark.pipeline.ledger.memory_imports import imported_before
 from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
+from clwl_spark.pipeline.ledger.run_settings import as_last_run, as_routed
 from clwl_spark.pipeline.ledger.source_offsets import newest
 from clwl_spark.pipeline.ledger.staleness import StaleCause, late_arrivals, stale_causes
 from clwl_spark.pipeline.maintenance.horizon import horizon
@@ -90,24 +90,28 @@ def restate(
 ) -> Restatement:
     """Route the waiting messages, then everything that is stale or was put from `since` on.
 
+    Settings that `options` does not specify are those of the earlier runs.
+
     Raises:
         LakeBusyError: a routing run did not finish in time.
-        LakeStateError: the period starts before the horizon, or before an imported state.
+        LakeStateError: the period starts before the horizon or before an imported state, or a
+            setting has to be specified.
     """
     lake.expect(MESSAGES.name)
     lake.create(WRITTEN)
     with exclusively(lake, PATIENCE):
-        finish_restatement(lake, options, progress)
+        latest = as_last_run(lake, options)
+        finish_restatement(lake, latest, progress)
         upto = newest(lake)
-        waiting = route(lake, options, progress).messages
+        waiting = route(lake, latest, progress).messages
         depth, limit = followed_hops(lake)
         if depth:
-            follow_messages(lake, options, limit, progress)
+            follow_messages(lake, latest, limit, progress)
         causes = all_stale_causes(lake)
         period, oldest = _plan(lake, causes, since)
         if period is None:
             return Restatement(new_messages=waiting)
-        summary = _restate(lake, options, period, oldest, upto, progress)
+        summary = _restate(lake, as_routed(lake, options, period), period, oldest, upto, progress)
         forget(lake, recorded(lake, ChangeKind.STALE))
     return Restatement(causes, period, summary.messages, summary, waiting)
 
@@ -137,10 +141,6 @@ def _restate(
     if has_hops:
         start = moment_at(FIRST if period.start is None else period.start)
         record(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
-    # Otherwise the duplicates that `route --duplicates reject` rejected would now be routed.
-    checked = lake.in_memory(RUNS.name, names=["outcomes_version"])[0]
-    if checked.null_count < len(checked):
-        options = replace(options, duplicates=Duplicates.REJECT)
     summary = route_again(lake, options, period, upto, progress)
     if has_hops:
         _restate_hops(lake, options, Period(period.start), oldest, progress)

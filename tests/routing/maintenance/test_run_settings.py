@@ -1,0 +1,52 @@
+"""`restate` routes with the settings of the earlier runs, or asks for them."""
+
+from datetime import timedelta
+
+import pytest
+from pipeline_lakes import Pipeline, day
+
+from clwl_spark.errors import LakeStateError
+from clwl_spark.settings import duration, duration_text
+
+
+@pytest.fixture
+def pipeline(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path)
+    pipeline.ingest(0)
+    pipeline.load(0, 2)
+    return pipeline
+
+
+@pytest.mark.parametrize("text", ["1ms", "90m", "24h", "30d", "1d1h1m1s1ms"])
+def test_a_duration_is_stored_exactly(text):
+    assert duration(duration_text(duration(text))) == duration(text) > timedelta()
+
+
+def test_restate_reuses_the_binding_lifetime_unless_one_is_given(pipeline):
+    pipeline.api.route(binding_ttl="1m")
+    before = pipeline.results()
+    pipeline.api.restate(since=day(0))
+    assert pipeline.results() == before
+    pipeline.api.restate(since=day(0), binding_ttl="24h")
+    assert pipeline.results() == pipeline.fresh() != before
+
+
+def test_restate_asks_only_if_the_runs_of_its_period_disagree(pipeline):
+    pipeline.api.route(binding_ttl="1m")
+    pipeline.load(2, 3)
+    pipeline.api.route()
+    pipeline.api.restate(since=day(4))
+    with pytest.raises(LakeStateError, match="binding_ttl"):
+        pipeline.api.restate(since=day(0))
+    pipeline.api.restate(since=day(0), binding_ttl="1m")
+    pipeline.api.restate(since=day(0))
+
+
+def test_restate_never_drops_an_exit_or_loads_one_that_a_table_names(pipeline):
+    pipeline.api.route(message_exit="message_exits:leave")
+    before = pipeline.results()
+    with pytest.raises(LakeStateError, match="message_exit"):
+        pipeline.api.restate(since=day(0))
+    assert pipeline.results() == before
+    pipeline.api.restate(since=day(0), message_exit="")
+    assert pipeline.results() == pipeline.fresh()
