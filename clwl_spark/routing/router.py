@@ -21,6 +21,7 @@ from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder, plan_id
 from clwl_spark.routing.hops.arrivals import arrivals
 from clwl_spark.routing.hops.followed import OPTIONS, HopReader, PathsOf, paths_by_snapshot
+from clwl_spark.routing.hops.legs import BINDING
 from clwl_spark.routing.hops.tickets import no_trail, unpacked
 from clwl_spark.routing.intake.blocks import (
     BIND_CODES,
@@ -58,6 +59,7 @@ from clwl_spark.tables import journeys as j
 NOT_PLANNED: Final = "NOT_PLANNED"
 """The `error` of a stream's put that was not planned ahead."""
 _REJECTED: Final = "rejected"
+_WAS_BOUND: Final = "was_bound"
 _STREAM_BUCKETS: Final = 64
 """A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
 _MESSAGES_PER_TASK: Final = 100_000
@@ -258,13 +260,17 @@ class Router:
         live, possible = (
             _bind_resolved(x, defaults) for x in (_options_restored(outcomes), possible)
         )
-        found = reader.followed(live, limits, [*given.passed, c.ERROR], possible)
+        found = reader.followed(live, limits, [*given.passed, c.ERROR, _WAS_BOUND], possible)
         self._keep_endings(found.endings)
         is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()
         return found.rows.withColumns(
             {
                 j.ENDS: F.when(is_routed, F.coalesce(j.ENDS, F.lit(j.End.MORE_HOPS.value))),
                 j.DISPOSITION: F.coalesce(j.DISPOSITION, _unrouted_disposition()),
+                c.BOUND: F.col(_WAS_BOUND),
+                j.DECIDING_RULE: F.when(F.col(_WAS_BOUND), BINDING).otherwise(
+                    F.col(j.DECIDING_RULE)
+                ),
                 j.CAUSE: F.when(is_routed & ~is_known, "NOT_FOLLOWED").otherwise(F.col(j.CAUSE)),
             }
         )
@@ -341,6 +347,7 @@ def _bind_resolved(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
     return outcomes.join(defaults, c.PLAN_ID, "left").withColumns(
         {
             c.BIND: F.when(is_fixed, Bind.ON_OPEN.value).otherwise(Bind.NOT_FIXED.value),
+            _WAS_BOUND: F.col(c.BOUND),
             c.BOUND: F.lit(False),
             c.GROUP_ID: F.lit(None).cast("binary"),
         }

@@ -24,6 +24,7 @@ OUTCOMES_FROM: Final = "outcomes_from"
 OUTCOMES_VERSION: Final = "outcomes_version"
 FIRST_PLAN_ID: Final = "first_plan_id"
 ENDING_ID: Final = "ending_id"
+DECIDING_RULE: Final = "deciding_rule"
 ORDINAL: Final = "ordinal"
 SUBSCRIPTION: Final = "subscription"
 COPIES: Final = "copies"
@@ -136,6 +137,21 @@ HOPS: Final = Table(
             FIRST_PLAN_ID,
             "bigint",
             "Plan of the first put (route_plans); null = followed by an earlier release",
+            optional=True,
+        ),
+        Column(
+            c.BOUND,
+            "boolean",
+            "True if it was bound to the route of an earlier message; null = followed by an "
+            "earlier release",
+            optional=True,
+        ),
+        Column(
+            DECIDING_RULE,
+            "string",
+            "Last rule that eliminated a candidate on at_qmgr, ignoring the cluster rules 0, 1 "
+            "and 2; binding = an earlier message fixed the route; null = none, or followed by an "
+            "earlier release",
             optional=True,
         ),
     ),

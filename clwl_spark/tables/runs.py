@@ -8,6 +8,7 @@ from clwl_spark.tables.declare import Column, Table, flag, key, text
 
 OMITTED_SNAPSHOTS: Final = "omitted_snapshots"
 OMITTED_HASH: Final = "omitted_hash"
+OLDEST_PUT_TIME: Final = "oldest_put_time"
 NEWEST_PUT_TIME: Final = "newest_put_time"
 STALE_FROM: Final = "stale_from"
 RESTATES: Final = "restates"
@@ -167,6 +168,12 @@ RUNS: Final = Table(
             "message_exit",
             "string",
             "Message exit used by the run; blank = none, null = unknown",
+            optional=True,
+        ),
+        Column(
+            OLDEST_PUT_TIME,
+            "timestamp",
+            "Earliest put_time that was routed; null = none, or unknown",
             optional=True,
         ),
     ),

@@ -5,6 +5,7 @@ and their order from here; `clwl_spark.rules` has the functions.
 Source: SEMANTICS 4 (the rules and their order), 5 (rule 15), R1, R3, R4.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Final
@@ -177,6 +178,13 @@ ORDER: Final[dict[Algorithm, tuple[tuple[int, ...], ...]]] = {
 def numbers_in_order(algorithm: Algorithm) -> list[int]:
     """The numbers of all rules, one after the other."""
     return [number for numbers in ORDER[algorithm] for number in numbers]
+
+
+def deciding_rule(eliminated_by: Collection[int | None], algorithm: Algorithm) -> str | None:
+    """Return the name of the last of these rules, ignoring those about cluster membership."""
+    used = [x for x in numbers_in_order(algorithm) if x in eliminated_by]
+    deciding = [x for x in used if x not in (SAME_ROUTE, 1, 2)]
+    return BY_NUMBER[deciding[-1]].name if deciding else None
 
 
 def later_than_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:

@@ -41,6 +41,8 @@ def with_put_times(run: Run, figures_of_blocks: Iterable[str], *, is_onward: boo
     times = [x[TIMES] for x in map(figures, figures_of_blocks) if TIMES in x]
     if not times:
         return run
-    newest, overtaken, backdated = zip(*times, strict=True)
+    newest, overtaken, backdated, oldest = zip(*times, strict=True)
     stale_from = min(backdated if is_onward else overtaken)
-    return replace(run, newest_put_time=max(newest), stale_from=stale_from)
+    return replace(
+        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=stale_from
+    )

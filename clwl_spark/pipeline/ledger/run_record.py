@@ -89,6 +89,7 @@ class Run:
         message_exit: its setting; None = not known.
         omitted_snapshots: how many of the first pins its row of `runs` does not list.
         restates: the period that it routes again; None = it routes new messages.
+        oldest_put_time: of its outcomes, once it has routed; LAST = none.
         newest_put_time: of its outcomes, once it has routed; FIRST = none.
         stale_from: the earliest put_time of its messages that arrived late; LAST = none did.
         knows_times: the run before it is known to have recorded its `newest_put_time`.
@@ -114,6 +115,7 @@ class Run:
     message_exit: str | None = None
     omitted_snapshots: int = 0
     restates: Period | None = None
+    oldest_put_time: int = LAST
     newest_put_time: int = FIRST
     stale_from: int = LAST
     knows_times: bool = False

@@ -377,6 +377,7 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
         run.restates and run.restates.to_text(),
         run.binding_ttl,
         run.message_exit,
+        None if run.oldest_put_time == LAST else moment_at(run.oldest_put_time),
     )
     return lake.arrow_rows(RUNS.name, [row])
 

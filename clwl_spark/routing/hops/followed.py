@@ -63,7 +63,7 @@ _LEG_KEY: Final = (*Leg._fields[:-1], _LIMITS_EXCEEDED)
 _RESULT_TYPES: Final = ", ".join(
     [
         f"{_LEG_ID} bigint",
-        *(f"{x} string" for x in (j.ENDS, NEXT_ARRIVAL, *NEXT_PUT.values())),
+        *(f"{x} string" for x in (j.ENDS, j.DECIDING_RULE, NEXT_ARRIVAL, *NEXT_PUT.values())),
         *(f"{x.name} {x.type}" for x in HOPS.columns if x.name in (*j.FINAL, j.ENDING_ID)),
     ]
 )
@@ -230,7 +230,7 @@ class HopReader:
         """Return the rows of `_RESULT_TYPES`, and those of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows = []
-        for leg_id, leg, (endings, end, to, arrival) in results:
+        for leg_id, leg, (endings, end, to, arrival, rule) in results:
             is_expected = self.expected is not None and to is not None
             # Equal endings can have different explanations in other snapshots or for other lengths.
             key = (leg.snapshot_id, leg.msg_length, endings, is_expected)
@@ -239,7 +239,7 @@ class HopReader:
             worst = own[0] if own and own[0][j.COPIES] else {}
             final = (*map(worst.get, j.FINAL), own[0][j.ENDING_ID] if own else None)
             next_put = (getattr(to, x, None) for x in NEXT_PUT)
-            rows.append((leg_id, end and end.value, arrival, *next_put, *final))
+            rows.append((leg_id, end and end.value, rule, arrival, *next_put, *final))
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
         return rows, [*unique.values()]
 

@@ -8,6 +8,7 @@ from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from clwl_spark.mq.algorithm.ladder import deciding_rule
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import flow_of
@@ -27,6 +28,8 @@ _SENT: Final = "C"
 _COPIED: Final = "P"
 """Sent, after a subscriber on an earlier queue manager got a copy."""
 
+BINDING: Final = "binding"
+"""The deciding rule of a message whose route an earlier message fixed."""
 NO_STATUS: Final = "NO_STATUS"
 """The cause of the doubt that records that a channel is only assumed to run."""
 CUT_OFF_CAUSES: Final = ("HOP_LIMIT", "LOOP")
@@ -78,6 +81,7 @@ class LegResult(NamedTuple):
     end: End | None = None
     to: Place | None = None
     arrival: str = ""
+    deciding_rule: str | None = None
 
 
 def evaluate(
@@ -112,7 +116,9 @@ def evaluate(
                 x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
             ]
         end = branch.end.end if branch.end else None
-        results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival))
+        rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
+        rule = BINDING if leg.bound else deciding_rule(rules, paths.ladder.semantics.algorithm)
+        results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule))
     return results
 
 

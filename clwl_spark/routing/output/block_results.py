@@ -27,7 +27,7 @@ ANSWER: Final = "answer"
 ROW: Final = "row"
 CHANNELS: Final = "channels"
 TIMES: Final = "times"
-"""Figure of a bucket: `Sender.newest`, `overtaken_from` and `backdated_from`."""
+"""Figure of a bucket: `Sender.newest`, `overtaken_from`, `backdated_from` and `oldest`."""
 
 _OUTCOME_SCHEMA: Final = pa.schema(
     [

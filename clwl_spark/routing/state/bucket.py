@@ -201,6 +201,7 @@ class _BucketBatch:
                 max(x.newest for x in self._senders),
                 min(x.overtaken_from for x in self._senders),
                 min(x.backdated_from for x in self._senders),
+                min(x.oldest for x in self._senders),
             )
             figures = json.dumps({CHANNELS: rows.num_rows, TIMES: times})
             yield RoutedBlock(KIND_HISTORY, data=to_ipc(rows), figures=figures)

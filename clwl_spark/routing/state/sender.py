@@ -22,7 +22,8 @@ class Sender:
     """A queue manager, with its plans and its memory as arrays.
 
     Attributes:
-        newest: the latest put_time of the batch.
+        oldest: the earliest put_time of the batch.
+        newest: the latest one.
         overtaken_from: the earliest put_time of a message whose put_seq earlier batches had passed.
         backdated_from: the same for a message whose put_time they had passed.
     """
@@ -39,7 +40,7 @@ class Sender:
             snapshots: all valid snapshots, in order.
         """
         self.newest = _BEFORE_ALL
-        self.overtaken_from = self.backdated_from = LAST
+        self.oldest = self.overtaken_from = self.backdated_from = LAST
         self._before = (memory.highest_put_seq, memory.span.newest)
         self._choices = plans.choices_of(at)
         self._memory = memory
@@ -74,6 +75,7 @@ class Sender:
         """Record the times of the next messages."""
         (after, oldest, newest), first = self._memory.span, int(put_time.min())
         self._memory.span = Span(after, min(oldest, first), max(newest, int(put_time.max())))
+        self.oldest = min(self.oldest, first)
         passed_seq, passed_time = self._before
         overtaken = put_time[: np.searchsorted(put_seq, passed_seq, side="right")]
         self.overtaken_from = int(overtaken.min(initial=self.overtaken_from))
