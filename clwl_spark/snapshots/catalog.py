@@ -13,7 +13,7 @@ import pyarrow as pa
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOTS
+from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import micros, moment_at, moment_text
 
@@ -53,7 +53,11 @@ def apart(pins: Iterable[Pin]) -> tuple[Pin, ...]:
 
 
 class SnapshotHead(NamedTuple):
-    """A snapshot's row in `snapshots`; `valid_from` in microseconds since 1970, UTC."""
+    """A snapshot's row in `snapshots`; `valid_from` in microseconds since 1970, UTC.
+
+    `rivals` counts the snapshots with the same start that were ingested later, and `replaced_by`
+    is one of those that is valid.
+    """
 
     snapshot_id: str
     valid_from: int | None
@@ -61,20 +65,23 @@ class SnapshotHead(NamedTuple):
     being_written: bool
     base: str | None = None
     changed_tables: str | None = None
+    rivals: int = 0
+    replaced_by: str | None = None
 
     @property
     def is_valid(self) -> bool:
         """Whether routing uses it."""
-        return self.status == _VALID and self.valid_from is not None
+        return self.status == _VALID and self.valid_from is not None and not self.replaced_by
 
     def continues(self, earlier: str | None) -> bool:
         """Whether it is stored as changes of statuses alone against an earlier snapshot."""
         return self.base == earlier and self.changed_tables == CHANNEL_STATUS.name
 
     @property
-    def order(self) -> tuple[bool, int, bytes]:
-        """By (valid_from, snapshot_id), those without a moment first (SEMANTICS C1)."""
-        return self.valid_from is not None, self.valid_from or 0, self.snapshot_id.encode()
+    def order(self) -> tuple[bool, int, int, bytes]:
+        """By start, those without one first; then by ingest, or else by name (SEMANTICS S1)."""
+        start = self.valid_from
+        return start is not None, start or 0, -self.rivals, self.snapshot_id.encode()
 
 
 _SKIPPED: Final[ContextVar[tuple[dict[SnapshotHead, str | None], ...]]] = ContextVar(
@@ -112,7 +119,7 @@ class SnapshotCatalog:
 
     @cached_property
     def pins(self) -> tuple[Pin, ...]:
-        """Those that routing uses, by (valid_from, snapshot_id)."""
+        """Those that routing uses, in order of validity."""
         return self.pins_of(x.snapshot_id for x in self.valid)
 
     def pins_of(self, names: Iterable[str]) -> tuple[Pin, ...]:
@@ -153,6 +160,8 @@ class SnapshotCatalog:
         """
         for head in reversed(self.ordered):
             if head.valid_from is None or (until is not None and head.valid_from > until):
+                continue
+            if head.replaced_by:
                 continue
             if head.is_valid and (since is None or head.valid_from <= since):
                 return
@@ -238,6 +247,11 @@ class SnapshotCatalog:
         self.note_skipped()
         return self.valid[-1].snapshot_id
 
+    def replaced_by(self, snapshot_id: str) -> list[str]:
+        """Return the otherwise valid snapshots that routing skips because of this one."""
+        replaced = (x for x in self.ordered if x.replaced_by == snapshot_id)
+        return [x.snapshot_id for x in replaced if x.status == _VALID]
+
     def valid_up_to(self, snapshot_id: str) -> list[str]:
         """Valid snapshots up to one of them all, in order."""
         names = [x.snapshot_id for x in self.ordered]
@@ -254,19 +268,38 @@ def snapshot_catalog(lake: TableSource) -> SnapshotCatalog:
     rows = lake.in_memory(SNAPSHOTS.name, names=_HEAD, or_empty=False)
     last = _LAST_READ.get(lake.root)
     if last is None or not last[0].equals(rows):
-        last = rows, SnapshotCatalog(lake.root, snapshot_heads(rows))
+        last = rows, SnapshotCatalog(lake.root, _heads(lake, rows))
         _LAST_READ.clear()
         _LAST_READ[lake.root] = last
     return last[1]
 
 
-def snapshot_heads(rows: pa.Table) -> tuple[SnapshotHead, ...]:
+def _heads(lake: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
     """Convert rows of `snapshots`, and sort them by validity."""
     columns = {x: rows[x] for x in _HEAD}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
     columns[c.BEING_WRITTEN] = rows[c.BEING_WRITTEN].fill_null(False)
-    heads = map(SnapshotHead, *(x.to_pylist() for x in columns.values()))
+    heads = [*map(SnapshotHead, *(x.to_pylist() for x in columns.values()))]
+    if len({x.valid_from for x in heads}) < len(heads):
+        heads = _with_rivals(heads, lake.in_memory(SNAPSHOT_REPLACEMENTS.name))
     return tuple(sorted(heads, key=lambda x: x.order))
+
+
+def _with_rivals(heads: Sequence[SnapshotHead], replacements: pa.Table) -> list[SnapshotHead]:
+    """Apply `snapshot_replacements`. Earlier releases wrote none, so their ties go by name."""
+    by_name = {x.snapshot_id: x for x in heads}
+    rivals: dict[str, list[SnapshotHead]] = {x: [] for x in by_name}
+    for row in replacements.to_pylist():
+        if row[c.SNAPSHOT_ID] in by_name and row[c.REPLACES] in by_name:
+            rivals[row[c.REPLACES]].append(by_name[row[c.SNAPSHOT_ID]])
+
+    def ranked(head: SnapshotHead) -> SnapshotHead:
+        later = rivals[head.snapshot_id]
+        valid = (x.snapshot_id for x in later if x.is_valid)
+        last = min(valid, key=lambda x: len(rivals[x]), default=None)
+        return head._replace(rivals=len(later), replaced_by=last)
+
+    return [*map(ranked, heads)]
 
 
 def chosen_snapshot(lake: TableSource, wanted: str | None, at: datetime | None = None) -> str:

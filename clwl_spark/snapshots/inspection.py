@@ -28,6 +28,7 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
     SNAPSHOT_CHANGES,
     SNAPSHOT_CONTENT,
+    SNAPSHOT_REPLACEMENTS,
     SNAPSHOTS,
     TABLES,
     TOPOLOGY,
@@ -46,7 +47,10 @@ STATE: Final = tuple(x.name for x in SNAPSHOT_CONTENT if x not in _NOT_STATE)
 """Those of them that say how a cluster is; not the counts of a moment, nor what was done."""
 
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
-OF_SNAPSHOTS: Final = (*WRITABLE, INGESTED_FILES.name, SNAPSHOT_CHANGES.name, SNAPSHOTS.name)
+OF_SNAPSHOTS: Final = (
+    *WRITABLE,
+    *(x.name for x in (INGESTED_FILES, SNAPSHOT_CHANGES, SNAPSHOT_REPLACEMENTS, SNAPSHOTS)),
+)
 """All tables that are written with a snapshot; its head is in the last one."""
 _NEW: Final = "is_new"
 _NOTHING: Final[Mapping[str, Any]] = {

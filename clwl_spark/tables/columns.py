@@ -5,6 +5,7 @@ from typing import Final
 # Topology
 SNAPSHOT_ID: Final = "snapshot_id"
 VALID_FROM: Final = "valid_from"
+REPLACES: Final = "replaces"
 STATUS: Final = "status"
 SOURCE: Final = "source"
 LOADED_AT: Final = "loaded_at"

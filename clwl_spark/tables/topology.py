@@ -194,6 +194,14 @@ INGEST_REJECTS: Final = Table(
 )
 
 
+SNAPSHOT_REPLACEMENTS: Final = Table(
+    "snapshot_replacements",
+    "One row per snapshot that a later one with the same valid_from replaces while it is valid",
+    (
+        key(c.SNAPSHOT_ID, "The snapshot that was ingested later"),
+        key(c.REPLACES, "The earlier snapshot, or one of its timeline"),
+    ),
+)
 INGESTED_FILES: Final = Table(
     "ingested_files",
     "One row per queue manager whose files need not be read again while they are unchanged",

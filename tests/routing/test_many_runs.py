@@ -18,7 +18,7 @@ from clwl_spark.errors import LakeStateError, MissingColumnsError
 from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance import verify
-from clwl_spark.pipeline.snapshots.dropping import drop_snapshot
+from clwl_spark.pipeline.maintenance.dropping import drop_snapshot
 from clwl_spark.pipeline.snapshots.run_snapshots import KnownSnapshots, known_snapshots
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS

@@ -10,7 +10,7 @@ from topology_frames import write_snapshot
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.pipeline.snapshots.dropping import drop_snapshot
+from clwl_spark.pipeline.maintenance.dropping import drop_snapshot
 from clwl_spark.pipeline.snapshots.timeline import (
     Moment,
     RowChange,
@@ -131,12 +131,11 @@ def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tm
     assert len(of(lake, "cluster_channels", "M")) == 2
 
 
-def test_a_snapshot_that_a_later_hop_alone_has_used_stays(spark, tmp_path):
+def test_a_snapshot_that_a_later_hop_alone_has_used_counts_as_used(spark, tmp_path):
     lake = rooted(spark, tmp_path)
     lake_with(spark, tmp_path, ["hops"])
     put_rows(lake, "hops", [{"qmgr": "L", "put_seq": 1, "hop": 2, "snapshot_id": "S1"}])
-    with pytest.raises(LakeStateError, match="routed with it"):
-        drop_snapshot(lake, "S1")
+    assert first_used(lake, frozenset({"S1"})) == "S1"
 
 
 @pytest.mark.parametrize("column", ["snapshot_id", "previous_id"])
@@ -145,8 +144,6 @@ def test_a_snapshot_on_either_side_of_a_reset_stays(spark, tmp_path, column):
     lake_with(spark, tmp_path, ["snapshot_resets"])
     reset = {"qmgr": "L", "snapshot_id": "X", "previous_id": "Y", "is_reset": False}
     put_rows(lake, "snapshot_resets", [reset | {column: "S1"}])
-    with pytest.raises(LakeStateError, match="routed with it"):
-        drop_snapshot(lake, "S1")
     assert first_used(lake, frozenset({"APART"})) is None
     with pytest.raises(
         LakeStateError, match="cannot be changed, because messages were already routed"

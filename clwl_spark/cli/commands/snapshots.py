@@ -17,8 +17,8 @@ class SnapshotsWords:
         typer.Option(
             "--drop",
             metavar="ID",
-            help="Delete the snapshot with this name. A snapshot that was used to route "
-            "messages cannot be deleted.",
+            help="Delete the snapshot with this name. If messages were routed with it, run "
+            "`clwl restate` afterwards.",
         ),
     ] = None
 

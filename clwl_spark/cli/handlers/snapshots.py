@@ -5,6 +5,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
 from clwl_spark.present.text.snapshots import snapshots_table
+from clwl_spark.services.route import stale_note
 from clwl_spark.services.snapshots import footprint, snapshots
 
 
@@ -16,6 +17,8 @@ def run(common: Common, options: SnapshotsWords) -> int:
             names = ", ".join(result.based_on_dropped)
             rest = f"; snapshots based on it keep their rows: {names}" if names else ""
             note(f"snapshot {options.drop} was dropped{rest}")
+        for cause in result.stale[:1]:
+            note(stale_note(cause))
         work.screen.document(result.to_json())
         work.screen.show(snapshots_table(result.snapshots))
     return 0

@@ -5,7 +5,7 @@ no put times need a scan of `outcomes`, and the next run stores its result.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from itertools import accumulate
@@ -50,7 +50,22 @@ def stale_causes(lake: Lake) -> list[StaleCause]:
             runs[-1][STALE_FROM] = moment_at(since)
         late = _late(runs, "messages or snapshots arrived after later puts were routed")
         causes.update(late, _changed_snapshots(lake, runs), _covered_rejects(lake))
+    causes.update(_ingested_again(lake, {x.reason: x.put_time for x in marks}))
     return sorted(causes)
+
+
+def dropped_reason(snapshot_id: str) -> str:
+    """Return the reason that is recorded when a used snapshot is dropped."""
+    return f"snapshot {snapshot_id} was dropped"
+
+
+def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[StaleCause]:
+    """Yield the dropped snapshots that are back with an earlier start. Runs know only names."""
+    for pin in snapshot_catalog(lake).pins if marks else ():
+        since = marks.get(dropped_reason(pin.snapshot_id))
+        if since is not None and pin.valid_from < micros(since):
+            reason = f"snapshot {pin.snapshot_id} was ingested again with an earlier start"
+            yield StaleCause(moment_at(pin.valid_from), reason)
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:

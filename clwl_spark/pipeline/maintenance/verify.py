@@ -41,6 +41,7 @@ from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.state.bucket_plans import read_facts
 from clwl_spark.routing.state.history import Memory, from_bytes
 from clwl_spark.routing.state.resets import resets_among
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.history_resets import neighbours
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, RUNS
@@ -255,9 +256,7 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
 
 def _by_validity(lake: Lake) -> list[str]:
     """All snapshots in the order of C1."""
-    rows = [x for x in lake.rows("snapshots") if x[c.VALID_FROM] is not None]
-    rows.sort(key=lambda x: (x[c.VALID_FROM], x[c.SNAPSHOT_ID].encode()))
-    return [x[c.SNAPSHOT_ID] for x in rows]
+    return [x.snapshot_id for x in snapshot_catalog(lake).ordered if x.valid_from is not None]
 
 
 def first_memories(lake: Lake) -> dict[str, Memory]:

@@ -5,16 +5,15 @@ Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
-from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import IngestError, LakeStateError
+from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
@@ -29,16 +28,14 @@ from clwl_spark.snapshots.in_memory import ON_DEMAND, SnapshotContent, read_snap
 from clwl_spark.snapshots.input_files import Sources, sources_of
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect_parsed
 from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
-from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOTS, VIEWS
+from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, VIEWS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import EPOCH
 
 STEM: Final = "{stem}"
 """Observer that stands for each file's name without its suffix: QM1 for scripts/QM1.mqsc."""
 
 _SHOWN_REJECTS: Final = 3
 _BETWEEN_SOURCES: Final = "; "
-_MOMENTS: Final = (c.VALID_FROM, c.LOADED_AT, c.BASE_LOADED_AT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,7 +175,8 @@ def ingest(
         head = _head((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.on_progress("writing", 0, 1)
         commit(lake, inspection, snapshot_row(lake, head))
-        renew_base(lake, head)
+        if old is not None:
+            renew_base(lake, head)
         work.digests.record(outcome)
         work.on_progress("writing", 1, 1)
     return IngestSummary(
@@ -194,8 +192,16 @@ def ingest(
         stale=_derived_snapshots(lake, snapshot_id) if inspection.changed_content and old else (),
         for_everybody=outcome.shown,
         disagreements=outcome.disagreements,
-        notes=outcome.notes,
+        notes=(*outcome.notes, *_replacement_notes(lake, snapshot_id)),
     )
+
+
+def _replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
+    if not lake.exists(SNAPSHOT_REPLACEMENTS.name):
+        return []
+    if not (replaced := snapshot_catalog(lake).replaced_by(snapshot_id)):
+        return []
+    return [f"this snapshot replaces {first_names(replaced)}, because it has the same start"]
 
 
 def _inspected(
@@ -341,23 +347,17 @@ def _head(
 
 def _known(lake: Lake, snapshot_id: str) -> _KnownSnapshot | None:
     """The snapshot's row, if it is there and not half dropped."""
-    rows = (
-        lake.read_or_empty(SNAPSHOTS.name)
-        .where(F.col(c.SNAPSHOT_ID) == snapshot_id)
-        .where(~F.col(c.SOURCE).eqNullSafe(DROPPED))
-        .withColumns({x: F.unix_micros(x) for x in _MOMENTS})
-        .collect()
-    )
-    for row in rows:
+    rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    for row in (x for x in rows if x[c.SOURCE] != DROPPED):
         return _KnownSnapshot(
             snapshot_id=snapshot_id,
-            valid_from=EPOCH + timedelta(microseconds=row[c.VALID_FROM]),
+            valid_from=row[c.VALID_FROM],
             source=row[c.SOURCE] or "",
             status=row[c.STATUS] or SnapshotStatus.VALID.value,
             base=row[c.BASE],
             being_written=bool(row[c.BEING_WRITTEN]),
-            loaded_at=_moment(row[c.LOADED_AT]),
-            base_loaded_at=_moment(row[c.BASE_LOADED_AT]),
+            loaded_at=row[c.LOADED_AT],
+            base_loaded_at=row[c.BASE_LOADED_AT],
         )
     return None
 
@@ -367,10 +367,6 @@ def _base(lake: Lake, base: str, old: _KnownSnapshot | None) -> _KnownSnapshot |
     if old is not None and old.snapshot_id == base:
         return old
     return _known(lake, snapshot_catalog(lake).whole(base).snapshot_id)
-
-
-def _moment(microseconds: int | None) -> datetime | None:
-    return None if microseconds is None else EPOCH + timedelta(microseconds=microseconds)
 
 
 def _is_to_be_rebuilt(

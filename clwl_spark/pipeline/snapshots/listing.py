@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.catalog import snapshot_heads
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.inspection import CONTENT, WRITABLE
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -35,6 +35,7 @@ class SnapshotEntry:
             would make of it now.
         loaded_at: when it was written, UTC; None = not known.
         rows: rows by table; `ingest_rejects` counts the pieces that could not be used.
+        replaced_by: a later snapshot with the same start, which routing uses instead.
     """
 
     snapshot_id: str
@@ -46,6 +47,7 @@ class SnapshotEntry:
     base_changed: bool
     loaded_at: datetime | None
     rows: dict[str, int]
+    replaced_by: str | None = None
 
     def to_json(self) -> dict[str, Any]:
         """Its part of the document of `clwl snapshots --json`."""
@@ -59,14 +61,16 @@ class SnapshotEntry:
             "base_changed": self.base_changed,
             "loaded_at": self.loaded_at and moment_text(self.loaded_at),
             "rows": self.rows,
+            "replaced_by": self.replaced_by,
         }
 
 
 def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     """All snapshots, in the order in which they come into force."""
     counts = _counts(lake)
-    table = lake.in_memory(SNAPSHOTS.name)
-    rows = {x[c.SNAPSHOT_ID]: x for x in table.to_pylist()}
+    rows = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name).to_pylist()}
+    ordered = snapshot_catalog(lake).ordered if rows else ()
+    replaced_by = {x.snapshot_id: x.replaced_by for x in ordered}
     return [
         SnapshotEntry(
             snapshot_id=head[c.SNAPSHOT_ID],
@@ -82,8 +86,9 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
             ),
             loaded_at=head[c.LOADED_AT],
             rows={name: counts.get((head[c.SNAPSHOT_ID], name), 0) for name in WRITABLE},
+            replaced_by=replaced_by[head[c.SNAPSHOT_ID]],
         )
-        for head in (rows[x] for x in dict.fromkeys(y.snapshot_id for y in snapshot_heads(table)))
+        for head in (rows[x] for x in replaced_by if x in rows)
     ]
 
 

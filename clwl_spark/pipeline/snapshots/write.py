@@ -4,18 +4,19 @@ A snapshot's row in `snapshots` comes last, so that a snapshot written by half i
 Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import InputError, LakeStateError
+from clwl_spark.errors import InputError, LakeStateError, TopologyError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.timeline import refuse_steps
+from clwl_spark.snapshots.comparison import stored_values
 from clwl_spark.snapshots.inspection import (
     GONE,
     Inspection,
@@ -23,9 +24,17 @@ from clwl_spark.snapshots.inspection import (
     inspect,
     inspect_all,
 )
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.spark.small_queries import ONE_TASK_ROWS, in_one_task
-from clwl_spark.tables import HOPS, ROUTE_PLANS, SNAPSHOT_RESETS, SNAPSHOTS, TABLES
+from clwl_spark.tables import (
+    HOPS,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOT_REPLACEMENTS,
+    SNAPSHOT_RESETS,
+    SNAPSHOTS,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 
@@ -34,6 +43,7 @@ DROPPED: Final = "(being dropped)"
 
 _ROWS_PER_FILE: Final = 1_000_000
 """At 3 to 6 bytes a row, as measured: a file of a few megabytes."""
+_DELETED_AT_ONCE: Final = 10_000
 _ALSO_USED_IN: Final = (
     (SNAPSHOT_RESETS.name, c.SNAPSHOT_ID),
     (SNAPSHOT_RESETS.name, c.PREVIOUS_ID),
@@ -51,6 +61,11 @@ class Snapshot:
     status: str = SnapshotStatus.VALID.value
     base: str | None = None
     base_loaded_at: datetime | None = None
+
+    def __post_init__(self) -> None:
+        if self.status not in tuple(SnapshotStatus):
+            row, why = f"{c.SNAPSHOT_ID}={self.snapshot_id}", "is not VALID or QUARANTINED"
+            raise TopologyError(SNAPSHOTS.name, c.STATUS, self.status, row, why)
 
 
 def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int]:
@@ -76,7 +91,9 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
     snapshots = tables[SNAPSHOTS.name]
     ids = [row[0] for row in require(snapshots, SNAPSHOTS).select(c.SNAPSHOT_ID).collect()]
     content = {name: frame for name, frame in tables.items() if name != SNAPSHOTS.name}
-    return commit(lake, inspect(lake, ids, content), snapshots)
+    inspection = inspect(lake, ids, content)
+    heads = inspect_all(lake, ids, {SNAPSHOTS.name: snapshots}).frames[SNAPSHOTS.name]
+    return commit(lake, inspection, heads)
 
 
 def snapshot_row(lake: Lake, snapshot: Snapshot) -> DataFrame:
@@ -99,7 +116,6 @@ def commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str
     """Write what an inspection found changed, and the rows of `snapshots` after it.
 
     Raises:
-        TopologyError: an offence in `snapshots`.
         LakeStateError: routing has used a snapshot that changes.
     """
     with in_one_task(lake.spark, when=sum(inspection.rows.values()) <= ONE_TASK_ROWS):
@@ -107,17 +123,72 @@ def commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str
 
 
 def _commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
-    ids = [row[0] for row in require(snapshots, SNAPSHOTS).select(c.SNAPSHOT_ID).collect()]
-    heads = inspect_all(lake, ids, {SNAPSHOTS.name: snapshots})
-    changed_heads = heads.changed[SNAPSHOTS.name]
-    _refuse_used(lake, inspection.changed_content | changed_heads)
+    given = rows_at_hand(snapshots)
+    given = to_arrow(snapshots) if given is None else given
+    heads = {x[c.SNAPSHOT_ID]: x for x in given.select(SNAPSHOTS.names).to_pylist()}
+    stored = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name).to_pylist()}
+    new = heads.keys() - {x for x, row in stored.items() if row[c.SOURCE] != DROPPED}
+    differing = stored_values(SNAPSHOTS.name).differing
+    changed = new | {x for x in heads.keys() - new if differing(stored[x], heads[x])}
+    moved = {x for x in changed if x in new or stored[x][c.VALID_FROM] != heads[x][c.VALID_FROM]}
+    _refuse_used(lake, frozenset((inspection.changed_content | changed) - new))
     lake.create([SNAPSHOTS, *(TABLES[name] for name in inspection.frames)])
-    withdrawn = withdraw(lake, inspection.changed_content)
+    _forget_plans(lake, new)
+    changed |= withdraw(lake, inspection.changed_content.intersection(stored))
     lake.side_by_side(lambda name: _write(lake, name, inspection), inspection.frames)
-    loaded = F.coalesce(c.LOADED_AT, F.current_timestamp())
-    head = heads.frames[SNAPSHOTS.name].withColumn(c.LOADED_AT, loaded)
-    _replace(lake, SNAPSHOTS.name, head, changed_heads | withdrawn, len(ids))
+    _record_replacements(lake, {x: heads[x][c.VALID_FROM] for x in moved}, stored)
+    if changed:
+        now = datetime.now(UTC)
+        rows = [heads[x] | {c.LOADED_AT: heads[x][c.LOADED_AT] or now} for x in sorted(changed)]
+        table = lake.arrow_rows(SNAPSHOTS.name, [[*x.values()] for x in rows])
+        lake.replace(SNAPSHOTS.name, table, c.SNAPSHOT_ID, changed)
     return dict(inspection.rows)
+
+
+def _forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
+    """Delete what routing derived from dropped snapshots whose names are now used again.
+
+    A plan's ID depends only on the snapshot's name, so routing would reuse the old plans.
+    """
+    if not snapshot_ids:
+        return
+    names = sorted(snapshot_ids)
+    plans = lake.in_memory(ROUTE_PLANS.name, c.SNAPSHOT_ID, names, names=[c.PLAN_ID])
+    for ids in plans.to_batches(_DELETED_AT_ONCE):
+        if ids.num_rows:
+            lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *ids[c.PLAN_ID].to_pylist())
+    if plans.num_rows:
+        lake.delete(ROUTE_PLANS.name, c.SNAPSHOT_ID, *names)
+    _delete_rows_naming(lake, SNAPSHOT_RESETS.name, (c.SNAPSHOT_ID, c.PREVIOUS_ID), names)
+
+
+def _delete_rows_naming(
+    lake: Lake, table: str, columns: Sequence[str], snapshot_ids: Sequence[str]
+) -> None:
+    for column in columns:
+        if lake.in_memory(table, column, snapshot_ids, names=[column]).num_rows:
+            lake.delete(table, column, *snapshot_ids)
+
+
+def _record_replacements(
+    lake: Lake, starts: Mapping[str, datetime | None], stored: Mapping[str, Mapping[str, Any]]
+) -> None:
+    """Let new or moved snapshots replace the stored ones with the same start (SEMANTICS S1)."""
+    if not starts:
+        return
+    table = SNAPSHOT_REPLACEMENTS.name
+    _delete_rows_naming(lake, table, (c.SNAPSHOT_ID, c.REPLACES), sorted(starts))
+    steps = lake.steps()
+    rows = [
+        (name, earlier)
+        for name, start in starts.items()
+        for earlier in stored.keys() - starts.keys()
+        for root in [stored.get(steps[earlier].root, {}) if earlier in steps else {}]
+        if start is not None and start in (stored[earlier][c.VALID_FROM], root.get(c.VALID_FROM))
+    ]
+    if rows:
+        lake.create([SNAPSHOT_REPLACEMENTS])
+        lake.append(table, lake.arrow_rows(table, sorted(rows)))
 
 
 def renew_base(lake: Lake, snapshot: Snapshot) -> None:
@@ -136,8 +207,9 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
     if used := first_used(lake, snapshot_ids):
         raise LakeStateError(
             f"snapshot '{used}' in {lake.root} cannot be changed, because messages were already "
-            "routed with it; nothing was written. Store the change under a new snapshot name "
-            "with a later start time (--valid-from)."
+            "routed with it; nothing was written. Store the change under a new snapshot name. "
+            "To correct this snapshot, give the new one the same --valid-from, and then run "
+            "`clwl restate`."
         )
 
 

@@ -47,7 +47,7 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Table:
         (
             entry.snapshot_id,
             entry.to_json()["valid_from"] or "",
-            "being written" if entry.being_written else str(entry.status),
+            _status(entry),
             f"{entry.base or ''}{' (changed since)' if entry.base_changed else ''}",
             ", ".join(
                 f"{entry.rows[name]:,} {name.replace('_', ' ')}"
@@ -59,6 +59,13 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Table:
     ]
     headings = ("Snapshot", "Valid from", "Status", "Base", "Rows")
     return listing(headings, rows, title=f"{len(entries)} snapshot(s)")
+
+
+def _status(entry: SnapshotEntry) -> str:
+    if entry.being_written:
+        return "being written"
+    replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
+    return f"{entry.status}{replaced}"
 
 
 def export_table(document: dict[str, Any]) -> Table:

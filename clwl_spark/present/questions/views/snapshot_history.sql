@@ -18,7 +18,12 @@ WITH ordered AS (
     lead(valid_from) OVER (ORDER BY valid_from, snapshot_id) AS valid_until,
     lag(snapshot_id) OVER (ORDER BY valid_from, snapshot_id) AS previous_id
   FROM snapshots
-  WHERE status = 'VALID' AND valid_from IS NOT NULL
+  WHERE status = 'VALID' AND valid_from IS NOT NULL AND snapshot_id NOT IN (
+    SELECT r.replaces
+    FROM snapshot_replacements AS r
+    JOIN snapshots AS later ON later.snapshot_id = r.snapshot_id
+    WHERE later.status = 'VALID'
+  )
 ),
 resets AS (
   -- Count only pairs that are still consecutive: a snapshot may have been added between them.
