@@ -56,11 +56,12 @@ from clwl_spark.delta.protocol import (
     types_of,
     unread_features,
 )
+from clwl_spark.delta.small_writes import after_replace, writing_through
 from clwl_spark.delta.spark_reads import (
     load_if_there,
     load_table,
     small_table,
-    table_history,
+    table_version,
     was_small,
 )
 from clwl_spark.delta.spark_writes import (
@@ -529,7 +530,7 @@ class Lake(WritableSource):
             return here
         if self.is_embedded or (self.is_here and self._is_absent(table)):
             raise MissingLakeError(table, f"lake {self.root}")
-        return int(table_history(self.spark, self.sql_name(table), 1)[0]["version"])
+        return table_version(self.spark, self.sql_name(table))
 
     def properties(self, table: str) -> Mapping[str, str]:
         """Return the properties of a table that exists."""
@@ -781,7 +782,9 @@ class Lake(WritableSource):
         replace = partial(replace_rows, condition=one_of(column, which))
         if not self._by_arrow(table, rows, replace, most):
             frame = self._as_frame(table, rows)
-            replace_frame(self, TABLES[table], frame, spark_one_of(column, which))
+            remaining = partial(after_replace, column, which)
+            with writing_through(self.spark, self.sql_name(table), frame, remaining):
+                replace_frame(self, TABLES[table], frame, spark_one_of(column, which))
 
     def add_files(
         self,

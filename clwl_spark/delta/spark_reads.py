@@ -4,6 +4,7 @@ Each query of a Delta table takes Spark a job over its log, and a command asks d
 a dozen small tables. DESCRIBE DETAIL tells without one whether a table is what it was.
 """
 
+import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -34,6 +35,10 @@ _SMALL_BYTES: Final = 2**21
 """A daily job adds a file a day to each table, and reading them all beats a query per question."""
 _COARSEST_SECONDS: Final = 1.1
 """Some stores tell the second of a commit only: one that comes so much later has another moment."""
+_NO_SUCH_VERSION: Final = 2**62
+_VERSIONS: Final = re.compile(r"Available versions: \[(\d+), (\d+)\]")
+_RECENT: Final = 16
+"""Commits of a table's history that are cached."""
 
 
 class _TableDetail(NamedTuple):
@@ -43,6 +48,10 @@ class _TableDetail(NamedTuple):
     files: int
     size: int
     millis: int
+
+    @property
+    def is_small(self) -> bool:
+        return self.files <= _SMALL_FILES and self.size <= _SMALL_BYTES
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,23 +111,70 @@ def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -
     """
     with reading_logs(spark):
         state = _state(spark, name)
-        if state is None or state.files > _SMALL_FILES or state.size > _SMALL_BYTES:
+        if state is None or not state.is_small:
             _READ.get(spark, {}).pop(name, None)
             return None
         return _kept(spark, name, state, lambda: _few_rows(load(), is_empty=not state.files)).rows
 
 
+def is_small_table(spark: SparkSession, name: str) -> bool:
+    """Whether a table has few and small files. Its rows are not read."""
+    state = _state(spark, name)
+    return state is not None and state.is_small
+
+
+def cached_version(spark: SparkSession, name: str) -> tuple[pa.Table, int] | None:
+    """Return a table's cached rows and its version; None unless they are certainly current."""
+    cached = _READ.get(spark, {}).get(name)
+    if cached is None or cached.rows is None or not cached.is_certain:
+        return None
+    version = _reported_version(spark, name)
+    is_current = version is not None and _state(spark, name) == cached.state
+    return (cached.rows, version) if version is not None and is_current else None
+
+
+def keep_rows(spark: SparkSession, name: str, rows: pa.Table, version: int) -> None:
+    """Cache the rows that a version of a table has, if it is still the newest."""
+    state = _state(spark, name) if rows.num_rows <= SMALL_ROWS else None
+    if state is not None and _reported_version(spark, name) == version:
+        _READ.get(spark, {}).pop(name, None)
+        _kept(spark, name, state, lambda: rows)
+
+
+def table_version(spark: SparkSession, name: str) -> int:
+    """Return a table's newest version."""
+    version = _reported_version(spark, name)
+    return int(table_history(spark, name, 1)[0]["version"]) if version is None else version
+
+
+def _reported_version(spark: SparkSession, name: str) -> int | None:
+    versions = _reported_versions(spark, name)
+    return versions and versions[1]
+
+
+def _reported_versions(spark: SparkSession, name: str) -> tuple[int, int] | None:
+    """Return the oldest and newest version without a job: Delta names them to reject another."""
+    try:
+        _ = spark.sql(f"SELECT * FROM {name} VERSION AS OF {_NO_SUCH_VERSION}").columns  # noqa: S608
+    except (PySparkException, Py4JJavaError) as error:
+        if found := _VERSIONS.search(str(error)):
+            return int(found[1]), int(found[2])
+    return None
+
+
 def table_history(spark: SparkSession, name: str, most: int) -> list[Row]:
     """Return the newest rows of DESCRIBE HISTORY, which takes a job.
 
-    Only the newest commit is cached: a log can lose older ones while the table stays the same.
+    Recent commits are cached with the log's oldest version, since a clean-up changes only that.
     """
-    query = f"DESCRIBE HISTORY {name} LIMIT {most:d}"
     with reading_logs(spark):
-        state = _state(spark, name) if most == 1 else None
+        versions = _reported_versions(spark, name) if most <= _RECENT else None
+        state = _state(spark, name) if versions or most == 1 else None
+        query = f"DESCRIBE HISTORY {name} LIMIT {_RECENT if versions else most:d}"
         if state is None:
             return spark.sql(query).collect()
-        return [*_kept(spark, query, state, lambda: spark.sql(query).collect()).rows]
+        key = f"{query} {versions and versions[0]}"
+        return [*_kept(spark, key, state, lambda: spark.sql(query).collect()).rows[:most]]
 
 
 def table_detail(spark: SparkSession, name: str) -> Row:

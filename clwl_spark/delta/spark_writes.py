@@ -5,6 +5,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from typing import Final
 
 from py4j.protocol import Py4JJavaError
@@ -14,7 +15,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.place import Place
 from clwl_spark.delta.protocol import Transaction
-from clwl_spark.delta.spark_reads import was_small
+from clwl_spark.delta.small_writes import after_append, after_merge, writing_through
+from clwl_spark.delta.spark_reads import is_small_table
 from clwl_spark.spark.conf import MOMENTS_AS_NUMBERS, with_settings
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.small_queries import in_one_task, interpreting, reading_logs, small_logs
@@ -31,9 +33,11 @@ def append_frame(
 ) -> None:
     """Append rows; with a transaction, once."""
     writer = _writer(table, frame, "append").options(**_once(transaction))
-    with _writing(frame):
+    name, is_once = place.sql_name(table.name), transaction is not None
+    through = writing_through(place.spark, name, frame, after_append, may_be_skipped=is_once)
+    with _writing(frame), through:
         if place.in_catalog:
-            writer.saveAsTable(place.sql_name(table.name))
+            writer.saveAsTable(name)
         else:
             writer.save(place.path(table.name))
 
@@ -81,9 +85,11 @@ def replace_frame(
 def merge_frame(place: Place, table: Table, frame: DataFrame) -> None:
     """Update the rows whose key is there, insert the others."""
     keys = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
-    with _writing(frame, place.sql_name(table.name)), named_frame(frame) as source:
+    name = place.sql_name(table.name)
+    through = writing_through(place.spark, name, frame, partial(after_merge, table.keys))
+    with _writing(frame, name), through, named_frame(frame) as source:
         frame.sparkSession.sql(
-            f"MERGE INTO {place.sql_name(table.name)} t USING {source} s ON {keys} "
+            f"MERGE INTO {name} t USING {source} s ON {keys} "
             "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
         )
 
@@ -148,7 +154,7 @@ def _writing(frame: DataFrame, joined_table: str = "") -> Iterator[None]:
         if rows_at_hand(frame) is None:
             yield
             return
-        is_small = not joined_table or was_small(spark, joined_table)
+        is_small = not joined_table or is_small_table(spark, joined_table)
         with (
             in_one_task(spark) if is_small else interpreting(spark),
             with_settings(spark, _CONSTANT_SOURCE),

@@ -15,8 +15,10 @@ from clwl_spark.delta.commit_kinds import Commit
 from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
+from clwl_spark.delta.protocol import Transaction
+from clwl_spark.delta.small_writes import after_append, writing_through
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
 from clwl_spark.storage import access
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
 
@@ -169,3 +171,33 @@ def test_a_store_is_left_to_spark_whose_missing_connector_is_named(lake, capsys)
     finally:
         access.use(access.Storage())
     assert "add its JARs to spark.jars" in capsys.readouterr().err
+
+
+def test_own_writes_are_not_read_back_but_those_of_others_are(here, elsewhere, readings):
+    def row(name, status="VALID"):
+        given = [{"snapshot_id": name, "status": status}]
+        return pa.Table.from_pylist(given, here.arrow_schema("snapshots"))
+
+    def assert_current():
+        rows, wanted = (x.in_memory("snapshots").sort_by("snapshot_id") for x in (elsewhere, here))
+        assert rows.to_pylist() == wanted.to_pylist()
+
+    assert_current()
+    once = Transaction("test", 1)
+    elsewhere.append("snapshots", row("B"), once)
+    elsewhere.append("snapshots", row("skipped"), once)
+    elsewhere.merge("snapshots", pa.concat_tables([row("A", "QUARANTINED"), row("C")]))
+    elsewhere.replace("snapshots", row("B", "QUARANTINED"), "snapshot_id", ["B", "C"])
+    assert_current()
+    assert elsewhere.version("snapshots") == here.version("snapshots")
+    assert len(readings) <= 3  # 1, unless a commit falls on a whole second
+
+    # A rival commits during the write: with the same transaction, or in addition.
+    name, frame = elsewhere.sql_name("snapshots"), frame_from_arrow(here.spark, row("mine"))
+    with writing_through(here.spark, name, frame, after_append, may_be_skipped=True):
+        here.append("snapshots", row("rival"))
+    assert_current()
+    with writing_through(here.spark, name, frame, after_append):
+        here.append("snapshots", row("mine"))
+        here.append("snapshots", row("another"))
+    assert_current()
