@@ -264,6 +264,8 @@ def _report_failure(error: Exception, *, verbose: bool) -> int:
 
         sentence, exit_code = failure(error)
     _complain(sentence)
+    for note in getattr(error, "__notes__", ()) if isinstance(error, ClwlError) else ():
+        sys.stderr.write(printable(f"\n{note}\n", "\n"))
     return exit_code
 
 

@@ -129,7 +129,10 @@ def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str
     from clwl_spark.services.files import Files, with_files  # noqa: PLC0415
 
     files = Files(given.files, given.observer, given.encoding, given.member)
-    context, rejects = with_files(context, files)
+    notes: list[str] = []
+    context, rejects = with_files(context, files, notes)
+    for text in notes:
+        note(f"note: {text}")
     for x in rejects[:_SHOWN_REJECTS]:
         note(f"warning: {x.file}:{x.line} was skipped: {x.reason}")
     if more := len(rejects[_SHOWN_REJECTS:]):

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
@@ -100,6 +101,32 @@ def review_junit(review: Review) -> str:
     suite.attrib |= {name: str(len(suite.findall(path))) for name, path in counts.items()}
     root = ET.Element("testsuites", suite.attrib)
     root.append(suite)
+    ET.indent(root)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
+
+
+def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
+    """Return the comment for a review that could not run. `notes` are files to save."""
+    problem = printable(problem)[:_LONGEST_SECTION]
+    texts = [
+        (
+            "text",
+            "\n".join(textwrap.wrap(problem, 100, break_long_words=False, break_on_hyphens=False)),
+        )
+    ]
+    texts += (("yaml", printable(x, "\n")) for x in notes)
+    blocks = (f"{_fence(x, 3)}{kind}\n{x}\n{_fence(x, 3)}" for kind, x in texts)
+    return "\n\n".join(["### MQ change review: NOT REVIEWED", *blocks]) + "\n"
+
+
+def refusal_junit(problem: str, notes: Sequence[str]) -> str:
+    """Return one test case with an error, for a review that could not run."""
+    counts = {"name": "clwl review", "tests": "1", "failures": "0", "errors": "1", "skipped": "0"}
+    root = ET.Element("testsuites", counts)
+    suite = ET.SubElement(root, "testsuite", counts)
+    case = ET.SubElement(suite, "testcase", classname="review.verdict", name="the change is safe")
+    error = ET.SubElement(case, "error", message=_for_xml(problem))
+    error.text = "\n".join(map(_for_xml, "\n\n".join([problem, *notes]).split("\n")))
     ET.indent(root)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
 

@@ -17,7 +17,7 @@ from clwl_spark.services.context import Context
 from clwl_spark.services.session import plan_without_lake
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.in_memory import read_snapshot
-from clwl_spark.snapshots.input_files import Sources, sources_of
+from clwl_spark.snapshots.input_files import Sources, definitions_in
 from clwl_spark.snapshots.rejects import reject_rows
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.materialize import releasing
@@ -38,7 +38,7 @@ class Files:
 
     def sources(self) -> Sources:
         """List the files. Raises `IngestError` if there are none."""
-        found = sources_of(self.paths, self.observer, self.encoding)
+        found = definitions_in(self.paths, self.observer, self.encoding)
         return replace(found, members=parse_members(self.member))
 
     @property
@@ -60,8 +60,12 @@ def without_lake(settings: Settings, app_name: str) -> Iterator[Context]:
         yield context
 
 
-def tables_in(files: Files, snapshot_id: str) -> tuple[dict[str, pa.Table], list[Reject]]:
+def tables_in(
+    files: Files, snapshot_id: str, notes: list[str] | None = None
+) -> tuple[dict[str, pa.Table], list[Reject]]:
     """Read files into a snapshot's tables, and also return their rejected records.
+
+    What was inferred or skipped is added to `notes`.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.
@@ -74,17 +78,24 @@ def tables_in(files: Files, snapshot_id: str) -> tuple[dict[str, pa.Table], list
             f"no MQ objects were found in {sources.named}{why}. Provide MQSC scripts, dmpmqcfg "
             "dumps or output of DISPLAY commands"
         )
+    if notes is not None:
+        notes += (
+            *content.notes,
+            *(f"{x.file} was skipped: it is {x.why}" for x in sources.skipped),
+        )
     rejected = reject_rows(snapshot_id, content.rejects)
     return {**content.tables, INGEST_REJECTS.name: rejected}, content.rejects
 
 
-def with_files(context: Context, files: Files) -> tuple[Context, list[Reject]]:
+def with_files(
+    context: Context, files: Files, notes: list[str] | None = None
+) -> tuple[Context, list[Reject]]:
     """Return a context whose only snapshot is that of the files, and their rejected records.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.
     """
-    tables, rejects = tables_in(files, SNAPSHOT_ID)
+    tables, rejects = tables_in(files, SNAPSHOT_ID, notes)
     now = datetime.now(UTC)
     head = {
         c.SNAPSHOT_ID: SNAPSHOT_ID,

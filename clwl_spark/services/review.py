@@ -1,5 +1,6 @@
 """Review a change to MQ definitions, given as files, a git revision, snapshots or scripts."""
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
@@ -8,22 +9,27 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.assertions.files import load_assertions
 from clwl_spark.checks.diagnosis.traffic import puts_in_files
+from clwl_spark.checks.findings import rank
 from clwl_spark.checks.review.acceptance import ACCEPT_FILE, Acceptance, patterns_in
+from clwl_spark.checks.review.combined import combined
 from clwl_spark.checks.review.judge import Change, Criteria, review_change
+from clwl_spark.checks.review.repository import Tree, environments, is_foreign
 from clwl_spark.checks.review.result import BackOut, Review
-from clwl_spark.checks.review.scripts import ScriptRun, UnknownTargetError, run_scripts
+from clwl_spark.checks.review.scripts import ScriptRun, Scripts, UnknownTargetError, run_scripts
+from clwl_spark.checks.review.unread import hidden_removals, unread_changes
 from clwl_spark.checks.review.versions import (
     Version,
     changed_statements,
-    is_foreign,
     unreadable_changes,
     with_views_of_files,
 )
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.owners import observer_notes
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.repository_updates import with_current_views
@@ -34,8 +40,9 @@ from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.review import review_junit
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached, recorded_puts
 from clwl_spark.services.context import Context, Footprint
-from clwl_spark.services.files import Files
-from clwl_spark.snapshots.input_files import read_here, sources_of
+from clwl_spark.snapshots.environments import environments_of
+from clwl_spark.snapshots.input_files import definitions_in, read_files, sources_of
+from clwl_spark.snapshots.project import absolute, find_project, project_of
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.storage.git import at_revision
 from clwl_spark.studies.explain.plan_cache import PlanCache
@@ -43,7 +50,7 @@ from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.options import reading_of
-from clwl_spark.traffic.run import read_files
+from clwl_spark.traffic.run import read_files as read_traffic
 from clwl_spark.traffic.tabular.containers import PlainFile
 
 FOOTPRINT: Final = Footprint(scans_messages=True, needs=SNAPSHOTS.name)
@@ -105,16 +112,21 @@ def review(context: Context, options: ReviewOptions) -> Review:
     )
     given = [*options.accept, *(patterns_in(options.accept_file) if options.accept_file else ())]
     texts = script_texts(options.script, options.encoding)
-    before = _side(context, options, options.before, revision=options.base)
+    sides = _sides(context, options)
     if options.script:
-        change = _scripted(before, texts, options.observer)
         given += (y for x in options.script for y in _accepted_in(x))
-        inherited = before.accepted
+        changes = _scripted_in_each(sides, texts, options.observer)
     else:
-        after = _side(context, options, options.after or options.before, before.files)
-        change, inherited = _between(before, after), after.accepted
-        given += (x for x in after.accepted if x not in before.accepted)
-    result = review_change(change, replace(criteria, acceptance=Acceptance(given, inherited)))
+        changes = {name: _between(*own) for name, own in sides.items()}
+    before, *later = next(iter(sides.values()))
+    inherited = (later[0] if later else before).accepted
+    given += (x for x in inherited if x not in before.accepted)
+    criteria = replace(criteria, acceptance=Acceptance(given, inherited))
+    result = combined({name: review_change(x, criteria) for name, x in changes.items()})
+    if later and before.files and later[0].files:
+        concerns, notes = unread_changes(before.files.part.tree, later[0].files.part.tree)
+        concerns = sorted([*result.concerns, *concerns], key=rank)
+        result = replace(result, concerns=concerns, notes=[*notes, *result.notes])
     if options.back_out and result.back_out:
         _write(result.back_out, options.back_out)
     if options.junit:
@@ -165,36 +177,77 @@ def review_snapshots(context: Context, before: str, after: str) -> Review:
     return cached(context, key, (*SNAPSHOT_TABLES, MESSAGES.name, XMITQ_LINKS.name), compute)
 
 
-def _side(
-    context: Context,
-    options: ReviewOptions,
-    name: str | Path | None,
-    earlier: Version | None = None,
-    revision: str | None = None,
-) -> _Side:
-    lake = context.source
-    snapshots = lake.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
-    if name is None:
-        if not snapshots:
-            raise UsageError(
-                "--script needs the current definitions: specify their folder, or --lake"
+def _sides(context: Context, options: ReviewOptions) -> dict[str, list[_Side]]:
+    """Return the earlier and, unless there is a script, the later side of each environment."""
+    snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
+    if options.before is None and not snapshots:
+        raise UsageError("--script needs the current definitions: specify their folder, or --lake")
+    names = [options.before, *([] if options.script else [options.after or options.before])]
+    stored: dict[int, _Side] = {}
+    trees: list[Tree] = []
+    accepted = []
+    for at, name in enumerate(names):
+        if name is None or (
+            snapshots and not options.base and (name in snapshots or not Path(name).exists())
+        ):
+            stored[at] = _stored(context, None if name is None else str(name))
+        else:
+            tree, patterns = _tree(
+                options, Path(name), trees[0] if trees else None, is_before=not at
             )
-        return _stored(context, None)
-    path = Path(name)
-    if snapshots and not options.base and (name in snapshots or not path.exists()):
-        return _stored(context, str(name))
-    version = Version(path, "after" if earlier else "before")
-    with at_revision(path, revision) if revision else nullcontext(path) as actual:
-        if actual.exists() or not revision:
-            files = Files([actual], options.observer, options.encoding, options.member)
-            version.read(files.sources(), actual, earlier)
-        accepted = _accepted_in(actual)
-    if not revision and not version.states():
-        why = next((f" ({x.file}:{x.line}: {x.reason})" for x in version.rejects), "")
+            trees.append(tree)
+            accepted.append(patterns)
+    found = environments(trees) if trees else {"": []}
+    if stored and len(found) > 1:
         raise InputError(
-            f"no queue manager's definitions were found in {path}{why}. Provide MQSC scripts, "
-            "dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue manager"
+            f"{trees[0].root} has the environments {listed(found)}, but a snapshot has only one. "
+            "Specify the folder of one environment"
         )
+    sides = {}
+    for environment, parts in found.items():
+        versions: list[Version] = []
+        for part in parts:
+            versions.append(Version(part, "after" if versions else "before"))
+            versions[-1].build(versions[0] if versions[1:] else None)
+        own = (_of_files(context, x, y) for x, y in zip(versions, accepted, strict=True))
+        sides[environment] = [stored.get(at) or next(own) for at in range(len(names))]
+    for at, tree in enumerate(trees):
+        is_used = any(x.states or x.error for x in tree.readings)
+        is_used |= any(x.states for y in found.values() for x in y[at].owners.readings)
+        if not is_used and tree.actual == tree.root:
+            rejects = [*(y for x in tree.readings for y in x.rejects), *tree.unreadable]
+            why = next((f" ({x.file}:{x.line}: {x.reason})" for x in rejects), "")
+            raise InputError(
+                f"no queue manager's definitions were found in {tree.root}{why}. Provide MQSC "
+                "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
+                "manager"
+            )
+    return sides
+
+
+def _tree(
+    options: ReviewOptions, path: Path, earlier: Tree | None, *, is_before: bool
+) -> tuple[Tree, list[str]]:
+    """Read one side's files, and its accepted names."""
+    revision = options.base if is_before else None
+    latest = Path(options.after or path) if is_before else path
+    project = find_project(latest if latest.exists() else path)
+    within = project.root if project.entries else None
+    with at_revision(path, revision, within) if revision else nullcontext(path) as actual:
+        tree, own = Tree(path, actual), None if revision else find_project(path)
+        if not own or (project.entries and own.root != project.root):
+            depth = len(absolute(latest).parts) - len(project.root.parts)
+            project = project.for_earlier_version(absolute(actual.joinpath(*[".."] * depth)))
+        elif not project.entries:
+            project = own
+        if actual.exists() or not revision:
+            sources = definitions_in([actual], options.observer, options.encoding, project)
+            tree.read(replace(sources, members=parse_members(options.member)), earlier)
+        return tree, _accepted_in(actual)
+
+
+def _of_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
+    lake = context.source
     tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
     network = network_of(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
     return _Side(network, version.rejects, version, accepted)
@@ -243,11 +296,10 @@ def _between(before: _Side, after: _Side) -> Change:
         current = with_current_views(before.network.snapshot, current)
     concerns = unreadable_changes(before.rejects, after.rejects, changed)
     notes = _notes(before.rejects, after.files)
-    old, new = (x.files.skipped if x.files else {} for x in (before, after))
-    if others := listed(Path(x).name for x, content in new.items() if content not in old.values()):
-        notes.append(f"Changed, but not read as MQ definitions: {others}.")
+    if before.files and after.files:
+        concerns += hidden_removals(before.files.part, after.files.part)
     if before.files and not before.files.states():
-        notes.append(f"That revision has no definitions in {before.files.root}, so all are new.")
+        notes.append(f"{before.files.part.tree.root} had no such definitions, so all are new.")
     return Change(
         before.network,
         Network(current, after.network.stated),
@@ -259,9 +311,38 @@ def _between(before: _Side, after: _Side) -> Change:
     )
 
 
+def _scripted_in_each(
+    sides: Mapping[str, Sequence[_Side]], scripts: Scripts, observer: str | None
+) -> dict[str, Change]:
+    """Run each script in its own environment, or else in all that have its queue manager."""
+    shown = {x: {*Path(x).parent.parts, *re.split(r"[-_.]", Path(x).name)} for x in scripts}
+    places = environments_of(scripts)
+    places |= {x: min(named) for x in scripts if (named := shown[x] & sides.keys() - {""})}
+    places |= {x: y.environment for x, y in scripts.entries.items() if y.environment}
+    if "" in sides and len({*places.values()}) > 1:
+        raise InputError(
+            f"the scripts are for the environments {listed(places.values())}. Review those of one"
+        )
+    changes, errors, unused = {}, [], {*scripts}
+    for name, (before,) in sides.items():
+        own = [x for x in scripts if not name or places.get(x, name) == name]
+        try:
+            if own:
+                changes[name] = _scripted(before, scripts.only(own), observer)
+                unused -= {*own}
+        except UnknownTargetError as error:
+            errors.append(error)
+    for file in sorted(unused):
+        raise (
+            errors[0] if errors else InputError(f"{file} is for an environment without definitions")
+        )
+    return changes
+
+
 def _scripted(before: _Side, texts: Mapping[str, str], observer: str | None) -> Change:
     run = run_scripts(before.network, texts, observer)
     notes = _notes(before.rejects, before.files)
+    notes += _skipped(texts.skipped) if isinstance(texts, Scripts) else ()
     if len(texts) > 1:
         notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
     after = Network(run.snapshot, before.network.stated)
@@ -281,25 +362,37 @@ def _scripted(before: _Side, texts: Mapping[str, str], observer: str | None) -> 
 
 
 def _notes(old_rejects: Sequence[Reject], files: Version | None) -> list[str]:
-    notes = [f"{x[0].upper()}{x[1:]}." for x in files.notes] if files else []
+    notes = []
+    if files:
+        tree, owners = files.part
+        inferred = (*owners.notes, *observer_notes(owners.readings, tree.sources.observer))
+        notes = [*(f"{x[0].upper()}{x[1:]}." for x in inferred), *_skipped(tree.skipped)]
     if places := [f"{x.file}:{x.line}" for x in old_rejects]:
         notes.append(f"Already unreadable before the change: {first_names(places)}.")
     return notes
 
 
-def script_texts(scripts: Sequence[Path], encoding: str | None = None) -> dict[str, str]:
+def _skipped(reasons: Mapping[str, str]) -> list[str]:
+    files = {why: [x for x in reasons if reasons[x] == why] for why in reasons.values()}
+    return [f"Skipped ({why}): {first_names(own)}." for why, own in files.items()]
+
+
+def script_texts(scripts: Sequence[Path], encoding: str | None = None) -> Scripts:
     """Read the scripts in some files and folders, by file name."""
-    texts: dict[str, str] = {}
+    texts = Scripts()
 
     def keep(text: str, name: str, _observer: str | None) -> FileReading:
         if Path(name) in scripts or not is_foreign(text, read_states(text, name, "QM")):
-            texts[name] = text
+            texts[name], texts.entries[name] = text, project_of(sources.projects, name).entry(name)
+        elif text.strip():
+            texts.skipped[name] = "not MQSC"
         return FileReading(name, (), ())
 
     if scripts:
-        sources = replace(sources_of(scripts, None, encoding), parse=keep)
+        sources = replace(definitions_in(scripts, None, encoding), parse=keep)
+        texts.skipped |= {x.file: x.why for x in sources.skipped}
         unread = [
-            (y.file, y.reason) for x in read_here(sources, ignore_progress) for y in x.rejects
+            (y.file, y.reason) for x in read_files(sources, ignore_progress) for y in x.rejects
         ]
         for file, why in (*unread, *((x.file, x.why) for x in sources.passed)):
             raise InputError(f"the script {file} is {why}")
@@ -322,7 +415,7 @@ def _traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Place, flo
     how = FileOptions(reading=reading_of(None, "UTC", None))
     files = [PlainFile(str(x), x) for x in sources_of(paths).files]
     loaded = puts_in_files(
-        lake.spark, read_files(Lake.of(MemoryTables(lake.spark, {})), files, how)
+        lake.spark, read_traffic(Lake.of(MemoryTables(lake.spark, {})), files, how)
     )
     if not loaded:
         raise InputError("--traffic contains no messages; clwl load --dry-run shows why")

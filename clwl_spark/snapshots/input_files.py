@@ -9,10 +9,12 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.file_names import named_by_files
+from clwl_spark.mq.read.deployments import read_deployment
+from clwl_spark.mq.read.owners import Owners, observer_notes
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading, read_states
-from clwl_spark.mq.read.uniform import apply_to_members
+from clwl_spark.snapshots.environments import check_one_environment, environments_of, refusal
+from clwl_spark.snapshots.project import Project, find_project, project_of, why_skipped
 from clwl_spark.spark.processes import map_in_processes
 from clwl_spark.text import limits
 from clwl_spark.text.archives import members
@@ -52,6 +54,8 @@ class Sources:
         passed: files that are not read, and why.
         members: members of a uniform cluster -> their connection names, or ''.
         parse: reads one decoded file, with the arguments of `read_states`.
+        projects: the project file of each path that the user gave.
+        skipped: files that are deliberately left out, such as backups.
     """
 
     files: tuple[Path, ...]
@@ -62,6 +66,8 @@ class Sources:
     passed: tuple[PassedOver, ...] = ()
     members: Mapping[str, str] = field(default_factory=dict)
     parse: Callable[[str, str, str | None], FileReading] = read_states
+    projects: tuple[Project, ...] = ()
+    skipped: tuple[PassedOver, ...] = ()
 
     @property
     def count(self) -> int:
@@ -101,6 +107,32 @@ def sources_of(
     named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else _name(path) for path in paths)
     files = tuple(dict.fromkeys(listed))
     return Sources(files, named, observer, encoding, text, tuple(dict.fromkeys(passed)))
+
+
+def definitions_in(
+    paths: Sequence[Path],
+    observer: str | None = None,
+    encoding: str | None = None,
+    project: Project | None = None,
+) -> Sources:
+    """List the files as `sources_of` does, with their project file and without backups."""
+    sources = sources_of(paths, observer, encoding)
+    given = [x for x in paths if str(x) != STANDARD_INPUT]
+    folders = {x if x.is_dir() else x.parent for x in given}
+    projects = (project,) if project else tuple(map(find_project, sorted(folders)))
+    skipped = {
+        file: why
+        for folder in filter(Path.is_dir, given)
+        for file in sources.files
+        if file.is_relative_to(folder) and file not in given
+        if (why := why_skipped(file, folder, project_of(projects, str(file))))
+    }
+    return replace(
+        sources,
+        files=tuple(x for x in sources.files if x not in skipped),
+        projects=projects,
+        skipped=tuple(PassedOver(str(x), why) for x, why in skipped.items()),
+    )
 
 
 def may_be_large(paths: Iterable[Path]) -> bool:
@@ -189,8 +221,26 @@ def read_with_notes(
     """Read the files, and note what was inferred about their queue managers.
 
     Raises:
-        IngestError: a file cannot be read, or names no queue manager.
+        IngestError: a file cannot be read or names no queue manager, or environments are mixed.
     """
+    owners = Owners(read_files(sources, on_progress)).infer(sources.observer, sources.members)
+    if nameless := {x.source: x.error for x in owners.readings if x.error}:
+        file, problem = next(iter(nameless.items()))
+        own = [x for x in sources.projects if x.has(file)]
+        raise refusal(problem, [(owners, nameless)], own[0]) if own else IngestError(problem)
+    check_environments(owners.readings, sources)
+    return owners.readings, owners.notes + observer_notes(owners.readings, sources.observer)
+
+
+def check_environments(readings: Sequence[FileReading], sources: Sources) -> None:
+    """Raise `IngestError` if the files would merge two environments."""
+    files = [x.source for x in readings if x.states]
+    stated = {x: y for x in files if (y := project_of(sources.projects, x).entry(x).environment)}
+    check_one_environment(readings, environments_of(files) | stated)
+
+
+def read_files(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
+    """Read each file by itself. One that names no queue manager has an `error`."""
     readings = []
     read = partial(_read_path, sources=replace(sources, files=()))
     # A caller's own parser can keep state, so it stays in this process.
@@ -206,12 +256,7 @@ def read_with_notes(
         plain = replace(sources, observer=observer)
         readings += _read(io.BytesIO(sources.text), _INPUT_NAME, plain)
     on_progress("reading", sources.count, sources.count)
-    readings, notes = apply_to_members(readings, sources.observer, sources.members)
-    readings, named = named_by_files(readings, sources.observer)
-    for reading in readings:
-        if reading.error:
-            raise IngestError(reading.error)
-    return readings, notes + named
+    return readings
 
 
 def _read_path(path: Path, sources: Sources) -> list[FileReading]:
@@ -237,8 +282,20 @@ def _read(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
         text = decode(_limited(stream, name), sources.encoding)
         if text.count("\n") > limits.DUMP_LINES:
             raise LimitError(f"{name} exceeds the limit of {limits.DUMP_LINES:,} lines; split it")
-        readings.append(sources.parse(text, name, sources.observer))
+        readings += read_text(text, name, sources)
     return sorted(readings, key=lambda reading: Path(reading.source))
+
+
+def read_text(text: str, name: str, sources: Sources) -> list[FileReading]:
+    """Read a text with its values, once for each queue manager that the project file gives it."""
+    project = project_of(sources.projects, name)
+    text = project.filled(text, name)
+    qmgrs = () if sources.observer else project.entry(name).qmgrs
+    first, *others = (sources.parse(text, name, x) for x in qmgrs or [sources.observer])
+    if deployment := read_deployment(text, first.source):
+        first = replace(first, deployment=deployment)
+    # A text that names its own queue manager gives the same reading each time.
+    return [first, *(x for x in others if x.qmgrs != first.qmgrs)]
 
 
 def _limited(stream: IO[bytes], name: str) -> bytes:

@@ -11,8 +11,10 @@ from clwl_spark.errors import InputError
 
 
 @contextmanager
-def at_revision(path: Path, revision: str) -> Iterator[Path]:
+def at_revision(path: Path, revision: str, within: Path | None = None) -> Iterator[Path]:
     """Yield a temporary copy of `path` at a revision. It does not exist if the revision lacks it.
+
+    The rest of the folder `within`, which contains `path`, is copied around it.
 
     Raises:
         InputError: git is missing, the path is not in a repository, or the revision is unknown.
@@ -47,6 +49,8 @@ def at_revision(path: Path, revision: str) -> Iterator[Path]:
         )
         git(top, "read-tree", "--no-sparse-checkout", tree.decode())
         relative, copy = real.relative_to(top), Path(scratch, "files", top.name)
-        files = git(top, "ls-files", "-z", "--", str(relative))
+        outer = within.resolve() if within else real
+        scope = outer if real.is_relative_to(outer) and outer.is_relative_to(top) else real
+        files = git(top, "ls-files", "-z", "--", str(scope.relative_to(top)))
         git(top, "checkout-index", f"--prefix={copy}/", "-z", "--stdin", given=files)
         yield copy / relative

@@ -1,4 +1,4 @@
-# Save as .github/workflows/mq-review.yml. It reviews the MQSC in mq/ on each pull request.
+# Save as .github/workflows/mq-review.yml. It reviews the repository's MQSC on each pull request.
 # Set the repository variable CLWL_PACKAGE to the URL or path of your clwl wheel.
 name: MQ review
 on: pull_request
@@ -17,4 +17,4 @@ jobs:
       - run: pip install "$CLWL_PACKAGE"
         env:
           CLWL_PACKAGE: ${{ vars.CLWL_PACKAGE }}
-      - run: clwl review mq --base HEAD^1 --format markdown >> "$GITHUB_STEP_SUMMARY"
+      - run: clwl review . --base HEAD^1 --format markdown >> "$GITHUB_STEP_SUMMARY"

@@ -1,4 +1,4 @@
-# Add to .gitlab-ci.yml. It reviews the MQSC in mq/ on each merge request.
+# Add to .gitlab-ci.yml. It reviews the repository's MQSC on each merge request.
 # Set the CI/CD variable CLWL_PACKAGE to the URL or path of your clwl wheel.
 mq-review:
   image: python:3.12
@@ -9,7 +9,7 @@ mq-review:
   before_script:
     - pip install "$CLWL_PACKAGE"
   script:
-    - clwl review mq --base "$CI_MERGE_REQUEST_DIFF_BASE_SHA" --junit mq-review.xml
+    - clwl review . --base "$CI_MERGE_REQUEST_DIFF_BASE_SHA" --junit mq-review.xml
   artifacts:
     when: always
     reports:

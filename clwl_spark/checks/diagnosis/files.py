@@ -15,12 +15,18 @@ from clwl_spark.mq.evidence import browsed, log_entries
 from clwl_spark.mq.evidence.browsed import BrowsedMessages
 from clwl_spark.mq.evidence.damage import Damage
 from clwl_spark.mq.evidence.error_logs import ErrorLogs
-from clwl_spark.mq.read.file_names import named_by_files
+from clwl_spark.mq.read.owners import Owners
 from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
-from clwl_spark.mq.read.uniform import apply_to_members, parse_members
+from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.traffic import statuses
 from clwl_spark.mq.traffic.read import is_recorded
-from clwl_spark.snapshots.input_files import STANDARD_INPUT, sources_of
+from clwl_spark.snapshots.input_files import (
+    STANDARD_INPUT,
+    Sources,
+    check_environments,
+    definitions_in,
+    read_text,
+)
 from clwl_spark.text import limits
 from clwl_spark.text.archives import ArchiveError, container_of, members
 from clwl_spark.text.encoding import decode, decode_blocks, is_binary
@@ -81,8 +87,8 @@ def evidence_files(
     with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
         sorter = _Sorter(EvidenceFiles(), Path(folder), observer, encoding)
         if named:
-            sources = sources_of(named, observer, encoding)
-            for skipped in sources.passed:
+            sources = sorter.sources = definitions_in(named, observer, encoding)
+            for skipped in (*sources.passed, *sources.skipped):
                 sorter.found.damage.add(skipped.file, 0, f"skipped, because it is {skipped.why}")
             files, tables = apart(sources.files)
             sorter.found.traffic += [PlainFile(str(x), x) for x in tables]
@@ -101,6 +107,7 @@ class _Sorter:
     encoding: str | None
     unnamed: dict[str, str] = field(default_factory=dict)
     """The texts that name no queue manager, by file."""
+    sources: Sources = field(default_factory=lambda: Sources((), ""))
 
     def add_standard_input(self) -> None:
         head = sys.stdin.buffer.read(_BLOCK)
@@ -126,8 +133,8 @@ class _Sorter:
         """Name the queue manager of pasted output, which is better than rejecting it."""
         found = self.found
         logged = [x for x in found.logs.latest if x]
-        applied, _ = apply_to_members(found.readings, self.observer, parse_members(member))
-        found.readings, _ = named_by_files(applied, self.observer)
+        found.readings = Owners(found.readings).infer(self.observer, parse_members(member)).readings
+        check_environments(found.readings, self.sources)
         unnamed = {
             at: x.source
             for at, x in enumerate(found.readings)
@@ -182,10 +189,11 @@ class _Sorter:
         if log_entries.is_log(text):
             self._read(self.found.logs, [text], name)
         if self.found.recognized == before or _CONFIGURATION.search(f"\n{text}"):
-            reading = _configuration(text, name, self.observer)
-            if reading.error:
+            how = replace(self.sources, observer=self.observer, parse=_configuration)
+            readings = read_text(text, name, how)
+            if readings[0].error:
                 self.unnamed[name] = text
-            self.found.readings.append(reading)
+            self.found.readings += readings
 
     def _read(self, reader: ErrorLogs | BrowsedMessages, blocks: Iterable[str], name: str) -> None:
         self.found.recognized += 1

@@ -7,7 +7,7 @@ from itertools import groupby
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.checks.findings import Finding
+from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.edits import Edit, edits_between
 from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.statements import (
@@ -29,6 +29,7 @@ from clwl_spark.mq.read.texts import FileReading, observer_of
 from clwl_spark.paths.changes.changed_tables import apply_readings
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.project import Entry
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
@@ -55,6 +56,23 @@ class UnknownTargetError(InputError):
         )
 
 
+class Scripts(dict[str, str]):
+    """The texts of scripts by file name, with the project file's entries and the skipped files."""
+
+    def __init__(self) -> None:
+        """Start without scripts."""
+        super().__init__()
+        self.entries: dict[str, Entry] = {}
+        self.skipped: dict[str, str] = {}
+
+    def only(self, files: Iterable[str]) -> "Scripts":
+        """Return some of the scripts."""
+        found = Scripts()
+        found.update({x: self[x] for x in files})
+        found.entries, found.skipped = self.entries, self.skipped
+        return found
+
+
 @dataclass(frozen=True, slots=True)
 class ScriptRun:
     """The snapshot after some scripts, the commands that ran, and the concerns about the others."""
@@ -72,7 +90,11 @@ def read_scripts(
     rejects: list[Reject] = []
     for file, text in texts.items():
         own, refused = statements_in(text, file)
-        statements += _with_qmgrs(own, network.defined, observer_of(observer, file))
+        stated = () if observer or not isinstance(texts, Scripts) else texts.entries[file].qmgrs
+        named = (replace(x, qmgr=y) if x.qmgr == UNNAMED else x for y in stated for x in own)
+        statements += dict.fromkeys(named) or _with_qmgrs(
+            own, network.defined, observer_of(observer, file)
+        )
         rejects += refused
     return statements, rejects
 
@@ -88,7 +110,23 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
         if any(isinstance(x, DisplayObject) for x in scan(texts[file])):
             raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
     _check_qmgrs(statements, network.defined)
-    return run_statements(network, statements, rejects)
+    run = run_statements(network, statements, rejects)
+    used = {x.file for x in statements} | {x.file for x in rejects}
+    empty = [x for x in texts if x not in used and lacks_commands(texts[x], or_comments=not used)]
+    return replace(run, concerns=[*run.concerns, *map(without_commands, empty)])
+
+
+def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
+    """Return whether a script has text, such as an error log, but no command or definition."""
+    events = [*scan(text)] if text.strip() else []
+    has_text = bool(events or (or_comments and text.strip()))
+    return has_text and not any(isinstance(x, Script | DisplayObject) for x in events)
+
+
+def without_commands(file: str) -> Finding:
+    """Report a script in which no command was read."""
+    text, fix = f"no MQSC command was read in {file}", "check that this is the right file"
+    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix)
 
 
 def run_statements(

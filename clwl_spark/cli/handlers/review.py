@@ -1,17 +1,43 @@
 """`clwl review`: is a change safe?"""
 
+import sys
+from contextlib import suppress
 from dataclasses import replace
 
 from clwl_spark.cli.commands.review import ReviewWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work, settings_of
-from clwl_spark.errors import UsageError
-from clwl_spark.present.review import review_junit, review_lines, review_markdown
+from clwl_spark.errors import ClwlError, UsageError
+from clwl_spark.present.output_files import write_whole
+from clwl_spark.present.review import (
+    refusal_junit,
+    refusal_markdown,
+    review_junit,
+    review_lines,
+    review_markdown,
+)
 from clwl_spark.services.review import FOOTPRINT, ReviewOptions, review
+from clwl_spark.storage.secrets import without_secrets
 
 
 def run(common: Common, options: ReviewWords) -> int:
     """Print the review, and return the exit code."""
+    try:
+        return _run(common, options)
+    except ClwlError as error:
+        # A CI job shows only these documents, and an earlier run's report must not stay in place.
+        problem = without_secrets(" ".join(str(error).split()))
+        notes = getattr(error, "__notes__", ())
+        if options.format in ("markdown", "junit") and not common.as_json:
+            render = refusal_markdown if options.format == "markdown" else refusal_junit
+            sys.stdout.write(render(problem, notes))
+        if options.junit:
+            with suppress(ClwlError):
+                write_whole(options.junit, refusal_junit(problem, notes), "--junit")
+        raise
+
+
+def _run(common: Common, options: ReviewWords) -> int:
     wanted, settings = service_options(ReviewOptions, options), settings_of(common)
     is_document = options.format in ("markdown", "junit")
     if is_document and common.as_json:

@@ -5,47 +5,25 @@ APP.mqsc and GW.mqsc are two queue managers, but QUEUES.mqsc and CHANNELS.mqsc a
 
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.mq.read.records import Definition
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.texts import FileReading
 
 _NAME: Final = re.compile(r"[A-Za-z0-9._%]{1,48}")
-_LISTED: Final = 5
+_TO: Final = re.compile(
+    r"(.*?)[._]?(?<![A-Za-z0-9])TO[._](.+)|([^._]+)[._]([^._]+)|([^.]+)\.([^.]+)"
+)
 
 
-def named_by_files(
-    readings: Sequence[FileReading], observer: str | None
-) -> tuple[list[FileReading], list[str]]:
-    """Return the readings with the scripts that can be named so, and a note on what was done."""
-    plain = [x for x in readings if x.script and not x.is_named and (x.error or observer)]
-    if not plain or len(readings) == 1 or "{" in (observer or ""):
-        return [*readings], []
-    # Read them under a placeholder first, to see what they define.
-    trials = {x.source: x if observer else read_states(x.script, x.source, "%") for x in plain}
-    names = _confirmed(trials, [x for x in readings if x.source not in trials])
-    listed = [*dict.fromkeys(names.values())]
-    shown = ", ".join(listed[:_LISTED]) + (", ..." if listed[_LISTED:] else "")
-    if observer:
-        note = (
-            f"all scripts were applied to {observer}, but they seem to be for {shown}. To take the "
-            "names from the files, use --observer '{stem}'"
-        )
-        return [*readings], [note] if listed[1:] else []
-    named = [
-        read_states(x.script, x.source, names[x.source]) if x.source in names else x
-        for x in readings
-    ]
-    note = f"queue manager names were taken from file names: {shown}. Use --observer to override"
-    return named, [note] if names else []
-
-
-def _confirmed(scripts: dict[str, FileReading], others: Sequence[FileReading]) -> dict[str, str]:
+def confirmed_names(
+    scripts: Mapping[str, FileReading], others: Sequence[FileReading]
+) -> dict[str, str]:
     """Return file -> queue manager, for the files whose name is also used as a queue manager's."""
-    objects = [x for reading in (*scripts.values(), *others) for x in _objects(reading)]
+    objects = [x for reading in (*scripts.values(), *others) for x in objects_of(reading)]
     aliases = {x.name for x in objects if x.subtype == "QREMOTE"}
     known = {x.attributes.get("RQMNAME") for x in objects} - aliases
     known |= {name for x in others for name in x.qmgrs}
@@ -53,7 +31,7 @@ def _confirmed(scripts: dict[str, FileReading], others: Sequence[FileReading]) -
     ends = Counter(x.name for x in objects if x.subtype in MESSAGE_CHANNEL_TYPES)
     joined = {
         file: {
-            x.attributes.get("CLUSTER", "") for x in _objects(reading) if x.subtype == "CLUSRCVR"
+            x.attributes.get("CLUSTER", "") for x in objects_of(reading) if x.subtype == "CLUSRCVR"
         }
         for file, reading in scripts.items()
     }
@@ -62,7 +40,7 @@ def _confirmed(scripts: dict[str, FileReading], others: Sequence[FileReading]) -
     names = {}
     for file, reading in scripts.items():
         stem = PurePath(file).stem
-        own = _objects(reading)
+        own = objects_of(reading)
         channels = " ".join(x.name for x in own if x.subtype == "CLUSRCVR" or ends[x.name] > 1)
         # A script named after the destination of its remote queues is not the destination's.
         remote = {x.attributes.get("RQMNAME") for x in own if x.attributes.get("RNAME")}
@@ -70,8 +48,37 @@ def _confirmed(scripts: dict[str, FileReading], others: Sequence[FileReading]) -
             in_channel = re.search(rf"(?<![A-Za-z0-9]){re.escape(name)}(?![A-Za-z0-9])", channels)
             if in_channel or name in known - remote or (are_members and stem.isupper()):
                 names[file] = name
+        if file not in names and (name := name_in_channels(own)) in known - remote:
+            names |= {file: name} if name.upper() in words_of(PurePath(file)) else {}
     return names
 
 
-def _objects(reading: FileReading) -> list[Definition]:
+def name_in_channels(objects: Sequence[Definition]) -> str:
+    """Return the queue manager that all channels name by the usual conventions, or ''.
+
+    These are FROM.TO, FROM.TO.DESTINATION, TO.DESTINATION and CLUSTER.DESTINATION.
+    """
+    names: set[str] = set()
+    for x in (x for x in objects if x.subtype in (*MESSAGE_CHANNEL_TYPES, "CLUSRCVR")):
+        ends = (
+            [y for y in match.groups() if y is not None] if (match := _TO.fullmatch(x.name)) else []
+        )
+        if x.subtype != "CLUSRCVR":
+            names |= {ends[x.subtype in ("RCVR", "RQSTR")]} - {""} if ends else {""}
+            continue
+        cluster = re.escape(x.attributes.get("CLUSTER", ""))
+        rest = re.sub(rf"^{cluster}[._]|[._]{cluster}$", "", x.name)
+        name = re.sub(r"^TO[._]", "", rest)
+        names.add(name if name != x.name else "")
+    name = names.pop() if len(names) == 1 else ""
+    return name if _NAME.fullmatch(name) else ""
+
+
+def words_of(path: PurePath) -> list[str]:
+    """Return the words of a file's name in upper case, without its suffixes."""
+    return re.findall(r"[A-Z0-9]+", re.sub(r"(?i)\.(?:mqsc?|ya?ml)\b.*", "", path.stem).upper())
+
+
+def objects_of(reading: FileReading) -> list[Definition]:
+    """Return a file's objects, on all of its queue managers."""
     return [x for state in reading.states for x in state.objects.values()]

@@ -40,6 +40,9 @@ def with_names(sections: Sequence[Section], source: str, observer: str | None) -
     Source: CONTRACT, "What MQ's texts become", 1.
     """
     names = [section.qmgr or _own_receiver(section.events) for section in sections]
+    variables = {x for x in names if "$" in x}
+    if observer and len(variables) == 1 and variables == {*names} - {""}:  # runmqsc $QMGR
+        names = [""] * len(names)
     if any(names) or not observer:
         names = [name or part.hint for name, part in zip(names, sections, strict=True)]
     fallback = next(filter(None, names), "") or observer or _hinted(sections)

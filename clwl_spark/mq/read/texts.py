@@ -12,6 +12,7 @@ from typing import Final
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.captures import with_captures
+from clwl_spark.mq.read.deployments import Deployment
 from clwl_spark.mq.read.display_commands import with_questions
 from clwl_spark.mq.read.ini import Ini, split_ini
 from clwl_spark.mq.read.inserts import INSERT, Member, expand
@@ -60,6 +61,7 @@ class FileReading:
         ini: its settings for a uniform cluster.
         script: its text, if it may have to be read again for members of a uniform cluster.
         is_named: the text itself names its queue manager.
+        deployment: the queue managers that it creates, and the MQSC that it gives them.
     """
 
     source: str
@@ -71,6 +73,7 @@ class FileReading:
     ini: Ini | None = None
     script: str = field(default="", compare=False, repr=False)
     is_named: bool = False
+    deployment: Deployment | None = field(default=None, compare=False)
 
     @property
     def qmgrs(self) -> tuple[str, ...]:

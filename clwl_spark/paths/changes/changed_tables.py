@@ -38,7 +38,7 @@ from clwl_spark.paths.changes.null_defaults import with_defaults_filled
 from clwl_spark.paths.changes.repository_updates import passed_on, with_current_views
 from clwl_spark.paths.changes.script_channels import channel_states, is_known
 from clwl_spark.snapshots.in_memory import read_snapshot
-from clwl_spark.snapshots.input_files import Sources, read_here, sources_of
+from clwl_spark.snapshots.input_files import Sources, definitions_in, read_here
 from clwl_spark.snapshots.inspection import CONTENT, STATE
 from clwl_spark.snapshots.own_display import (
     TABLES_DISPLAYED,
@@ -132,7 +132,7 @@ def changed_by_words(
         return read_states(text, file, (qmgrs or {}).get(file, observer))
 
     readings = (
-        read_here(replace(sources_of(scripts), parse=parse), ignore_progress) if scripts else []
+        read_here(replace(definitions_in(scripts), parse=parse), ignore_progress) if scripts else []
     )
     changes = [_of_client_channel(original, x) or x for x in changes]
     sides = _sides(original, readings, changes, _refuse)

@@ -25,7 +25,7 @@ from clwl_spark.pipeline.snapshots.write import DROPPED, Snapshot, commit, renew
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.for_everybody import RepositoryConflict
 from clwl_spark.snapshots.in_memory import ON_DEMAND, SnapshotContent, read_snapshot
-from clwl_spark.snapshots.input_files import Sources, sources_of
+from clwl_spark.snapshots.input_files import Sources, definitions_in
 from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect_parsed
 from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
 from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, VIEWS
@@ -147,7 +147,7 @@ def ingest(
         LakeStateError: routing has used the snapshot, and it would change; it is not made of
             `base`; or `base` has changed, and the snapshot is made of other files, too.
     """
-    sources = sources_of(paths, options.observer, options.encoding)
+    sources = definitions_in(paths, options.observer, options.encoding)
     sources = replace(sources, members=parse_members(options.members))
     if lake.in_catalog:  # which may refuse to make tables: better now than when all is read
         lake.create([SNAPSHOTS])
@@ -185,7 +185,7 @@ def ingest(
         rows=outcome.given,
         replaced={name: inspection.replaced.get(name, 0) for name in CONTENT},
         rejects=tuple(outcome.rejects),
-        passed=(*sources.passed, *outcome.passed),
+        passed=(*sources.passed, *sources.skipped, *outcome.passed),
         written=written,
         changes=outcome.changes,
         rebuilt=rebuilt,

@@ -80,7 +80,10 @@ class FileDigests:
     def _state(self) -> str:
         """Describe everything other than the files that the result depends on."""
         heads = [(str(x[c.LOADED_AT]), x[c.BEING_WRITTEN]) for x in self._rows(SNAPSHOTS.name)]
-        return repr((__version__, self._sources.observer, self._sources.encoding, heads))
+        sources = self._sources
+        # Entries match by path, so a file that is only renamed can be read differently.
+        projects = [(x, sources.files) for x in sources.projects if x.entries]
+        return repr((__version__, sources.observer, sources.encoding, heads, *projects))
 
     def _digest(self, files: Sequence[str], state: str) -> str:
         if not all(x in self._files for x in files):  # Also for the members of an archive.

@@ -1,0 +1,291 @@
+"""Read a repository as it is: find its MQSC, whose it is, and the environments to compare."""
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import combinations
+from operator import call
+from pathlib import Path, PurePath
+from typing import Final, NamedTuple
+
+from clwl_spark.checks.review.statements import is_mqsc_file
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.deployments import is_documentation
+from clwl_spark.mq.read.owners import Evidence, Owner, Owners, defined_in
+from clwl_spark.mq.read.pasted import MQ_SYNTAX
+from clwl_spark.mq.read.records import Reject
+from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.snapshots.environments import environments_of, refusal
+from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, read_files
+from clwl_spark.snapshots.project import Entry, Project, absolute, project_of
+from clwl_spark.spark.processes import map_in_processes
+
+_OF_MQ: Final = re.compile(rf"\b(?:{MQ_SYNTAX.statement}|AMQ\d{{4}})")
+_PROGRAMS: Final = re.compile(r"(?i)\.(?:c|cpp|cs|go|groovy|h|java|[jt]sx?|kt|py|rb|rs|scala)$")
+_MEDIA: Final = re.compile(
+    r"(?i)\.(?:bar|class|css|dll|docx|drawio|ear|exe|gif|ico|ipynb|jar|jpe?g|lock|map|mp4|pdf|png"
+    r"|pptx|so|svg|war|xlsx)$"
+)
+_COMMAND_LINE: Final = re.compile(
+    r"(?m)^.{0,200}?\b(?:DEFINE|ALTER|DELETE|SET) +(?:[A-Z]+ ?\(|QMGR\b|AUTHREC\b).{0,400}"
+)
+
+
+@dataclass
+class Tree:
+    """All files on one side of a change, by the names that the report uses.
+
+    Attributes:
+        root: the file or folder, as the report names it.
+        actual: where it is, which is a temporary folder for a git revision.
+        texts: the content of each file that has to do with MQ.
+        others: the content of the unrelated files; only a hash and any MQSC for programs and media.
+        skipped: why each backup, rollback script or excluded file is left out.
+        parsed: each file's reading, by its content and its observer.
+    """
+
+    root: Path
+    actual: Path
+    sources: Sources = field(default_factory=lambda: Sources((), ""))
+    texts: dict[str, str] = field(default_factory=dict)
+    others: dict[str, str] = field(default_factory=dict)
+    skipped: dict[str, str] = field(default_factory=dict)
+    parsed: dict[tuple[str, str | None], FileReading] = field(default_factory=dict)
+    readings: Sequence[FileReading] = ()
+
+    def read(self, sources: Sources, earlier: "Tree | None" = None) -> None:
+        """Read the files. Work done for `earlier` is not repeated."""
+        unopened = [x for x in sources.files if x != self.actual and is_program_or_media(x.name)]
+        for file in (*unopened, *(Path(x.file) for x in sources.skipped)):
+            self.others[self.shown(file)] = _outline(file)
+        for file in self.actual.rglob(".env*") if self.actual.is_dir() else ():
+            if file.is_file() and not file.is_symlink():
+                self.others[self.shown(file)] = _bytes(file).decode(errors="replace")
+        self.skipped = {self.shown(x.file): x.why for x in sources.skipped}
+        self.sources = replace(sources, files=tuple(sorted({*sources.files} - {*unopened})))
+        parsed = earlier.parsed if earlier else _parsed_on_all_cores(self.sources)
+
+        def parse(text: str, path: str, observer: str | None) -> FileReading:
+            name, key = self.shown(path), (text, observer_of(observer, path))
+            known = parsed.get(key)
+            is_reusable = known and not (known.error or known.ini)
+            reading = (
+                _moved(known, name) if known and is_reusable else read_states(text, name, key[1])
+            )
+            if path != str(self.actual) and is_foreign(text, reading):
+                self.others[name] = text
+                return FileReading(name, (), ())
+            self.texts[name], self.parsed[key] = text, reading
+            return reading
+
+        self.readings = read_files(replace(self.sources, parse=parse), ignore_progress)
+
+    def shown(self, path: str | Path) -> str:
+        """Return the report's name for a file below `actual`."""
+        if self.actual == self.root:
+            return str(path)
+        return str(Path(str(path).replace(str(self.actual), str(self.root), 1)))
+
+    def relative(self, name: str) -> str:
+        """Return the part of a file's name that both versions share."""
+        prefix = "" if self.root == Path() else str(self.root)
+        return name.removeprefix(prefix).lstrip("/\\")
+
+    def entry(self, name: str) -> Entry:
+        """Return the project file's settings for a file."""
+        path = str(self.actual / self.relative(name))
+        return project_of(self.sources.projects, path).entry(path)
+
+    @property
+    def unreadable(self) -> list[Reject]:
+        """The links and devices, which could have definitions."""
+        return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
+
+
+class Part(NamedTuple):
+    """The files of one environment on one side of a change."""
+
+    tree: Tree
+    owners: Owners
+
+    @property
+    def contents(self) -> list[tuple[str, str, tuple[str, ...]]]:
+        """The name, text and queue managers of each file that has to do with MQ."""
+        own = (x for x in self.owners.readings if x.source in self.tree.texts)
+        return [
+            (self.tree.relative(x.source), x.script or self.tree.texts[x.source], x.qmgrs)
+            for x in own
+        ]
+
+
+def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
+    """Split one or two versions into environments, and return those that differ, or else one.
+
+    A single version gives all of its environments. Files outside any environment are in each.
+
+    Raises:
+        IngestError: some files cannot be placed. The error has a project file for them.
+    """
+    files = [(x, y) for x in trees for y in x.readings if y.source in x.texts or y.deployment]
+    places = environments_of(x.relative(y.source) for x, y in files)
+    places |= {x.relative(y.source): z for x, y in files if (z := x.entry(y.source).environment)}
+    found = {x: _parts(trees, places, x) for x in sorted({*places.values()}) or [""]}
+    changed = {x: y for x, y in found.items() if not y[1:] or y[0].contents != y[1].contents}
+    reviewed = changed or dict([max(found.items(), key=lambda x: len(x[1][-1].contents))])
+    problems = {x: [*_problems(parts, places)] for x, parts in found.items()}
+    if problem := next((why for x in reviewed for _, _, why in problems[x]), ""):
+        raise _refusal(problem, trees[-1], [y for x in problems.values() for y in x])
+    return reviewed
+
+
+def _parts(trees: Sequence[Tree], places: Mapping[str, str], name: str) -> list[Part]:
+    """Name the queue managers so that both versions agree, unless their deployments differ."""
+
+    def named(tree: Tree, other: Part | None) -> Part:
+        # An environment's own files can override the shared ones, so they come last.
+        own = [
+            x
+            for place in dict.fromkeys(("", name))
+            for x in tree.readings
+            if places.get(tree.relative(x.source), "") == place
+        ]
+        known = _known_from(other, tree, own) if other else {}
+        owners = Owners(own).infer(tree.sources.observer, tree.sources.members, known)
+        return Part(tree, owners.guess(other.owners if other else None))
+
+    old = named(trees[0], None)
+    if not trees[1:]:
+        return [old]
+    new = named(trees[1], old)
+    is_open = any(x.is_guess for x in old.owners.inferred.values()) or old.owners.nameless
+    return [named(trees[0], new) if is_open else old, new]
+
+
+def _known_from(other: Part, tree: Tree, readings: Sequence[FileReading]) -> dict[str, Owner]:
+    """A change may remove or misspell the very channel that showed whose file it is."""
+    known: dict[str, Owner] = {}
+    for x in (x for x in other.owners.readings if x.qmgrs):
+        owner = other.owners.inferred.get(x.source, Owner(x.qmgrs, Evidence.OTHER_VERSION))
+        if owner.evidence in (Evidence.MOUNT, Evidence.RESOURCE):
+            owner = replace(owner, evidence=Evidence.OTHER_VERSION)
+        is_whole = not (owner.hidden or x.qmgrs[1:])
+        if is_whole and owner.evidence != Evidence.PLACEHOLDER:
+            known[other.tree.relative(x.source)] = owner
+    names = {y.upper(): y for x in other.owners.readings for y in x.qmgrs}
+    found = {}
+    for x in readings:
+        if name := names.get(PurePath(x.source).stem.upper()):
+            found[x.source] = Owner((name,), Evidence.FILE_NAME)
+        if same := known.get(tree.relative(x.source)):
+            found[x.source] = same
+    return found
+
+
+def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tuple[Part, str, str]]:
+    """Yield the files that need an entry in the project file, each with the reason."""
+    for part in reversed(parts):
+        tree, owners = part
+        yield from ((part, x.source, x.error) for x in owners.readings if x.error)
+        other = parts[0].tree
+        earlier = {other.relative(x): text for x, text in other.texts.items()}
+        for x in (x for x in owners.readings if x.is_named and not x.states):
+            text = tree.texts.get(x.source, "")
+            is_changed = earlier.get(tree.relative(x.source)) != text
+            if is_changed and read_states(text, x.source, "%").states:
+                why = "a variable stands for its queue manager. Specify it with --observer"
+                yield part, x.source, f"{x.source}: {why}"
+        for one, two in _alternatives(part, places):
+            why = (
+                f"{one.source} and {two.source} define the same objects on {one.qmgrs[0]}, so they "
+                "seem to be for different environments. Review one folder at a time"
+            )
+            yield from ((part, x.source, why) for x in (one, two))
+
+
+def _alternatives(part: Part, places: Mapping[str, str]) -> Iterator[tuple[FileReading, ...]]:
+    """Yield the pairs of scripts in different folders that are unlikely to both run."""
+    tree, owners = part
+    by_qmgr: dict[str, list[FileReading]] = {}
+    for x in (x for x in owners.readings if x.script and len(x.qmgrs) == 1):
+        if not (tree.entry(x.source).qmgrs or tree.entry(x.source).environment):
+            by_qmgr.setdefault(x.qmgrs[0], []).append(x)
+    for pair in (y for x in by_qmgr.values() for y in combinations(x, 2)):
+        one, two = (PurePath(tree.relative(x.source)) for x in pair)
+        is_apart = one.parent != two.parent and places.get(str(one)) == places.get(str(two))
+        is_doubtful = one.name == two.name or all(x.source in owners.inferred for x in pair)
+        if is_apart and is_doubtful and defined_in(pair[0]) & defined_in(pair[1]):
+            yield pair
+
+
+def _refusal(problem: str, latest: Tree, problems: Sequence[tuple[Part, str, str]]) -> Exception:
+    """Propose entries for the files of both versions, under their names in the later one."""
+    groups = []
+    for part in {id(x): x for x, _, _ in problems}.values():
+
+        def renamed(name: str, tree: Tree = part.tree) -> str:
+            return str(latest.root / tree.relative(name))
+
+        files = {y for x, y, _ in problems if x is part} | {*part.owners.nameless}
+        readings = [
+            replace(x, source=renamed(x.source), script=part.tree.texts.get(x.source, ""))
+            for x in part.owners.readings
+        ]
+        groups.append((Owners(readings), {*map(renamed, files)}))
+    root = absolute(latest.root if latest.root.is_dir() else latest.root.parent)
+    is_current = latest.actual == latest.root and latest.sources.projects
+    return refusal(problem, groups, latest.sources.projects[0] if is_current else Project(root))
+
+
+def is_program_or_media(name: str) -> bool:
+    """Return whether a file's name shows that it is not a script or a dump."""
+    return bool(_PROGRAMS.search(name) or _MEDIA.search(name))
+
+
+def is_foreign(text: str, reading: FileReading) -> bool:
+    """Return whether a file in a folder has nothing to do with the queue managers' definitions."""
+    if is_documentation(reading.source) or not text.strip():
+        return True
+    is_read = reading.states or reading.ini or reading.error
+    return not (is_read or is_mqsc_file(reading.source) or _OF_MQ.search(text))
+
+
+def _bytes(file: Path) -> bytes:
+    with suppress(OSError):
+        return file.read_bytes()
+    return b""
+
+
+def _outline(file: Path) -> str:
+    data = _bytes(file)
+    text = data.decode(errors="replace") if _PROGRAMS.search(file.name) else ""
+    return "\n".join([hashlib.sha256(data).hexdigest(), *_COMMAND_LINE.findall(text)])
+
+
+def _parsed_on_all_cores(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
+    """Parse many files ahead, as `Tree.parsed` holds them. Few files are not worth it."""
+    if not sources.are_many:
+        return {}
+    files: list[tuple[str, str, str | None]] = []
+
+    def collect(text: str, path: str, observer: str | None) -> FileReading:
+        if is_mqsc_file(path) or _OF_MQ.search(text):
+            files.append((text, path, observer_of(observer, path)))
+        return FileReading(path, (), ())
+
+    read_files(replace(sources, parse=collect), ignore_progress)
+    if len(files) <= FEW_FILES and sum(len(x[0]) for x in files) <= FEW_BYTES:
+        return {}
+    # A function of this module would make every worker import Spark and the path engine.
+    readings = map_in_processes(call, [partial(read_states, *x) for x in files])
+    return {(x[0], x[2]): y for x, y in zip(files, readings, strict=True)}
+
+
+def _moved(reading: FileReading, name: str) -> FileReading:
+    def renamed(rejects: Sequence[Reject]) -> list[Reject]:
+        return [replace(x, file=name) for x in rejects]
+
+    states = tuple(replace(x, source=name, rejects=renamed(x.rejects)) for x in reading.states)
+    return replace(reading, source=name, states=states, rejects=tuple(renamed(reading.rejects)))

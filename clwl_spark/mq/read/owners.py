@@ -1,0 +1,342 @@
+"""Work out whose script it is, if it does not name its queue manager and there is one answer."""
+
+import os
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from functools import cached_property
+from itertools import combinations
+from pathlib import PurePath
+from typing import Final
+
+from clwl_spark.errors import first_names
+from clwl_spark.mq.read.deployments import Item, is_qmgr_name
+from clwl_spark.mq.read.file_names import confirmed_names, name_in_channels, objects_of, words_of
+from clwl_spark.mq.read.pasted import MQ_SYNTAX
+from clwl_spark.mq.read.records import Definition
+from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.uniform import apply_to_members
+
+PLACEHOLDER: Final = "UNNAMED"
+"""The name of the only queue manager, if no file has its real one."""
+
+_STATEMENT: Final = re.compile(MQ_SYNTAX.statement)
+_LIKE_QMGR: Final = re.compile(r"(?!(?:QM|QMGR|QMGRS|MQM)$)\w*QM\w*|MQ\d\w*")
+_SUBJECT: Final = re.compile(
+    r"\d*(?:(?:ALIAS|AUTH|AUTHREC|BASE|CHANNEL|CHLAUTH|CLIENT|CLUSTER|COMMON|CONF|CONFIG|CONFIGURATION"
+    r"|CREATE|CUSTOM|DEFAULT|DEFINE|DEFINITION|DEV|DYNAMIC|INIT|LISTENER|LOCAL|MQ|MQSC|OBJECT|QM"
+    r"|QMGR|QUEUE|REMOTE|SECURITY|SETUP|SSL|STATIC|SUB|SUBSCRIPTION|TLS|TOPIC)(?:E?S)?)?"
+)
+
+
+class Evidence(Enum):
+    """What shows whose script it is. The value completes "..., which"."""
+
+    MOUNT = "mounts it"
+    RESOURCE = "has the only QueueManager resource in that folder"
+    OTHER_VERSION = "runs it in the other version"
+    FILE_NAME = "is named by the file"
+    CHANNELS = "is named by the channels there"
+    ONLY = "is the only queue manager in these files"
+    PLACEHOLDER = "is a stand-in name for the only queue manager"
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """The queue managers that run a script.
+
+    Attributes:
+        is_guess: nothing confirms the name, so the result must not depend on it.
+        hidden: the lines that each does not run, in a file with several ConfigMap items.
+    """
+
+    qmgrs: tuple[str, ...]
+    evidence: Evidence
+    is_guess: bool = False
+    hidden: Mapping[str, Collection[int]] = field(default_factory=dict)
+
+
+@dataclass
+class Owners:
+    """Files, and the queue managers that were inferred for them.
+
+    A reading keeps its `error` if there is no single answer.
+    """
+
+    readings: list[FileReading]
+    inferred: dict[str, Owner] = field(default_factory=dict)
+    member_notes: list[str] = field(default_factory=list)
+
+    def infer(
+        self,
+        observer: str | None,
+        members: Mapping[str, str],
+        known: Mapping[str, Owner] | None = None,
+    ) -> "Owners":
+        """Use the evidence that gives a real name. `known` is from another version of the files."""
+        if not (observer or members):
+            self._assign(self._by_mounts())
+        self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
+        self._assign(self._by_resources())
+        self._assign({x: known[x] for x in self._scripts() if x in known} if known else {})
+        if (scripts := self._scripts()) and self.readings[1:]:
+            names = confirmed_names(scripts, [x for x in self.readings if x.source not in scripts])
+            self._assign({x: Owner((y,), Evidence.FILE_NAME) for x, y in names.items()})
+        return self
+
+    def guess(self, other: "Owners | None" = None) -> "Owners":
+        """Also use weaker evidence, which is enough to compare two versions but not to store one.
+
+        `other` is the other version.
+        """
+        self._assign(self._by_channels())
+        self._assign(self._by_only_name(other or Owners([])))
+        guessed = {x for x, y in self.inferred.items() if y.is_guess}
+        if guessed and self._has_unexplained_names():
+            self.inferred = {x: y for x, y in self.inferred.items() if x not in guessed}
+            self.readings = [
+                replace(read_states(x.script, x.source), deployment=x.deployment)
+                if x.source in guessed
+                else x
+                for x in self.readings
+            ]
+        return self
+
+    @property
+    def notes(self) -> list[str]:
+        """What was inferred, and from what."""
+        files: dict[tuple[tuple[str, ...], Evidence], list[str]] = {}
+        for source, x in self.inferred.items():
+            files.setdefault((x.qmgrs, x.evidence), []).append(source)
+        by_name = [x[0] for x, evidence in files if evidence == Evidence.FILE_NAME]
+        notes = [
+            f"the MQSC in {first_names(sources)} was applied to {' and '.join(qmgrs)}, "
+            f"{'each of which' if qmgrs[1:] else 'which'} {evidence.value}"
+            for (qmgrs, evidence), sources in files.items()
+            if evidence != Evidence.FILE_NAME
+        ]
+        if by_name:
+            notes.append(
+                f"queue manager names were taken from file names: {first_names(by_name)}. Use "
+                "--observer to override"
+            )
+        return [*self.member_notes, *notes]
+
+    @property
+    def nameless(self) -> list[str]:
+        """The files that still lack a queue manager."""
+        return [x.source for x in self.readings if x.error or _is_nameless(x)]
+
+    def declared_names(self) -> set[str]:
+        """Return every queue manager that the files describe or create."""
+        deployments = [x.deployment for x in self.readings if x.deployment]
+        names = {y for x in deployments for y in (*x.resources, *x.names)}
+        return (names | {y for x in self.readings for y in x.qmgrs}) - {"", *self.guessed_names()}
+
+    def guessed_names(self) -> set[str]:
+        """Return the names that nothing confirms."""
+        return {y for x in self.inferred.values() if x.is_guess for y in x.qmgrs}
+
+    def trial(self, reading: FileReading) -> FileReading:
+        """Return what a script defines, even though its queue manager is not known."""
+        if not _is_nameless(reading):
+            return reading
+        if reading.source not in self._trials:
+            self._trials[reading.source] = read_states(reading.script, reading.source, "%")
+        return self._trials[reading.source]
+
+    @cached_property
+    def _trials(self) -> dict[str, FileReading]:
+        return {}
+
+    def _scripts(self) -> dict[str, FileReading]:
+        return {x.source: self.trial(x) for x in self.readings if _is_nameless(x)}
+
+    def _assign(self, owners: Mapping[str, Owner]) -> None:
+        readings = []
+        for x in self.readings:
+            if not (owner := owners.get(x.source)):
+                readings.append(x)
+                continue
+            for qmgr in owner.qmgrs:
+                hidden = owner.hidden.get(qmgr, ())
+                lines = ("" if at in hidden else y for at, y in enumerate(x.script.split("\n")))
+                named = read_states("\n".join(lines), x.source, qmgr)
+                readings.append(replace(named, deployment=x.deployment))
+        self.readings = readings
+        self.inferred |= owners
+
+    def _by_mounts(self) -> dict[str, Owner]:
+        deployments = [(x.source, x.deployment) for x in self.readings if x.deployment]
+        mounts = [(source, y) for source, x in deployments for y in x.mounts]
+        items = [y for _, x in deployments for y in x.items]
+
+        def users(item: Item) -> list[str]:
+            # Each sample of a repository can have a ConfigMap of the same name.
+            own = [
+                (len(PurePath(os.path.commonpath([f"/{x}", f"/{item.file}"])).parts), y.qmgr)
+                for x, y in mounts
+                if (y.config_map, y.item) == (item.config_map, item.key)
+            ]
+            return [qmgr for depth, qmgr in own if depth == max(own)[0]]
+
+        owners = {}
+        for source, script in self._scripts().items() if mounts else ():
+            path, lines = PurePath(os.path.normpath(source)), script.script.split("\n")
+            whole = [x.qmgr for _, x in mounts if x.item in (str(path), str(path.parent))]
+            own = [x for x in items if PurePath(os.path.normpath(x.file)) == path]
+            whole += (y for x in own if x.lines is None for y in users(x))
+            parts = {
+                x.lines: users(x)
+                for x in own
+                if x.lines and _STATEMENT.search("\n".join(lines[x.lines.start : x.lines.stop]))
+            }
+            qmgrs = tuple(dict.fromkeys([*whole, *(y for x in parts.values() for y in x)]))
+            if qmgrs[1:] and not all(parts.values()):
+                continue
+            hidden = {
+                qmgr: {y for x, users in parts.items() if qmgr not in users for y in x}
+                for qmgr in (qmgrs if qmgrs[1:] else ())
+            }
+            if qmgrs:
+                owners[source] = Owner(qmgrs, Evidence.MOUNT, hidden=hidden)
+        return owners
+
+    def _by_resources(self) -> dict[str, Owner]:
+        resources: dict[PurePath, set[str]] = {}
+        for x in self.readings:
+            if x.deployment and x.deployment.resources:
+                resources.setdefault(PurePath(x.source).parent, set()).update(
+                    x.deployment.resources
+                )
+        owners: dict[str, Owner] = {}
+        for folder, (name, *others) in resources.items():
+            own = {x: y for x, y in self._scripts().items() if PurePath(x).parent == folder}
+            if name and not others and self._fit(own, name):
+                owners |= dict.fromkeys(own, Owner((name,), Evidence.RESOURCE))
+        return owners
+
+    def _by_channels(self) -> dict[str, Owner]:
+        scripts, declared = self._scripts(), self.declared_names()
+        objects = [y for x in self.readings for y in objects_of(self.trial(x))]
+        confirmed = declared | {*_addressees(objects)}
+        names = {x: y for x, own in scripts.items() if (y := name_in_channels(objects_of(own)))}
+        # The one queue manager that a repository creates is more certain than a naming convention.
+        if len(declared) == 1 and self._fit(scripts, *declared):
+            return {}
+        return {
+            file: Owner((name,), Evidence.CHANNELS, is_guess=name not in confirmed)
+            for file, name in names.items()
+            if self._fit({x: scripts[x] for x in names if names[x] == name}, name, by_path=False)
+        }
+
+    def _by_only_name(self, other: "Owners") -> dict[str, Owner]:
+        scripts, guessed = self._scripts(), self.guessed_names()
+        names = self.declared_names() | guessed or other.declared_names()
+        resources = {y for x in self.readings if x.deployment for y in x.deployment.resources}
+        if len(names) > 1 or len(resources) > 1 or not scripts:
+            return {}
+        if names:
+            (name,) = names
+            owner = Owner((name,), Evidence.ONLY, is_guess=bool(guessed))
+            # A channel's name shows nothing about the scripts that have no channels.
+            is_likely = are_subjects(scripts) or not guessed
+            return dict.fromkeys(scripts, owner) if is_likely and self._fit(scripts, name) else {}
+        if len(scripts) > 1 and not (are_subjects(scripts) and self._fit(scripts, PLACEHOLDER)):
+            return {}
+        stem = PurePath(min(scripts)).stem
+        is_name = stem.isupper() and is_qmgr_name(stem) and not are_subjects(scripts)
+        name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
+        return dict.fromkeys(scripts, Owner((name,), Evidence.PLACEHOLDER, is_guess=True))
+
+    def _fit(self, scripts: Mapping[str, FileReading], name: str, *, by_path: bool = True) -> bool:
+        """Return whether nothing suggests that one of the scripts is for another queue manager."""
+        named = [x for x in self.readings if name in x.qmgrs]
+        own = [y for x in scripts.values() for y in objects_of(x)]
+        if name in _addressees(x for x in own if x.attributes.get("XMITQ")) or any(
+            (x.name, x.attributes.get("USAGE")) == (name, "XMITQ") for x in own
+        ):
+            return False
+        others = {*_addressees(y for x in self.readings for y in objects_of(self.trial(x)))}
+        if by_path and any(other_qmgr_in(x, name, others) for x in scripts):
+            return False
+        pairs = combinations([*scripts.values(), *named], 2)
+        return not any(are_peers(x, y) for x, y in pairs if x.source in scripts)
+
+    def _has_unexplained_names(self) -> bool:
+        """Return whether messages are addressed to a name that may be a guessed queue manager's."""
+        own = [(x.qmgr, y) for z in self.readings for x in z.states for y in x.objects.values()]
+        known = {qmgr for qmgr, _ in own}
+        known |= {
+            x.name for _, x in own if x.subtype == "QREMOTE" and not x.attributes.get("RNAME")
+        }
+        receivers = {x.name for _, x in own if x.subtype in ("RCVR", "RQSTR")}
+        leaving = {(qmgr, x.name) for qmgr, x in own if x.attributes.get("USAGE") == "XMITQ"}
+        leaving -= {(qmgr, x.attributes.get("XMITQ")) for qmgr, x in own if x.name in receivers}
+        return any(
+            name not in known and (qmgr, x.attributes.get("XMITQ") or name) not in leaving
+            for qmgr, x in own
+            for name in _addressees([x])
+        )
+
+
+def _is_nameless(reading: FileReading) -> bool:
+    # A script with only client channels, listeners and CHLAUTH rules has no error.
+    is_open = reading.error or (reading.needless and not reading.states)
+    return bool(is_open and reading.script) and not reading.is_named
+
+
+def _addressees(objects: Iterable[Definition]) -> Iterator[str]:
+    return (y for x in objects for key in ("RQMNAME", "DESTQMGR") if (y := x.attributes.get(key)))
+
+
+def are_subjects(files: Iterable[str]) -> bool:
+    """Return whether files are in one folder and named by subject, as in 20-queues.mqsc."""
+    paths = [*map(PurePath, files)]
+    words = (y for x in paths for y in words_of(x))
+    return len({x.parent for x in paths}) == 1 and all(map(_SUBJECT.fullmatch, words))
+
+
+def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
+    """Return the word of a file's or its folder's name that looks like another queue manager."""
+    path, own = PurePath(file), re.sub(r"[\W_]", "", name).upper()
+    words = [*words_of(path), *words_of(PurePath(path.parent.name))]
+    if own in (*words, "".join(words_of(path))):
+        return ""
+    stem = path.name.partition(".")[0]
+    if stem.isupper() and stem.isalnum() and not _SUBJECT.fullmatch(stem):
+        return stem
+    return next((x for x in words if x in others or _LIKE_QMGR.fullmatch(x)), "")
+
+
+def are_peers(one: FileReading, other: FileReading) -> bool:
+    """Return whether two files have the two ends of a channel, or each join the same cluster."""
+    mine, theirs = ([y for y in objects_of(x) if y.kind == "channel"] for x in (one, other))
+    ends = {x.name: x.subtype for x in mine if x.subtype not in ("SVRCONN", "CLNTCONN")}
+    joined = {x.attributes.get("CLUSTER"): x.name for x in mine if x.subtype == "CLUSRCVR"}
+    return any(
+        ends.get(x.name, x.subtype) != x.subtype
+        or (x.subtype == "CLUSRCVR" and joined.get(x.attributes.get("CLUSTER"), x.name) != x.name)
+        for x in theirs
+    )
+
+
+def defined_in(reading: FileReading) -> set[tuple[str, str]]:
+    """Return the kind and name of each object that a file defines."""
+    own = (x for x in objects_of(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
+    return {(x.kind, x.name) for x in own if not x.name.startswith("SYSTEM.")}
+
+
+def observer_notes(readings: Sequence[FileReading], observer: str | None) -> list[str]:
+    """Warn if --observer has merged scripts that seem to be for several queue managers."""
+    if not observer or "{" in observer:
+        return []
+    plain = {x.source: x for x in readings if x.script and not x.is_named}
+    names = confirmed_names(plain, [x for x in readings if x.source not in plain])
+    listed = [*dict.fromkeys(names.values())]
+    note = (
+        f"all scripts were applied to {observer}, but they seem to be for {first_names(listed)}. "
+        "To take the names from the files, use --observer '{stem}'"
+    )
+    return [note] if listed[1:] else []

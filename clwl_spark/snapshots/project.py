@@ -1,0 +1,221 @@
+"""The project file, which maps paths to queue managers and environments and has template values."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from pathlib import Path, PurePath
+from typing import Any, Final
+
+from clwl_spark.errors import InputError, did_you_mean
+from clwl_spark.mq.read.deployments import is_qmgr_name
+from clwl_spark.text.encoding import decode
+from clwl_spark.text.safe_yaml import YamlError, load_yaml
+
+PROJECT_FILE: Final = ".clwl-project.yml"
+
+_KEYS: Final = ("path", "qmgr", "environment", "values", "skip")
+_VARIABLE: Final = re.compile(
+    r"\{\{-?\s*(?:\$?\.Values\.)?([\w.]+)\s*-?\}\}|\$\{(\w+)\}|\$([A-Za-z_]\w*)"
+)
+_ASSIGNMENT: Final = re.compile(r"""(?m)^\s*(?:export\s+)?([\w.]+)\s*=\s*(["']?)(.*?)\2\s*$""")
+_BACKUP: Final = re.compile(r"(?i)(?:\.(?:bak|bkp|orig|old|rej|swp)\d*(?:\.[\w-]+)?|~)$")
+_ROLLBACK: Final = re.compile(r"(?i)(?<![a-z])(?:roll[-_]?back|undo|revert)(?![a-z])")
+_BACK_OUT: Final = re.compile(r"(?i)(?<![a-z])back[-_]?out(?![a-z])(?![-_.]?q(?:ueue)?s?\b)")
+_BACKOUT_QUEUE: Final = re.compile(
+    rb"(?i)\bDEF(?:INE)?\s+QL(?:OCAL)?\s*\([^)]*(?:BACKOUT|\bBO|BOQ)"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """Settings for the files that match `path`. `values` has mappings and names of files."""
+
+    path: str = ""
+    qmgrs: tuple[str, ...] = ()
+    environment: str = ""
+    values: tuple[Mapping[str, str] | str, ...] = ()
+    skip: bool | None = None
+
+    def matches(self, file: PurePath) -> bool:
+        """Return whether the pattern matches a relative path or one of its folders."""
+        names = (x.as_posix() for x in (file, *file.parents))
+        return any(x == self.path or fnmatchcase(x, self.path) for x in names)
+
+
+@dataclass(frozen=True, slots=True)
+class Project:
+    """The entries of a project file in `root`, and the values in the files that they name."""
+
+    root: Path
+    entries: tuple[Entry, ...] = ()
+    values_files: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+    def has(self, file: str) -> bool:
+        """Return whether a file is below the project's folder."""
+        return absolute(file).is_relative_to(self.root)
+
+    def entry(self, file: str) -> Entry:
+        """Combine the entries that match a file. Later ones override earlier ones."""
+        found = Entry()
+        if self.entries and self.has(file):
+            relative = absolute(file).relative_to(self.root)
+            for x in (x for x in self.entries if x.matches(relative)):
+                found = Entry(
+                    x.path,
+                    x.qmgrs or found.qmgrs,
+                    x.environment or found.environment,
+                    (*found.values, *x.values),
+                    found.skip if x.skip is None else x.skip,
+                )
+        return found
+
+    def filled(self, text: str, file: str) -> str:
+        """Replace the variables that have a value for this file, and leave the others."""
+        values: dict[str, str] = {}
+        for x in self.entry(file).values:
+            values |= self.values_files.get(x, {}) if isinstance(x, str) else x
+        return (
+            _VARIABLE.sub(lambda x: values.get(x[x.lastindex or 0], x[0]), text) if values else text
+        )
+
+    def for_earlier_version(self, root: Path) -> "Project":
+        """Apply this file to an earlier copy of its folder, which keeps its own values.
+
+        A corrected name in the project file must not look like a removed queue manager.
+        """
+        own = load_project(root).entries
+        entries = (*own, *self.entries, *(Entry(x.path, values=x.values) for x in own))
+        files = {x: y for x in _values_files(entries) if (y := _values_in(root, x)) is not None}
+        return Project(root, entries, {**self.values_files, **files})
+
+
+def absolute(path: str | PurePath) -> Path:
+    """Return a path without `..`. Links stay, because entries match the name that users see."""
+    return Path(os.path.abspath(path))  # noqa: PTH100
+
+
+def find_project(path: Path) -> Project:
+    """Load the nearest project file, up to the top of the git repository or the working folder."""
+    folder = absolute(path if path.is_dir() else path.parent)
+    folders = [folder, *folder.parents]
+    top = next((x for x in folders if (x / ".git").exists()), None)
+    top = top or (Path.cwd() if Path.cwd() in folders else folder)
+    found = (x for x in folders[: folders.index(top) + 1] if (x / PROJECT_FILE).is_file())
+    return load_project(next(found, folder), needs_values=True)
+
+
+def project_of(projects: Iterable[Project], file: str) -> Project:
+    """Return the innermost project with entries that contains a file, or else an empty one."""
+    own = (x for x in projects if x.entries and x.has(file))
+    return max(own, key=lambda x: len(x.root.parts), default=Project(Path()))
+
+
+def load_project(root: Path, *, needs_values: bool = False) -> Project:
+    """Read the project file in a folder. The project is empty if there is none.
+
+    Raises:
+        InputError: the file is invalid, or `needs_values` and a values file is missing.
+    """
+    file = root / PROJECT_FILE
+    if not file.is_file():
+        return Project(root)
+    document = _yaml(file) or {"files": []}
+    if not isinstance(document, dict) or [*document] != ["files"]:
+        raise InputError(f"{file} must have one key, files, with a list of entries")
+    if not isinstance(items := document["files"] or [], list):
+        raise InputError(f"{file}: files must be a list of entries, each with a path")
+    entries = tuple(_entry(x, f"{file}, entry {n}") for n, x in enumerate(items, 1))
+    files = {}
+    for name in _values_files(entries):
+        if (values := _values_in(root, name)) is not None:
+            files[name] = values
+        elif needs_values:
+            raise InputError(f"{file}: there is no values file {name} in {root}")
+    return Project(root, entries, files)
+
+
+def _entry(item: object, place: str) -> Entry:
+    if not isinstance(item, dict) or not isinstance(item.get("path"), str) or not item["path"]:
+        raise InputError(f"{place} needs a path, which is a file, a folder or a pattern")
+    for key in (x for x in item if x not in _KEYS):
+        raise InputError(f"{place} has the unknown key {key}; {did_you_mean(key, _KEYS)}")
+    qmgrs, values = _listed(item.get("qmgr")), _listed(item.get("values"))
+    for name in (x for x in qmgrs if not (isinstance(x, str) and is_qmgr_name(x))):
+        raise InputError(f"{place}: {name} is not a valid queue manager name")
+    environment, skip = item.get("environment", ""), str(item.get("skip", "")).lower()
+    if not isinstance(environment, str) or not re.fullmatch(r"[\w.-]*", environment):
+        raise InputError(f"{place}: environment must be one word, such as prod")
+    if skip not in ("", "true", "false"):
+        raise InputError(f"{place}: skip must be true or false")
+    if not all(isinstance(x, str | dict) for x in values):
+        raise InputError(f"{place}: values must be names with values, a file, or a list of these")
+    return Entry(
+        PurePath(item["path"]).as_posix(),
+        tuple(qmgrs),
+        environment,
+        tuple(x if isinstance(x, str) else dict(_flat(x)) for x in values),
+        skip == "true" if skip else None,
+    )
+
+
+def _listed(value: object) -> list[Any]:
+    return value if isinstance(value, list) else [value] if value else []
+
+
+def _values_files(entries: Sequence[Entry]) -> set[str]:
+    return {y for x in entries for y in x.values if isinstance(y, str)}
+
+
+def _values_in(root: Path, name: str) -> dict[str, str] | None:
+    """Read YAML, JSON or NAME=value lines. Reports are public, so other folders are off limits."""
+    file = root / name
+    if not (file.is_file() and file.resolve().is_relative_to(root.resolve())):
+        return None
+    if file.suffix.lower() in (".yml", ".yaml", ".json"):
+        return dict(_flat(_yaml(file)))
+    return {x[1]: x[3] for x in _ASSIGNMENT.finditer(_text(file))}
+
+
+def _flat(value: object, name: str = "") -> Iterator[tuple[str, str]]:
+    """Yield nested values by dotted name. A value of several lines would shift line numbers."""
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from _flat(inner, f"{name}.{key}" if name else key)
+    elif isinstance(value, str) and "\n" not in value:
+        yield name, value
+
+
+def _text(file: Path) -> str:
+    try:
+        return decode(file.read_bytes(), None)
+    except OSError as error:
+        raise InputError(f"{file} cannot be read ({error.strerror})") from error
+
+
+def _yaml(file: Path) -> object:
+    try:
+        return load_yaml(_text(file), as_text=True)[1]
+    except YamlError as error:
+        raise InputError(f"{file}:{error.line}: {error}") from error
+
+
+def why_skipped(file: Path, folder: Path, project: Project) -> str:
+    """Return why a file in a folder is not part of the definitions; '' if it may be."""
+    entry, relative = project.entry(str(file)), file.relative_to(folder).as_posix()
+    if entry.skip is not None:
+        return f"marked as skip in {PROJECT_FILE}" if entry.skip else ""
+    if _BACKUP.search(file.name):
+        return "a backup copy"
+    # In MQ, a backout queue holds the messages that an application could not process.
+    is_back_out = _BACK_OUT.search(relative) and not _defines_backout_queue(file)
+    return "a rollback script" if is_back_out or _ROLLBACK.search(relative) else ""
+
+
+def _defines_backout_queue(file: Path) -> bool:
+    try:
+        with file.open("rb") as stream:
+            return _BACKOUT_QUEUE.search(stream.read(1 << 20)) is not None
+    except OSError:
+        return True  # Reading it reports the error.

@@ -1,0 +1,306 @@
+"""Reviews of repositories as people lay them out."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+import yaml
+
+import clwl_spark as cw
+from clwl_spark import cli
+from clwl_spark.errors import IngestError, InputError
+from clwl_spark.logs import ignore_progress
+from clwl_spark.snapshots.input_files import definitions_in, read_with_notes
+from clwl_spark.snapshots.project import PROJECT_FILE
+
+QUEUE = "DEFINE QLOCAL(MILK) REPLACE\n"
+ALIAS = "DEFINE QALIAS(MILK.IN) TARGET(MILK) REPLACE\n"
+SCRIPT = QUEUE + ALIAS
+TYPO = ("TARGET(MILK)", "TARGET(MLIK)")
+HEADER = "* Queue manager name: DAIRY\n"
+SENDER = """\
+DEFINE QLOCAL(BAKERY) USAGE(XMITQ)
+DEFINE CHANNEL(MILL.BAKERY) CHLTYPE(SDR) CONNAME('bakery(1414)') XMITQ(BAKERY)
+DEFINE QREMOTE(OUT) RNAME(FLOUR) RQMNAME(BAKERY)
+"""
+RECEIVER = "DEFINE CHANNEL(MILL.BAKERY) CHLTYPE(RCVR)\nDEFINE QLOCAL(FLOUR)\n"
+
+
+def resource(qmgr, config_map="mqsc", item="a.mqsc"):
+    return (
+        f"kind: QueueManager\nmetadata:\n  name: x\nspec:\n  queueManager:\n    name: {qmgr}\n"
+        f"    mqsc:\n      - configMap:\n          name: {config_map}\n          items:\n"
+        f"            - {item}\n"
+    )
+
+
+def config_map(script, name="mqsc"):
+    lines = "".join(f"    {x}\n" for x in script.splitlines())
+    return f"kind: ConfigMap\nmetadata:\n  name: {name}\ndata:\n  a.mqsc: |\n{lines}"
+
+
+@pytest.fixture(autouse=True)
+def _in_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write(folder, files):
+    for name, text in files.items():
+        path = Path(folder, name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True) if text is None else path.write_text(text)
+    return folder
+
+
+def reviewed(files, changes, **options):
+    """`changes` has the new text of some files, or a pair of old and new words for all."""
+    if isinstance(changes, tuple):
+        changes = {x: y.replace(*changes) for x, y in files.items()}
+    return cw.review(write("now", files), write("next", files | changes), **options)
+
+
+def commit():
+    for words in ("init -q", "add -A", "-c user.name=a -c user.email=a@example.com commit -qm a"):
+        subprocess.run(["git", *words.split()], check=True)
+
+
+def read(*paths):
+    readings, _ = read_with_notes(definitions_in([*map(Path, paths)]), ignore_progress)
+    return {x.qmgr: {y.name for y in x.objects.values()} for z in readings for x in z.states}
+
+
+COMPOSE = """\
+services:
+  mq:
+    environment: [MQ_QMGR_NAME=DAIRY]
+    volumes: ["./mq/x.mqsc:/etc/mqm/20.mqsc:ro"]
+"""
+LAYOUTS = {
+    "config map": {"cm/a.yaml": config_map(SCRIPT), "qm/a.yaml": resource("DAIRY")},
+    "kustomize": {
+        "base/a.mqsc": SCRIPT,
+        "kustomization.yaml": "configMapGenerator:\n- name: mqsc\n  files: [base/a.mqsc]\n",
+        "qm.yaml": resource("DAIRY"),
+    },
+    "next to a resource": {"x.mqsc": SCRIPT, "qm.yaml": resource("DAIRY", "other")},
+    "compose": {"mq/x.mqsc": SCRIPT, "compose.yml": COMPOSE},
+}
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_deployment_names_the_queue_manager(layout):
+    assert read(write("mq", LAYOUTS[layout])) == {"DAIRY": {"MILK", "MILK.IN"}}
+
+
+def test_rendered_output_gives_each_queue_manager_its_own_config_map():
+    documents = [config_map(SENDER, "m"), config_map(RECEIVER, "b")]
+    documents += [resource("MILL", "m"), resource("BAKERY", "b")]
+    assert read(write("mq", {"all.yaml": "---\n".join(documents)})) == {
+        "MILL": {"BAKERY", "MILL.BAKERY", "OUT"},
+        "BAKERY": {"MILL.BAKERY", "FLOUR"},
+    }
+
+
+def test_ingest_uses_the_project_file_and_skips_leftovers():
+    project = """\
+files:
+  - {path: ., values: [vars.env, {kind: {of: MILK}}]}
+  - {path: "prod/*.j2", qmgr: [A, B]}
+  - {path: prod/unused, skip: true}
+"""
+    files = {
+        PROJECT_FILE: project,
+        "vars.env": "export SITE='EAST'\n",
+        "prod/q.j2": "DEFINE QLOCAL(${SITE}.{{ .Values.kind.of }})",
+        **dict.fromkeys(("prod/q.mqsc.bak", "prod/rollback/A.mqsc", "prod/unused/x.mqsc"), SCRIPT),
+    }
+    write(".", files)
+    assert read("prod") == {"A": {"EAST.MILK"}, "B": {"EAST.MILK"}}
+    assert len(definitions_in([Path("prod")]).skipped) == 3
+    assert [x.name for x in definitions_in([Path("prod/rollback")]).files] == ["A.mqsc"]
+
+
+def test_a_script_that_defines_backout_queues_is_not_a_back_out():
+    files = {
+        "backout.mqsc": f"{HEADER}DEFINE QLOCAL(APP.BACKOUT)",
+        "b-backout.mqsc": HEADER + QUEUE,
+    }
+    assert read(write("mq", files)) == {"DAIRY": {"APP.BACKOUT"}}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "[",
+        "- a",
+        "files: a",
+        "files: [a]",
+        "files: [{path: a, qmgrs: A}]",
+        "files: [{path: a, qmgr: 'A B'}]",
+        "files: [{path: a, skip: perhaps}]",
+        "files: [{path: a, values: [[a]]}]",
+        "files: [{path: a, values: ../secret.env}]",
+    ],
+)
+def test_an_invalid_project_file(text):
+    write(".", {"secret.env": "A=b", "mq/a.mqsc": SCRIPT, f"mq/{PROJECT_FILE}": text})
+    with pytest.raises(InputError, match=PROJECT_FILE):
+        read("mq")
+
+
+def test_ingest_does_not_merge_environments():
+    write("mq", {"dev/a.mqsc": HEADER + SCRIPT, "prod/a.mqsc": HEADER + QUEUE})
+    with pytest.raises(IngestError, match="dev and prod"):
+        read("mq")
+
+
+@pytest.mark.usefixtures("spark")
+class TestReviews:
+    @pytest.mark.parametrize(
+        "files",
+        [
+            LAYOUTS["config map"],
+            {"20-config.mqsc": SCRIPT, "src/A.java": 'run("DEFINE QLOCAL(X)");'},
+            {"10-queues.mqsc": QUEUE, "20-aliases.mqsc": ALIAS, "old.mqsc.bak": SCRIPT},
+            {"a/x.mqsc": QUEUE, "b/y.mqsc": ALIAS, "run.sh": "crtmqm -q DAIRY\n"},
+        ],
+    )
+    def test_a_typo_is_harm_without_options(self, files):
+        assert reviewed(files, TYPO).verdict == "harm"
+
+    @pytest.mark.parametrize("names", [("base-mill", "base-bakery"), ("out", "in")])
+    def test_channels_show_whose_file_it_is(self, names):
+        files = {f"{x}.mqsc": y for x, y in zip(names, (SENDER, RECEIVER), strict=True)}
+        assert reviewed(files, ("RNAME(FLOUR)", "RNAME(FLOWER)")).verdict == "harm"
+
+    @pytest.mark.parametrize(
+        "changes",
+        [
+            {"qm.yaml": resource("DAIRY", "other")},
+            {"MILK.mqsc": None, "20-config.mqsc": SCRIPT},
+            {PROJECT_FILE: "files: [{path: ., qmgr: DAIRY}]"},
+        ],
+    )
+    def test_learning_a_name_removes_nothing(self, changes):
+        assert reviewed({"MILK.mqsc": SCRIPT}, changes).verdict == "ok"
+
+    @pytest.mark.parametrize(
+        "files",
+        [
+            {"x.mqsc": f"{QUEUE}DEFINE QREMOTE(R) RNAME(MILK) RQMNAME(DAIRY)"},
+            {"east.mqsc": QUEUE, "west.mqsc": ALIAS},
+            {"qm1.mqsc": QUEUE, "qm2.mqsc": ALIAS, "run.sh": "crtmqm QM1\n"},
+            {
+                "a.mqsc": SENDER.replace("RQMNAME(BAKERY)", "RQMNAME(QM_B) XMITQ(BAKERY)"),
+                "b.mqsc": RECEIVER,
+            },
+        ],
+    )
+    def test_a_name_that_matters_is_not_guessed(self, files):
+        with pytest.raises(IngestError) as error:
+            reviewed(files, ("DEFINE", "DEF"))
+        assert error.value.__notes__
+
+    @pytest.mark.parametrize(
+        "names", [("dev/a", "prod/a"), ("a-dev", "a-prod"), ("overlays/east/a", "overlays/west/a")]
+    )
+    def test_environments_are_not_merged(self, names):
+        files = {f"{x}.mqsc": HEADER + SCRIPT for x in names}
+        assert reviewed(files, {f"{names[1]}.mqsc": HEADER + ALIAS}).verdict == "harm"
+
+    def test_shared_files_are_in_each_environment(self):
+        files = {"shared/q.mqsc": QUEUE, "dev/a.mqsc": ALIAS, "prod/a.mqsc": ALIAS}
+        files = {x: HEADER + y for x, y in files.items()}
+        other = f"{HEADER}DEFINE QLOCAL(OTHER)"
+        review = reviewed(files, {"shared/q.mqsc": other}, back_out="undo")
+        assert [x["verdict"] for x in review.findings] == ["harm"]
+        assert {x.stem for x in Path("undo").iterdir()} == {"dev-DAIRY", "prod-DAIRY"}
+
+    def test_a_script_runs_in_its_own_environment(self):
+        files = {"dev/a.mqsc": HEADER + QUEUE, "prod/a.mqsc": HEADER + SCRIPT}
+        write("mq", files)
+        write(
+            "change",
+            dict.fromkeys(
+                ("dev/x.mqsc", "prod/x.mqsc"), ALIAS.replace(" REPLACE", " PUT(DISABLED) REPLACE")
+            ),
+        )
+        assert cw.review("mq", script="change/dev").verdict == "ok"
+        assert cw.review("mq", script="change/prod").verdict == "harm"
+
+    def test_a_definition_in_another_folder_does_not_hide_a_removal(self):
+        files = {"blue/a.mqsc": HEADER + SCRIPT, "green/a.mqsc": HEADER + SCRIPT}
+        assert reviewed(files, {"green/a.mqsc": HEADER + ALIAS}).verdict == "unknown"
+
+    def test_the_refusal_has_a_project_file_that_works(self, capsys):
+        files = {"blue/a.mqsc": SCRIPT, "green/a.mqsc": SCRIPT}
+        write("now", files), write("next", files | {"green/a.mqsc": ALIAS})
+        assert cli.main(["review", "now", "next", "--format", "markdown", "--junit", "r.xml"]) == 2
+        out, err = capsys.readouterr()
+        project = err[err.index("files:") :]
+        assert project.strip() in out
+        assert project.strip() in ET.parse("r.xml").find("*/*/error").text  # noqa: S314
+        write("next", {PROJECT_FILE: project})
+        assert cw.review("now", "next").verdict == "harm"
+
+    @pytest.mark.parametrize(
+        ("template", "values", "verdict"),
+        [
+            (ALIAS.replace("(MILK)", "({{ q }})"), "q: {}\nimage: 1", "unknown"),
+            (ALIAS.replace("(MILK)", "({{ q }})"), "q: '{{{{ r }}}}'\nr: {}", "unknown"),
+            (ALIAS.replace("(MILK)", "({{ q }})"), "q: MILK\nimage: {}", "ok"),
+            ("{% for x in qs %}\nDEFINE QLOCAL({{ x }})\n{% endfor %}", "qs:\n- {}", "unknown"),
+        ],
+    )
+    def test_changed_values(self, template, values, verdict):
+        files = {"a.mqsc.j2": HEADER + QUEUE + template, "vars.yml": values.format("MILK")}
+        review = reviewed(files, {"vars.yml": values.format("MLIK")})
+        assert (review.verdict, [x["kind"] for x in review.findings]) == (verdict, ["not_checked"])
+
+    def test_each_revision_has_its_own_values(self):
+        write(
+            ".",
+            {
+                PROJECT_FILE: "files: [{path: mq, qmgr: DAIRY, values: vars.yml}]",
+                "mq/a.j2": QUEUE + ALIAS.replace("(MILK)", "({{ q }})"),
+                "vars.yml": "q: MILK",
+            },
+        )
+        commit()
+        write(".", {"vars.yml": "q: MLIK"})
+        assert cw.review("mq", base="HEAD").verdict == "harm"
+
+    @pytest.mark.parametrize(
+        "changes",
+        [
+            {"qm/a.yaml": resource("DAIRY", item="b.mqsc")},
+            {"deploy.py": 'run("DELETE QLOCAL(MILK)")'},
+            {"new.mqsc": "AMQ9526E: Message sequence number error for channel 'A.B'.\n"},
+        ],
+    )
+    def test_a_change_that_is_not_read_does_not_pass(self, changes):
+        assert reviewed(LAYOUTS["config map"], changes).verdict == "unknown"
+
+    @pytest.mark.parametrize("text", ["AMQ9526E: Sequence error.\nIt was 41.", "* to do", "hello"])
+    def test_a_script_without_a_command_does_not_pass(self, text):
+        write(".", {"mq/a.mqsc": HEADER + SCRIPT, "pasted.txt": text})
+        assert cw.review("mq", script="pasted.txt").verdict == "unknown"
+
+    def test_the_ci_example_for_rendered_output(self, tmp_path):
+        example = Path(__file__).parents[3] / "conf/platforms/github-actions-rendered.yml"
+        command = yaml.safe_load(example.read_text())["jobs"]["review"]["steps"][-1]["run"]
+        for script in (SCRIPT, ALIAS):
+            write(".", {"chart": f"{config_map(script)}---\n{resource('DAIRY')}"})
+            commit()
+        (tmp_path / "runner").mkdir()
+        variables = {
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            "RENDER": "cat chart",
+            "RUNNER_TEMP": str(tmp_path / "runner"),
+            "GITHUB_STEP_SUMMARY": str(tmp_path / "summary.md"),
+        }
+        done = subprocess.run(["sh", "-ec", command], env=os.environ | variables, check=False)
+        assert (done.returncode, "MILK" in Path("summary.md").read_text()) == (1, True)
