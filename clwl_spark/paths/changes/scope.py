@@ -20,15 +20,15 @@ from clwl_spark.snapshots.row_owners import owner
 from clwl_spark.snapshots.snapshot import LEADS_TO, among
 from clwl_spark.tables import columns as c
 
-_Node = tuple[str, str]
+Node = tuple[str, str]
 """Something that a flow can meet: a name, a queue manager, or publish/subscribe."""
 
-_NAME: Final = "name"
-_AT: Final = "at"
+NAME: Final = "name"
+AT: Final = "at"
 """The flow has a hop on the queue manager."""
-_TO: Final = "to"
+TO: Final = "to"
 """The queue manager is a candidate of one of the flow's cluster choices."""
-_PUBLICATION: Final = ("publication", "")
+PUBLICATION: Final = ("publication", "")
 
 _VIEWED: Final = ("cluster_channels", "queues", "topics")
 _MESSAGE_CHANNELS: Final = ("message_channels", "message_channel_status")
@@ -44,23 +44,25 @@ class Scope:
         local: what has changed only as seen from `places`.
     """
 
-    anywhere: set[_Node] = field(default_factory=set)
-    places: set[_Node] = field(default_factory=set)
-    local: set[_Node] = field(default_factory=set)
+    anywhere: set[Node] = field(default_factory=set)
+    places: set[Node] = field(default_factory=set)
+    local: set[Node] = field(default_factory=set)
 
     def __contains__(self, put: Place | Request) -> bool:
         return bool(self.senders_to(put.object_type, put.object_name, put.object_qmgr, [put.qmgr]))
 
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
         """Select the senders whose put to an object is in the set."""
-        met = [_PUBLICATION] if kind == ObjectType.TOPIC else [(_NAME, name), (_NAME, qmgr)]
-        is_local = not self.local.isdisjoint(met)
-        if not self.anywhere.isdisjoint(met) or (is_local and not self.places.isdisjoint(met)):
+        met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
+        is_local, is_placed = (not x.isdisjoint(met) for x in (self.local, self.places))
+        if not self.anywhere.isdisjoint(met) or (is_local and is_placed):
             return [*senders]
+        # A sender also leads to names, such as its default transmission queue.
         return [
             x
             for x in senders
-            if (_AT, x) in self.anywhere or (is_local and (_AT, x) in self.places)
+            if (at := (AT, x)) in self.anywhere
+            or ((is_local or at in self.local) and (is_placed or at in self.places))
         ]
 
 
@@ -74,20 +76,20 @@ def scope_of(rows: Sequence[ChangedRow], before: Network, after: Network) -> Sco
     for table in {x.table for x in rows}.intersection(_VIEWED):
         qmgrs |= _with_own_view(before, table) ^ _with_own_view(after, table)
     qmgrs |= _other_repository_access(rows, before, after)
-    found.anywhere |= {(_AT, x) for x in qmgrs}
-    found.anywhere |= {(_NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
+    found.anywhere |= {(AT, x) for x in qmgrs}
+    found.anywhere |= {(NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
     return Scope(*(_leading_to(x, sides) for x in (found.anywhere, found.places, found.local)))
 
 
 def scope_through(network: Network, column: str, name: str) -> Scope:
     """Return the puts that can meet an object. `column` is `queue`, `channel` or `qmgr`."""
-    nodes = {(_AT, name)}
+    nodes = {(AT, name)}
     if column == c.QUEUE:
-        users = (x for x in network.defined if _is_implicit(network, x, name))
-        nodes = {(_NAME, name), *((_AT, x) for x in users)}
+        users = (x for x in network.defined if is_implicit(network, x, name))
+        nodes = {(NAME, name), *((AT, x) for x in users)}
     elif column == c.CHANNEL:
         hosts = network.snapshot.names("cluster_channels", c.QMGR, lambda col: col(column) == name)
-        nodes = {*((x, name) for x in _MESSAGE_CHANNELS), *((_TO, x) for x in hosts)}
+        nodes = {*((x, name) for x in _MESSAGE_CHANNELS), *((TO, x) for x in hosts)}
     return Scope(_leading_to(nodes, [network]))
 
 
@@ -97,21 +99,21 @@ def _add(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -
     is_own = qmgr == owner(row)
     if table in ("queues", "queue_status"):
         is_shared = row.get(c.CLUSTER) or not is_own
-        (scope.anywhere if is_shared else scope.local).add((_NAME, row[c.QUEUE]))
-        scope.places.add((_AT, qmgr))
+        (scope.anywhere if is_shared else scope.local).add((NAME, row[c.QUEUE]))
+        scope.places.add((AT, qmgr))
     elif table == "channel_status" and row[c.CHLTYPE] == ChannelType.CLUSSDR:
-        scope.local.add((_TO, row[c.REMOTE_QMGR]))
-        scope.places.add((_AT, qmgr))
+        scope.local.add((TO, row[c.REMOTE_QMGR]))
+        scope.places.add((AT, qmgr))
     elif table in ("channel_status", "cluster_channels"):
-        scope.anywhere.add((_AT if is_own and _is_membership(change) else _TO, qmgr))
+        scope.anywhere.add((AT if is_own and _is_membership(change) else TO, qmgr))
     elif table in _MESSAGE_CHANNELS:
         scope.anywhere.add((table, row[c.CHANNEL]))
     elif table in ("topics", "subscriptions"):
-        scope.anywhere.add(_PUBLICATION)
+        scope.anywhere.add(PUBLICATION)
     elif table != "cluster_senders":
-        scope.anywhere.add((_AT, owner(row)))
-    if is_own and c.QUEUE in row and any(_is_implicit(x, qmgr, row[c.QUEUE]) for x in sides):
-        scope.anywhere.add((_AT, qmgr))
+        scope.anywhere.add((AT, owner(row)))
+    if is_own and c.QUEUE in row and any(is_implicit(x, qmgr, row[c.QUEUE]) for x in sides):
+        scope.anywhere.add((AT, qmgr))
 
 
 def _is_membership(change: ChangedRow) -> bool:
@@ -119,7 +121,7 @@ def _is_membership(change: ChangedRow) -> bool:
     return change.table == "cluster_channels" and is_other_role
 
 
-def _is_implicit(network: Network, qmgr: str, queue: str) -> bool:
+def is_implicit(network: Network, qmgr: str, queue: str) -> bool:
     """Return whether a queue manager uses a queue although no put or definition names it."""
     is_default = queue.startswith(("SYSTEM.CLUSTER.TRANSMIT.", "SYSTEM.QSG."))
     return is_default or (qmgr, queue) in _implicit_queues(network)
@@ -164,48 +166,48 @@ def _other_repository_access(
     return {x for x in suspects if repository_access(before, x) != repository_access(after, x)}
 
 
-def _leading_to(nodes: Collection[_Node], sides: Sequence[Network]) -> set[_Node]:
+def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
     """Add everything from which a flow can go on to one of the nodes, on either side."""
     found, queue = {*nodes}, [*nodes]
     for kind, name in queue:
         earlier = {x for side in sides for x in _predecessors(side).get((kind, name), ())}
-        if kind == _AT:
-            earlier.add((_TO, name))
-        elif kind == _TO:
-            earlier |= {(_NAME, name), _PUBLICATION}
+        if kind == AT:
+            earlier.add((TO, name))
+        elif kind == TO:
+            earlier |= {(NAME, name), PUBLICATION}
         queue += earlier - found
         found |= earlier
-    return found - {(_NAME, "")}
+    return found - {(NAME, "")}
 
 
 @per_network
-def _predecessors(network: Network) -> dict[_Node, set[_Node]]:
+def _predecessors(network: Network) -> dict[Node, set[Node]]:
     found = defaultdict(set)
-    for source, target in _edges(network):
-        if all(x[1] or x == _PUBLICATION for x in (source, target)):
+    for source, target in edges(network):
+        if all(x[1] or x == PUBLICATION for x in (source, target)):
             found[target].add(source)
     return found
 
 
-def _edges(network: Network) -> Iterator[tuple[_Node, _Node]]:
+def edges(network: Network) -> Iterator[tuple[Node, Node]]:
     """Yield (a, b) wherever a flow that meets a can therefore meet b."""
     distinct = network.snapshot.distinct
     for name, kind, *targets in distinct("queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)):
-        yield from (((_NAME, name), (_NAME, x)) for x in targets if x)
+        yield from (((NAME, name), (NAME, x)) for x in targets if x)
         if kind == TargetType.TOPIC:
-            yield (_NAME, name), _PUBLICATION
+            yield (NAME, name), PUBLICATION
     for name, host in distinct("queues", (c.QUEUE, c.QMGR), lambda col: col(c.CLUSTER) != ""):
-        yield (_NAME, name), (_TO, host)
+        yield (NAME, name), (TO, host)
     for names in distinct("subscriptions", (c.DEST, c.DEST_QMGR)):
-        yield from ((_PUBLICATION, (_NAME, x)) for x in names)
+        yield from ((PUBLICATION, (NAME, x)) for x in names)
     for qmgr, xmitq, group in distinct("queue_managers", (c.QMGR, c.DEFXMITQ, c.QSGNAME)):
-        yield (_AT, qmgr), (_NAME, xmitq)
+        yield (AT, qmgr), (NAME, xmitq)
         # The members of a queue-sharing group read each other's rows, and host each other's queues.
-        for kind in (_AT, _TO):
+        for kind in (AT, TO):
             yield (kind, qmgr), (kind, group)
             yield (kind, group), (kind, qmgr)
     for (_, xmitq), other in network.links.items():
-        yield (_NAME, xmitq), (_AT, other)
+        yield (NAME, xmitq), (AT, other)
     for table in _MESSAGE_CHANNELS:
         for xmitq, channel in distinct(table, (c.XMITQ, c.CHANNEL)):
-            yield from (((_NAME, xmitq), (x, channel)) for x in _MESSAGE_CHANNELS)
+            yield from (((NAME, xmitq), (x, channel)) for x in _MESSAGE_CHANNELS)
