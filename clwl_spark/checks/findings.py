@@ -148,6 +148,7 @@ class Finding:
         path: the hops of the first flow, in words.
         safe_order: a script's commands, in an order in which no message fails.
         accepted: the user has declared it intended, so it does not count in the verdict.
+        accept: the patterns for --accept that together would declare it intended.
     """
 
     kind: str
@@ -173,6 +174,7 @@ class Finding:
     path: tuple[str, ...] = ()
     safe_order: tuple[Cause, ...] = ()
     accepted: bool = False
+    accept: tuple[str, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
@@ -232,6 +234,7 @@ class Finding:
             "kind": str(self.kind),
             "verdict": self.verdict.value,
             "accepted": self.accepted,
+            "accept": [*self.accept],
             "text": self.summary,
             "qmgr": self.qmgr,
             "object": self.object,

@@ -188,21 +188,13 @@ def _sections(
         head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
         sections["Back-out"] = [head, *_first(undo.limits, limit * _BRIEF_PER_FULL)]
     failing = (x for x in review.concerns if review.fails(x.verdict))
-    names = dict.fromkeys(name for x in failing for name in _accepting_names(x))
+    names = dict.fromkeys(name for x in failing for name in x.accept)
     if names:
         options = shlex.join(word for x in [*names][:limit] for word in ("--accept", x))
         more = f" and so on for {len(names):,} names" if len(names) > limit else ""
         advice = f"Add {options}{more}, or list each name in {ACCEPT_FILE}."
         sections["If this is intended"] = [advice]
     yield from sections.items()
-
-
-def _accepting_names(concern: Finding) -> list[str]:
-    """Return the names that would accept a finding."""
-    if concern.flows and concern.kind != Kind.CHANNEL:
-        return [] if concern.safe_order else [opened_name(x.put) for x in concern.flows]
-    is_fault = concern.kind == Kind.GATE and concern.verdict == Verdict.HARM
-    return [concern.object] if concern.object and not is_fault else []
 
 
 def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:

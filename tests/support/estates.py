@@ -45,6 +45,21 @@ HARMFUL = (
 STATUS_FAULTS = ("channel_stopped", "queue_full", "no_reader")
 """Faults that show in the status and have no MQSC."""
 
+_RELEASE = {
+    "new_application": 20,
+    "new_queue": 5,
+    "description": 10,
+    "deeper_queue": 5,
+    "raised_limit": 15,
+    "weight": 3,
+    "priority": 3,
+    "one_instance_less": 3,
+    "instance_drained": 6,
+    "lowered_limit": 10,
+    "queue_retired": 20,
+}
+"""How often each kind of change occurs in a release."""
+
 _SCTQ = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 _BARE = {"CHLTYPE", "TRPTYPE", "USAGE", "PUT", "DEFBIND", "DEFPSIST", "CONTROL"}
 
@@ -322,6 +337,44 @@ class Estate:
         }[kind]
         commands = tuple(Command(x, *action.split(), name, attributes) for x in qmgrs)
         return Change(kind, qmgrs[0], name, commands)
+
+    def release(self, count, random):
+        """Draw `count` commands of a large release. The estate needs `padding`.
+
+        About a third take something away, and some of those depend on the order.
+        """
+        commands, used = [], set()
+        while len(commands) < count:
+            kind = random.choices([*_RELEASE], [*_RELEASE.values()])[0]
+            own = self._release_part(kind, random, f"N{len(commands)}")
+            # Two parts that take something from one object could add up to an outage.
+            names = {x.name if "SERVICE" in x.name else (x.qmgr, x.name) for x in own}
+            if kind in ("description", "deeper_queue", "weight") or used.isdisjoint(names):
+                used |= set() if kind in ("description", "deeper_queue", "weight") else names
+                commands += own
+        return Change("release", commands[0].qmgr, commands[0].name, tuple(commands[:count]))
+
+    def _release_part(self, kind, random, new):
+        if kind in HARMLESS:
+            return self.change(kind, random).commands
+        qmgr = random.choice([*self.objects])
+        work = random.choice([x for _, x in self.objects[qmgr] if x.startswith("WORK.")])
+        call = random.choice([x for x in self.calls if x.opens == x.service])
+        host, queue = random.choice(call.hosts), call.service
+        parts = {
+            "new_application": [
+                (qmgr, "DEFINE QLOCAL", f"{new}.IN", {"DEFPSIST": "YES"}),
+                (qmgr, "DEFINE QALIAS", new, {"TARGET": f"{new}.IN"}),
+            ],
+            "raised_limit": [(qmgr, "ALTER QLOCAL", work, {"MAXDEPTH": 50000})],
+            "lowered_limit": [(qmgr, "ALTER QLOCAL", work, {"MAXDEPTH": 10000})],
+            "queue_retired": [(qmgr, "DELETE QLOCAL", work, {})],
+            "instance_drained": [
+                (host, "ALTER QLOCAL", queue, {"PUT": "DISABLED"}),
+                (host, "ALTER QLOCAL", queue, {"PUT": "ENABLED"}),
+            ],
+        }[kind]
+        return [Command(x, *action.split(), name, values) for x, action, name, values in parts]
 
     def changed(self, *changes):
         """Return a copy with the changes applied. As in MQ, altering a deleted object fails."""

@@ -13,10 +13,16 @@ from clwl_spark.small_files import read_small_text
 
 ACCEPT_FILE: Final = ".clwl-accept"
 
+_PATTERN_LINE: Final = re.compile(r"(\*[@./]\S*|[^*].*)?[^\W_].*")
+"""A line that names something. As in MQSC, a leading asterisk begins a comment, unless @ . or /
+follows it. Rules and boxes have no letter or digit."""
+
 
 @dataclass(frozen=True, slots=True)
 class Acceptance:
-    """Patterns of the form NAME or NAME@SENDER, in which * matches any characters.
+    """Patterns of the form NAME[@SENDER][=QUEUE], in which * matches any characters.
+
+    A pattern with =QUEUE accepts only that the puts now end on that queue.
 
     Attributes:
         patterns: those given for this change.
@@ -28,12 +34,20 @@ class Acceptance:
     patterns: Sequence[str] = ()
     inherited: Sequence[str] = ()
 
-    def covers(self, put: Place, *, is_removed: bool = False) -> bool:
+    def covers(self, put: Place, *, is_removed: bool = False, moved_to: str = "") -> bool:
         """Return whether the change to a put is intended."""
         name = opened_name(put)
-        texts = (name, f"{name}@{put.qmgr}")
-        patterns = (*self.patterns, *(self.inherited if is_removed else ()))
-        return any(x == name or fnmatchcase(texts["@" in x], x) for x in patterns)
+        for x in (*self.patterns, *(self.inherited if is_removed else ())):
+            text = f"{name}@{put.qmgr}" if "@" in x else name
+            is_move = bool(moved_to) and "=" in x and _matches(f"{text}={moved_to}", x)
+            if x == name or _matches(text, x) or is_move:
+                return True
+        return False
+
+
+def _matches(text: str, pattern: str) -> bool:
+    # Topic strings can contain the characters that are fnmatch's other wildcards.
+    return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
 
 def opened_name(put: Place) -> str:
@@ -42,9 +56,10 @@ def opened_name(put: Place) -> str:
 
 
 def patterns_in(file: Path) -> list[str]:
-    """Read one pattern from each line. A # at the start or after a blank begins a comment."""
+    """Read one pattern from each line. A # at the start or after a blank also begins a comment."""
     try:
         lines = read_small_text(file).splitlines()
     except OSError as error:
         raise InputError(f"cannot read the accepted names in {file}: {error.strerror}") from error
-    return [y for x in lines if (y := re.sub(r"(^|\s)#.*", "", x).strip())]
+    stripped = (re.sub(r"(^|\s)#.*", "", x).strip() for x in lines)
+    return [x for x in stripped if _PATTERN_LINE.fullmatch(x)]

@@ -9,9 +9,11 @@ from fnmatch import fnmatchcase
 
 from clwl_spark.checks.findings import Cause
 from clwl_spark.checks.review.edits import AUTHREC, Edit
+from clwl_spark.checks.review.steps import POINTERS
 from clwl_spark.mq.attributes import steering
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Obstacle, Place
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import topic_string
@@ -97,6 +99,27 @@ class Blame:
     def is_edited(self, qmgr: str, name: str) -> bool:
         """Return whether an object has changed."""
         return (qmgr, name) in self._named
+
+    def is_redirected(self, flow: Flow, ending: Ending) -> bool:
+        """Return whether a definition on the way to an ending names something new."""
+        after, places = self._networks[-1], {x.place for x in flow.path_to(ending)}
+        edits = []
+        for place in places:
+            names = [place.object_qmgr, place.object_name]
+            for name in names:
+                queue = after.queue(place.qmgr, name)
+                names += {queue[x] for x in LEADS_TO if queue.get(x)} - {*names}
+            edits += self._of([place.qmgr], names, "queue")
+        for transfer in (y for x in flow.steps for y in x.transfers if y.to in places):
+            if one := transfer.subscription:
+                edits += self._of([one.qmgr], [one.sub_name], "sub")
+        owners = self._of([ending.owner], [""], "qmgr")
+        edits += (x for x in owners if x.new and x.new.get("DEFXMITQ") == ending.object)
+        return any(x.new and x.new.get(y) for x in edits for y in POINTERS & {*x.keywords}) or any(
+            x.new and "CLUSTER" in x.keywords and x.new.clusters - after.snapshot.clusters(x.qmgr)
+            for x in self._by_name.get(ending.object, ())
+            if x.kind == "queue"
+        )
 
     def _roots(self, edit: Edit) -> list[Edit]:
         """Replace an edit that is only a consequence of another one."""

@@ -3,22 +3,26 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.findings import Cause, Finding, affected_flows
 from clwl_spark.checks.review.acceptance import Acceptance, opened_name
 from clwl_spark.checks.review.blame import Blame, alternatives
 from clwl_spark.checks.review.result import Kind, concern
-from clwl_spark.mq.vocabulary import Reason
+from clwl_spark.mq.vocabulary import QmType, Reason
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.outage_flows import single_points_of_failure
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Place
+from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.planned_put import UNKNOWN_NAMES, listed
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.paths.verdicts import Verdict, percent
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.journeys import Disposition
 
 _TOLERANCE: Final = 1e-9
 _MOST_SHARES: Final = 4
@@ -33,6 +37,7 @@ class _Difference(NamedTuple):
     ending: Ending | None = None
     points: str = ""
     causes: Sequence[Cause] = ()
+    accept: Sequence[str] = ()
 
 
 @dataclass(frozen=True)
@@ -57,19 +62,42 @@ class FlowReview:
         groups: dict[tuple[Kind, Verdict, bool], dict[tuple[Cause, ...], list[_Difference]]]
         groups = defaultdict(lambda: defaultdict(list))
         for x in found:
-            is_removed = all(_is_missing(x.change.put, y) for y in x.change.after.endings)
-            accepted = x.verdict != Verdict.OK and self.acceptance.covers(
-                x.change.put, is_removed=is_removed
-            )
-            if x.kind == Kind.CHANNEL and x.ending:
-                names = (x.ending.object, x.ending.channel)
-                accepted |= any(self.acceptance.covers(Place(x.ending.owner, y)) for y in names)
+            accepted, accept = self._acceptance(x) if x.verdict != Verdict.OK else (False, [])
             causes = self.blame.causes(x.change, x.ending)
             origins = tuple(sorted({y.origin for y in causes}))
-            groups[x.kind, x.verdict, accepted][origins].append(x._replace(causes=causes))
+            groups[x.kind, x.verdict, accepted][origins].append(
+                x._replace(causes=causes, accept=accept)
+            )
         for (*_, accepted), by_causes in groups.items():
             for group in _merged(by_causes).values():
-                yield _concern(group, accepted=accepted)
+                yield _concern(self.effect, group, accepted=accepted)
+
+    def _acceptance(self, one: _Difference) -> tuple[bool, list[str]]:
+        """Return whether a difference is accepted, and the narrowest patterns that would do it."""
+        change, ending, covers = one.change, one.ending, self.acceptance.covers
+        put, name, defined = change.put, opened_name(change.put), self.effect.changed.defined
+        is_removed = all(_is_missing(put, x) for x in change.after.endings)
+        is_covered = covers(put, is_removed=is_removed)
+        if put.qmgr not in defined or not ending:
+            return is_covered, [f"*@{put.qmgr}"]
+        if one.kind == Kind.CHANNEL:
+            names = (ending.object, ending.channel)
+            return any(covers(Place(ending.owner, x)) for x in names), [ending.object]
+        if one.kind == Kind.DIVERTED:
+            pattern = f"{name}={ending.queue}" if ending.queue else name
+            return covers(put, moved_to=ending.queue), [pattern]
+        if lost := _lost_subscriptions(change, ending):
+            # A subscription is accepted by its own name, or with its retired queue manager.
+            own = [Place(x.qmgr, x.sub_name if x.qmgr in defined else x.qmgr) for x in lost]
+            kept = partial(self.effect.changed.row, SUBSCRIPTIONS, column=c.SUB_NAME)
+            is_named = all(covers(x, is_removed=not kept(x.qmgr, value=x.object_name)) for x in own)
+            return is_covered or is_named, [x.object_name for x in own]
+        if not (ending.is_harm and self.blame.is_redirected(change.after, ending)):
+            return is_covered, [name]
+        # Nobody means a new route to fail, except at an object that is switched off for now.
+        is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
+        is_named = is_off and covers(Place(ending.owner, ending.object))
+        return is_covered and is_named, [name, ending.object] if is_off else []
 
     def _differences(self, change: FlowChange) -> list[_Difference]:
         harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
@@ -177,6 +205,40 @@ def _is_missing(put: Place, ending: Ending) -> bool:
     return ending.qmgr == put.qmgr and (is_unknown_name or ending.cause == "NOT_INGESTED")
 
 
+def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription]:
+    """Return the subscriptions whose copies an ending misses."""
+    if ending.disposition != Disposition.NO_SUBSCRIBER:
+        return []
+    old, new = (
+        {(x.qmgr, x.sub_name): x for y in flow.steps for z in y.transfers if (x := z.subscription)}
+        for flow in (change.before, change.after)
+    )
+    lost = [old[x] for x in sorted(old.keys() - new.keys())]
+    # An alias or a remote queue can lie between a subscription and the queue that got its copies.
+    ends = {(x.qmgr, x.queue) for x in change.before.endings}
+    return [
+        x
+        for x in lost
+        if (x.qmgr, x.dest) == (ending.qmgr, ending.queue) or (x.qmgr, x.dest) not in ends
+    ]
+
+
+def sender_rank(effect: Effect, put: Place) -> tuple[bool, ...]:
+    """Sort the puts that an application is likely to make first, to use them as examples."""
+    return put.object_name == ANY_QUEUE, *_role(effect.before.network, put.qmgr)
+
+
+@per_network
+def _role(network: Network, qmgr: str) -> tuple[bool, bool]:
+    """Return whether a queue manager is a full repository, and whether it lacks client channels."""
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+    channels = network.definitions(qmgr, "channel").items()
+    return (
+        any(x[c.QMTYPE] == QmType.REPOS for x in receivers),
+        not any(y[c.SUBTYPE] == "SVRCONN" and not x.startswith("SYSTEM.") for x, y in channels),
+    )
+
+
 def _is_balanced(flow: Flow, ending: Ending) -> bool:
     """Return whether a cluster chose the destination, as opposed to a definition that names it."""
     return any(
@@ -218,13 +280,13 @@ def _merged(
     return merged
 
 
-def _concern(group: Sequence[_Difference], *, accepted: bool) -> Finding:
+def _concern(effect: Effect, group: Sequence[_Difference], *, accepted: bool) -> Finding:
     def interest(x: _Difference) -> tuple[object, ...]:
-        """Prefer traffic, then a named queue, then the sender furthest from the change."""
+        """Prefer traffic, then an application's put, then the sender furthest from the change."""
         hops = max(len(y.steps) for y in (x.change.before, x.change.after))
         return (
             -x.change.messages * x.share,
-            x.change.put.object_name == ANY_QUEUE,
+            sender_rank(effect, x.change.put),
             -hops,
             x.change.put,
         )
@@ -246,6 +308,7 @@ def _concern(group: Sequence[_Difference], *, accepted: bool) -> Finding:
         fix=ending.fix if ending and has_fix else "",
         confirm=ending.fix if ending and ending.is_unknown else "",
         accepted=accepted,
+        accept=(y for x in ordered for y in x.accept) if all(x.accept for x in group) else (),
     )
 
 

@@ -132,9 +132,8 @@ def review_change(
     concerns += [*unproven.concerns(acceptance, concerns)]
     concerns += resets(edits) if change.is_scripted else ()
     if change.is_scripted and criteria.checks_order and only is None:
-        harmed = {x.put for x in comparison.changes if x.new_harm}
-        steps = StepCheck(effect, change.statements, traffic, harmed, acceptance)
-        concerns += steps.concerns(edits)
+        steps = StepCheck(effect, change.statements, edits, comparison.changes, traffic, acceptance)
+        concerns += steps.concerns()
     assumption = assumption_of(x.after for x in comparison.changes if x.is_changed)
     return Review(
         sorted(concerns, key=rank),
@@ -217,6 +216,7 @@ def _failing_gates(
             confirm="clwl validate",
             # A line left in the accept file cannot hide a later fault here, so it counts too.
             accepted=is_old and acceptance.covers(Place(x.qmgr, name), is_removed=True),
+            accept=[name] if is_old else (),
         )
     if change.is_quarantined and not failures:
         text = f"snapshot {change.after.snapshot_id} is quarantined"

@@ -67,8 +67,13 @@ def concern(  # noqa: PLR0913  (the fields of a finding)
     confirm: str = "",
     safe_order: Iterable[Cause] = (),
     accepted: bool = False,
+    accept: Iterable[str] | None = None,
 ) -> Finding:
-    """Build a finding about a change. `text` is a clause, and `about` is (qmgr, object)."""
+    """Build a finding about a change.
+
+    `text` is a clause, and `about` is (qmgr, object). By default, the object's name accepts it.
+    """
+    patterns = filter(None, about[1:] if accept is None else accept)
     return Finding(
         kind,
         *about,
@@ -82,6 +87,7 @@ def concern(  # noqa: PLR0913  (the fields of a finding)
         path=tuple(path),
         safe_order=tuple(safe_order),
         accepted=accepted,
+        accept=tuple(dict.fromkeys(patterns)) if verdict != Verdict.OK else (),
     )
 
 

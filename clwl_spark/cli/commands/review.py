@@ -55,9 +55,10 @@ class ReviewWords:
         list[str],
         typer.Option(
             "--accept",
-            metavar="NAME[@SENDER]",
-            help="Puts to this name are meant to stop or move, as when you remove a queue. An "
-            "asterisk matches any characters. May be repeated.",
+            metavar="NAME[@SENDER][=QUEUE]",
+            help="Puts to this name are meant to stop or move, as when you remove a queue. With "
+            "=QUEUE, they may only move to that queue. An asterisk matches any characters. May be "
+            "repeated.",
         ),
     ] = field(default_factory=list)
     accept_file: Annotated[
