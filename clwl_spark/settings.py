@@ -158,6 +158,7 @@ class Settings(BaseModel):
     null_open_id: Literal["", "own", "shared"]
     binding_ttl: _Duration
     duplicates: Literal["keep", "reject"]
+    unchecked_snapshots: Literal["warn", "reject"]
     allowed_modules: _Names
     exit: _FunctionName
     message_exit: _FunctionName

@@ -1,11 +1,11 @@
 """Timestamps and periods given as options, such as --at, --since and --until."""
 
 import re
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from clwl_spark.errors import UsageError
-from clwl_spark.settings import moment
+from clwl_spark.settings import duration, moment
 from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at
 
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
@@ -25,6 +25,20 @@ def moment_of(option: str, given: Moment) -> datetime:
     except UsageError as error:
         raise UsageError(f"{option} {error}") from error
     return parsed if FIRST <= micros(parsed) <= LAST else moment_at(micros(parsed))
+
+
+def moment_or_age(option: str, given: Moment) -> datetime:
+    """As `moment_of`, but also accept a UTC date, or an age such as 2d."""
+    if isinstance(given, str) and "-" not in given:
+        try:
+            return datetime.now(UTC) - duration(given)
+        except (UsageError, OverflowError) as error:
+            raise UsageError(
+                f"{option} {given!r} is not valid. Specify a timestamp, a date such as "
+                "2026-06-30, or an age such as 2d"
+            ) from error
+    is_date = isinstance(given, str) and ":" not in given
+    return moment_of(option, f"{given}T00:00:00Z" if is_date else given)
 
 
 def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:

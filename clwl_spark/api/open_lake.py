@@ -359,6 +359,8 @@ class OpenLake:
         data_docs: str | Path | None = None,
         on_failure: str | None = None,
         suite_table: str | None = None,
+        since: Moment | None = None,
+        until: Moment | None = None,
     ) -> ValidationResult:
         """Run the quality gates. If one fails on a snapshot, the snapshot is quarantined.
 
@@ -367,7 +369,7 @@ class OpenLake:
         >>> lake.validate("monday").raise_if_failed()
 
         Args:
-            snapshot: Snapshot to validate. Defaults to the newest.
+            snapshot: Snapshot to validate. Defaults to the newest, and all that are unchecked.
             outcomes: Validate the routed messages instead.
             observed: Validate the predictions against MQ's own records instead.
             gates: Files or folders with your own gates.
@@ -375,6 +377,8 @@ class OpenLake:
             data_docs: Write Great Expectations' Data Docs to this folder.
             on_failure: Command to run if a gate fails.
             suite_table: Table for Great Expectations' own suite files. Defaults to their names.
+            since: With `outcomes`, check only the puts from this time, date or age on.
+            until: With `outcomes`, check only the puts before this time, date or age.
 
         Returns:
             Whether a gate `failed`, and the `findings`.
@@ -385,7 +389,7 @@ class OpenLake:
         options = validate.ValidateOptions(
             snapshot, outcomes=outcomes, observed=observed, gates=as_paths(gates),
             html=optional_path(html), data_docs=optional_path(data_docs), on_failure=on_failure,
-            suite_table=suite_table,
+            suite_table=suite_table, since=since, until=until,
         )  # fmt: skip
         with self._use("validate", options.footprint()) as context:
             result = validate.validate(context, options)

@@ -11,6 +11,7 @@ from clwl_spark.pipeline.maintenance.restate import Restatement
 from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.unchecked import require_checked
 from clwl_spark.tables import DATA_CHANGES, HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES
 from clwl_spark.tables.moments import moment_at, moment_text
 from clwl_spark.time_options import Moment, moment_of
@@ -77,6 +78,7 @@ def restate(context: Context, options: RestateOptions = RestateOptions()) -> Res
     if options.dry_run:
         done = restating.preview(lake, since)
     else:
+        require_checked(context)
         renumber_late(lake, since)
         done = restating.restate(lake, route_options(context.settings), since, context.progress)
     result = RestateResult(lake.root, options.dry_run, done)

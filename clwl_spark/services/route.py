@@ -8,12 +8,11 @@ import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from functools import partial
 from typing import Any, Final, NamedTuple
 
 import structlog
 
-from clwl_spark.errors import ClwlError
+from clwl_spark.errors import ClwlError, OtherWriterError
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline import run
 from clwl_spark.pipeline.hops.dispositions import (
@@ -29,6 +28,7 @@ from clwl_spark.pipeline.maintenance.restate import all_stale_causes, finish_res
 from clwl_spark.routing.hops.followed import check_hops
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.unchecked import require_checked
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
@@ -121,6 +121,7 @@ def footprint(hops: int | None = None, *, follows: bool = False) -> Footprint:
 def route(context: Context, hops: int | None = None) -> RouteResult:
     """Route every message that has not been routed yet, and follow it for up to `hops` hops."""
     _check(hops)
+    require_checked(context)
     lake, options = context.lake, route_options(context.settings)
     finish_restatement(lake, options, context.progress)
     summary = run.route(lake, options, context.progress)
@@ -163,11 +164,17 @@ def follow(
         reported: quarantined snapshots that need no further warning.
     """
     _check(hops)
+    unchecked = require_checked(context)
     lake, options, progress = context.lake, route_options(context.settings), context.progress
     if hops:
         _follow_hops(context, hops)
     poll = context.settings.poll.total_seconds()
-    prepare = partial(finish_restatement, lake, options, progress)
+
+    def prepare() -> None:
+        # Another process has ingested a snapshot, so the batch is retried until it is validated.
+        unchecked[:] = require_checked(context, unchecked, OtherWriterError)
+        finish_restatement(lake, options, progress)
+
     stale: Sequence[StaleCause] = ()
     checked = -math.inf
     for summary in run.follow(lake, options, poll, stop, progress, prepare):

@@ -5,14 +5,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from clwl_spark.checks.quality.accounts import left_bindings
 from clwl_spark.pipeline.maintenance.memory_file import MemoryTransfer, export_memory, import_memory
 from clwl_spark.pipeline.maintenance.memory_listing import QmgrMemory, list_memories
 from clwl_spark.pipeline.maintenance.repair import RepairedBatch, repair
-from clwl_spark.pipeline.maintenance.verify import Verification, verify
+from clwl_spark.pipeline.maintenance.verify import MemoryMismatch, Verification, verify
 from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
 
 FOOTPRINT: Final = Footprint(reads=(), needs=MESSAGES.name)
 WRITING_FOOTPRINT: Final = replace(FOOTPRINT, writes=BESIDE_OUTCOMES)
@@ -82,7 +84,15 @@ def list_state(context: Context, qmgr: str | None = None) -> StateList:
 
 def verify_state(context: Context) -> StateVerification:
     """Replay the outcomes, and compare the result with the stored routing state."""
-    return StateVerification(context.lake.root, verify(context.lake, context.progress))
+    verdict = verify(context.lake, context.progress)
+    if verdict.outcomes or verdict.untold:
+        # A bound message leaves no trace in the state, so the replay cannot see that it changed.
+        strayed = sorted(left_bindings(context.lake).select(c.QMGR, c.PUT_SEQ).collect())
+        verdict.differences += [
+            MemoryMismatch(qmgr, f"bound message {put_seq}", "its binding's route", "another route")
+            for qmgr, put_seq in strayed
+        ]
+    return StateVerification(context.lake.root, verdict)
 
 
 def repair_state(context: Context) -> StateRepair:

@@ -1,17 +1,21 @@
 """Run the quality gates on a snapshot, on outcomes, or on MQ's own records."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from pathlib import Path
 
 import structlog
 
 from clwl_spark.checks.quality import validate as checks
 from clwl_spark.checks.quality.hook import run_hook, words_of
+from clwl_spark.checks.quality.period import PutPeriod
 from clwl_spark.checks.quality.results import ValidationReport
 from clwl_spark.errors import UsageError
 from clwl_spark.present.gates_page import page
 from clwl_spark.present.output_files import write_whole
+from clwl_spark.services import ask
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.tables import (
     GATE_FAILURES,
@@ -21,6 +25,7 @@ from clwl_spark.tables import (
     OUTCOMES,
     SNAPSHOTS,
 )
+from clwl_spark.time_options import Moment, moment_or_age
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +40,8 @@ class ValidateOptions:
     data_docs: Path | None = None
     on_failure: str | None = None
     suite_table: str | None = None
+    since: Moment | None = None
+    until: Moment | None = None
 
     def __post_init__(self) -> None:
         if self.outcomes and self.observed:
@@ -45,6 +52,18 @@ class ValidateOptions:
             )
         if self.on_failure is not None:
             words_of(self.on_failure)
+        if self.period() and not self.outcomes:
+            raise UsageError("--since and --until apply only to --outcomes; add that option")
+
+    def period(self) -> PutPeriod:
+        """Parse `since` and `until`."""
+        since, until = (
+            None if given is None else moment_or_age(option, given)
+            for option, given in (("--since", self.since), ("--until", self.until))
+        )
+        if since and until and since >= until:
+            raise UsageError("--since must be earlier than --until")
+        return PutPeriod(since, until)
 
     def footprint(self) -> Footprint:
         """Return the tables that these options read and write."""
@@ -79,15 +98,20 @@ def run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
         data_docs=options.data_docs,
         least_agreement=context.settings.least_agreement,
         suite_table=options.suite_table,
+        period=options.period(),
     )
     context.progress("gates", 0, 1)
     if options.outcomes:
-        report = checks.validate_outcomes(context.lake, how)
+        with ExitStack() as lifetime:
+            view = cache(partial(ask.view, context, lifetime=lifetime))
+            report = checks.validate_outcomes(context.lake, replace(how, view=view))
     elif options.observed:
         # This imports all of routing, which the other gates do not need.
         from clwl_spark.checks.quality.observed import validate_observed  # noqa: PLC0415
 
         report = validate_observed(context.lake, how)
+    elif options.snapshot is None:
+        report = checks.validate_unchecked(context.lake, how)
     else:
         report = checks.validate_snapshot(context.lake, options.snapshot, how)
     context.progress("gates", 1, 1)
@@ -98,13 +122,15 @@ def run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
 
 
 def deliver(context: Context, options: ValidateOptions, report: ValidationReport) -> str:
-    """Write the HTML page, and run the `on_failure` command if a gate failed or is broken.
+    """Write the HTML page, and run the `on_failure` command for each report that did not pass.
 
     Returns:
         Why that command failed, or an empty string.
     """
     if options.html is not None:
         write_whole(options.html, page(report), "--html")
-    if options.on_failure is None or not (report.failed or report.broken):
+    if options.on_failure is None:
         return ""
-    return run_hook(options.on_failure, report, context.source.root)
+    bad = (x for x in (report, *report.others) if x.failed or x.broken)
+    problems = [run_hook(options.on_failure, x, context.source.root) for x in bad]
+    return next(filter(None, problems), "")

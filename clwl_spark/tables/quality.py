@@ -5,6 +5,10 @@ from typing import Final
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import Column, Table, key, text, word
 
+JUDGED_AT: Final = "judged_at"
+SNAPSHOT_LOADED_AT: Final = "snapshot_loaded_at"
+DIGEST: Final = "digest"
+REPORT: Final = "report"
 _VALIDATION = key("validation_id", "ID of the validation run")
 _GATE = key("gate", "Gate ID")
 _SEVERITY = word("severity", ("error", "warn"), "Severity of a failure: error or warn")
@@ -32,7 +36,20 @@ GATE_RESULTS: Final = Table(
         text(c.ERROR, "Why the gate could not run; blank = it ran"),
         text("engine", "pandas, sqlite or spark"),
         Column("seconds", "double", "Time taken"),
-        Column("judged_at", "timestamp", "When the validation ran"),
+        Column(JUDGED_AT, "timestamp", "When the validation ran"),
+        Column(SNAPSHOT_LOADED_AT, "timestamp", "loaded_at of the snapshot", optional=True),
+        Column(
+            DIGEST,
+            "string",
+            "SHA-256 of the content, the gates and the release; only in a row that has a report",
+            optional=True,
+        ),
+        Column(
+            REPORT,
+            "string",
+            "Internal: the whole validation, for snapshots with the same digest; in one row",
+            optional=True,
+        ),
     ),
 )
 GATE_FAILURES: Final = Table(

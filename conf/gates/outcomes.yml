@@ -233,8 +233,10 @@ rules:
                     WHERE day IS NOT NULL GROUP BY qmgr, day),
       pairs AS (SELECT qmgr, day, messages,
                   LAG(messages) OVER (PARTITION BY qmgr ORDER BY day) AS before,
-                  MAX(day) OVER () AS last_day FROM days)
+                  LAG(day) OVER (PARTITION BY qmgr ORDER BY day) AS day_before,
+                  MIN(day) OVER () AS first_day, MAX(day) OVER () AS last_day FROM days)
       SELECT qmgr, day, messages, before, messages || ' messages, previous day ' || before AS detail
-      FROM pairs
-      WHERE before IS NOT NULL AND (messages >= 1000 OR before >= 1000)
+      FROM pairs JOIN accounts cut ON cut.figure = 'starts_within_day'
+      WHERE before IS NOT NULL AND (cut.counted = 0 OR day_before > first_day)
+        AND (messages >= 1000 OR before >= 1000)
         AND (messages > before * 5 OR (messages * 5 < before AND day < last_day))

@@ -6,6 +6,8 @@ also set `CLWL_RECORDS`. To collect from running queue managers instead of inges
 `CLWL_INVENTORY`; the replies are then saved under `CLWL_LANDING`. Exit codes 1 (a gate failed) and
 2 (invalid input, or another run has locked the lake) fail the task at once. Others are retried.
 To delete old puts, set `CLWL_RETENTION` to an age such as 90d.
+
+If a snapshot is quarantined, routing continues with the last valid one, and the run ends as failed.
 """
 
 import os
@@ -24,6 +26,7 @@ REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
 NOT_WORTH_A_RETRY = (1, 2)
+ONLY_CHECKED = "--set=unchecked_snapshots=reject"
 
 
 def clwl(*words: str) -> None:
@@ -44,7 +47,7 @@ def clwl(*words: str) -> None:
     max_active_runs=1,  # one writer at a time
     default_args={"retries": 2, "retry_delay": timedelta(minutes=1)},
 )
-def clwl_dag() -> None:  # noqa: C901  (one function per task)
+def clwl_dag() -> None:  # noqa: C901, PLR0915  (one function per task)
     """Run the daily job. With records, load and conform as well."""
 
     @task
@@ -59,9 +62,17 @@ def clwl_dag() -> None:  # noqa: C901  (one function per task)
     def validate() -> None:
         clwl("validate")
 
+    @task(trigger_rule="all_done")
+    def validated() -> None:
+        """Wait for `validate`, whether or not it succeeds."""
+
+    @task
+    def gates_passed() -> None:
+        """Fail the run if `validate` failed: Airflow looks only at the last tasks."""
+
     @task
     def route() -> None:
-        clwl("route")
+        clwl("route", "--hops=8", ONLY_CHECKED)
 
     @task
     def load() -> None:
@@ -77,7 +88,7 @@ def clwl_dag() -> None:  # noqa: C901  (one function per task)
 
     @task
     def restate() -> None:
-        clwl("restate")
+        clwl("restate", ONLY_CHECKED)
 
     @task
     def check() -> None:
@@ -90,11 +101,13 @@ def clwl_dag() -> None:  # noqa: C901  (one function per task)
         else:
             clwl("maintain")
 
-    validated, routed, checked = validate(), route(), check()
-    (collect() if INVENTORY else ingest()) >> validated >> routed
+    snapshot = collect() if INVENTORY else ingest()
+    gates, ready, routed, checked = validate(), validated(), route(), check()
+    snapshot >> gates >> [ready, gates_passed()]
+    [snapshot, ready] >> routed
     routed >> restate() >> checked >> report() >> maintain()
     if RECORDS:
-        validated >> load() >> routed
+        [snapshot, ready] >> load() >> routed
         checked >> conform()
 
 

@@ -6,6 +6,8 @@ managers instead of ingesting files, set `CLWL_INVENTORY`; the replies are then 
 `CLWL_LANDING`. Exit codes 1 (a gate failed) and 2 (invalid input, or another run has locked the
 lake) fail the run at once. Others are retried. To load messages or traffic records, set
 `CLWL_RECORDS`. To delete old puts, set `CLWL_RETENTION` to an age such as 90d.
+
+If a snapshot is quarantined, routing continues with the last valid one, and the run ends as failed.
 """
 
 import os
@@ -40,24 +42,38 @@ RECORDS = os.environ.get("CLWL_RECORDS", "")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
 NOT_WORTH_A_RETRY = (1, 2)
+GATE_FAILED = 1
+ONLY_CHECKED = "--set=unchecked_snapshots=reject"
 UNDER_WAY = [DagsterRunStatus.QUEUED, DagsterRunStatus.STARTING, DagsterRunStatus.STARTED]
 
 
-def clwl(*words: str, name: str = "") -> OpDefinition:
-    """An op that runs a command on the lake, without a shell, after another one."""
+def clwl(*words: str, name: str = "", tolerated: int = 0) -> OpDefinition:
+    """An op that runs a command on the lake, without a shell, after another one.
+
+    It returns the exit code if that is 0 or `tolerated`, and otherwise fails.
+    """
 
     @op(name=name or words[0], ins={"after": In(Nothing)}, retry_policy=RetryPolicy(2, delay=60))
-    def run() -> None:
+    def run() -> int:
         named = ["--snapshot", f"at-{datetime.now(UTC):%Y%m%dT%H%M%S}"]
         given = [*words, *(named if words[0] == "ingest" else []), "--lake", LAKE]
         command = [PYTHON, "-m", "clwl_spark", *given, "--log", "json", "--quiet"]
-        if code := subprocess.run(command, check=False).returncode:
+        code = subprocess.run(command, check=False).returncode
+        if code not in (0, tolerated):
             raise Failure(
                 f"clwl {words[0]} exited with code {code}",
                 allow_retries=code not in NOT_WORTH_A_RETRY,
             )
+        return code
 
     return run
+
+
+@op(ins={"after": In(Nothing)})
+def gates_passed(code: int) -> None:
+    """Fail the run at its end if `validate` quarantined a snapshot."""
+    if code:
+        raise Failure(f"clwl validate exited with code {code}", allow_retries=False)
 
 
 @job(executor_def=in_process_executor)  # each op starts its own process
@@ -65,13 +81,15 @@ def clwl_job() -> None:
     """Run the daily job."""
     collect = ("collect", INVENTORY, "--out", LANDING, "--allow-gaps")
     snapshot = clwl(*collect) if INVENTORY else clwl("ingest", LANDING)
-    ready = clwl("validate")(snapshot())
+    ready = validated = clwl("validate", tolerated=GATE_FAILED)(snapshot())
     if RECORDS:
         ready = clwl("load", RECORDS)(ready)
-    restated = clwl("restate")(clwl("route")(ready))
+    routed = clwl("route", "--hops=8", ONLY_CHECKED)(ready)
+    restated = clwl("restate", ONLY_CHECKED)(routed)
     checked = clwl("validate", "--outcomes", name="check")(restated)
     reported = clwl("report", "--out", REPORTS)(checked)
-    clwl("maintain", *(("--expire-before", RETENTION) if RETENTION else ()))(reported)
+    maintained = clwl("maintain", *(("--expire-before", RETENTION) if RETENTION else ()))(reported)
+    gates_passed(code=validated, after=maintained)
 
 
 @schedule(job=clwl_job, cron_schedule="0 0 * * *", default_status=DefaultScheduleStatus.STOPPED)

@@ -69,7 +69,8 @@ resources:
             entry_point: task
             parameters: [validate, "--catalog=${var.catalog}.${var.schema}"]
         - task_key: route
-          depends_on: [{task_key: validate}]
+          depends_on: [{task_key: ingest}, {task_key: validate}]
+          run_if: AT_LEAST_ONE_SUCCESS   # after a quarantine, use the last valid snapshot
           job_cluster_key: main
           libraries: *libraries
           max_retries: 2
@@ -79,6 +80,8 @@ resources:
             entry_point: task
             parameters:
               - route
+              - --hops=8
+              - --set=unchecked_snapshots=reject
               - --catalog=${var.catalog}.${var.schema}
               - --set=checkpoints=${var.checkpoints}
         - task_key: restate
@@ -90,6 +93,7 @@ resources:
             entry_point: task
             parameters:
               - restate
+              - --set=unchecked_snapshots=reject
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
         - task_key: check
@@ -133,3 +137,11 @@ resources:
               - maintain            # add --expire-before=90d to delete old puts
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
+        - task_key: snapshots       # a failed validate fails this last task, and so the run
+          depends_on: [{task_key: validate}, {task_key: maintain}]
+          job_cluster_key: main
+          libraries: *libraries
+          python_wheel_task:
+            package_name: clwl-spark-slim
+            entry_point: task
+            parameters: [snapshots, "--catalog=${var.catalog}.${var.schema}"]

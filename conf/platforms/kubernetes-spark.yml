@@ -43,19 +43,28 @@ spec:
           containers:
             - name: clwl
               image: clwl-spark:latest
+              # After a quarantine (exit code 1), routing continues and the job fails at its end.
+              # For retention, add `clwl maintain --expire-before 90d "$@"` after restate.
               command:
-                - /opt/spark/bin/spark-submit
-                - --master=k8s://https://kubernetes.default.svc:443
-                - --conf=spark.driver.host=$(POD_IP)
-                - --conf=spark.executor.instances=4
-                - --conf=spark.kubernetes.authenticate.executor.serviceAccountName=clwl
-                - --conf=spark.kubernetes.container.image=clwl-spark:latest
-                - --conf=spark.kubernetes.driver.pod.name=$(POD_NAME)
-                - --conf=spark.kubernetes.namespace=$(POD_NAMESPACE)
-                - /opt/clwl/jobs/clwl.py
-              # restate routes the new messages, then corrects any stale outcomes. For retention,
-              # schedule a copy of this job with [maintain, --expire-before, 90d, ...].
-              args: [restate, --lake, "s3a://lakes/mq", --log, json]
+                - sh
+                - -c
+                - |
+                  clwl() {
+                    /opt/spark/bin/spark-submit \
+                      --master=k8s://https://kubernetes.default.svc:443 \
+                      --conf=spark.driver.host=$(POD_IP) \
+                      --conf=spark.executor.instances=4 \
+                      --conf=spark.kubernetes.authenticate.executor.serviceAccountName=clwl \
+                      --conf=spark.kubernetes.container.image=clwl-spark:latest \
+                      --conf=spark.kubernetes.driver.pod.name=$(POD_NAME) \
+                      --conf=spark.kubernetes.namespace=$(POD_NAMESPACE) \
+                      /opt/clwl/jobs/clwl.py "$@"
+                  }
+                  clwl validate "$@"; gates=$?
+                  [ "$gates" -le 1 ] || exit "$gates"
+                  clwl route --hops 8 "$@" && clwl restate "$@" && exit "$gates"
+                - sh
+              args: [--lake, "s3a://lakes/mq", --log, json, --set, unchecked_snapshots=reject]
               env:
                 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
                 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

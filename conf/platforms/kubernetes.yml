@@ -1,4 +1,5 @@
-# Routes a lake on a volume every hour, without Java. Build the image from conf/platforms/Containerfile.
+# Validates, routes and restates a lake on a volume every hour, without Java.
+# Build the image from conf/platforms/Containerfile.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -24,9 +25,18 @@ spec:
           containers:
             - name: clwl
               image: clwl:latest
-              # restate routes the new messages, then corrects any stale outcomes. For retention,
-              # schedule a copy of this job with [maintain, --expire-before, 90d, ...].
-              args: [restate, --lake, /lake, --log, json]
+              # After a quarantine (exit code 1), routing continues and the job fails at its end.
+              # For retention, add `clwl maintain --expire-before 90d "$@"` after restate.
+              command:
+                - sh
+                - -c
+                - |
+                  clwl() { python -m clwl_spark "$@"; }
+                  clwl validate "$@"; gates=$?
+                  [ "$gates" -le 1 ] || exit "$gates"
+                  clwl route --hops 8 "$@" && clwl restate "$@" && exit "$gates"
+                - sh
+              args: [--lake, /lake, --log, json, --set, unchecked_snapshots=reject]
               env:
                 - {name: HOME, value: /tmp}
               resources:

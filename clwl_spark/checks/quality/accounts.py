@@ -11,6 +11,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.checks.quality.period import ALL_PUTS, PutPeriod
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
@@ -20,7 +21,7 @@ from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables.moments import DAY, micros
 from clwl_spark.tables.runs import RESTATES
 
 KEPT_OFFENCES: Final = 5_005
@@ -65,12 +66,28 @@ class Accounts:
     bindings: DataFrame
 
 
-def account(lake: Lake) -> Accounts:
-    """Account for the messages of a lake that have not expired."""
+def account(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
+    """Account for the messages of a period that have not expired."""
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
-    return account_for(lake, semantics_of(lake), is_kept, has_horizon=oldest is not None)
+    has_horizon = oldest is not None or bool(period)
+    found = account_for(period.source(lake), semantics_of(lake), is_kept, has_horizon=has_horizon)
+    figures = found.figures
+    figures["starts_within_day"] = int(bool(period.since and micros(period.since) % DAY))
+    if period and figures["lost"] and count_backlog(lake) != 0:
+        # The backlog is known only for the whole lake, and must not hide a loss in the period.
+        whole = account(lake).figures
+        figures["waiting"] = max(0, figures["lost"] - max(0, whole["lost"] - whole["waiting"]))
+    return found
+
+
+def left_bindings(lake: Lake) -> DataFrame:
+    """Return (qmgr, put_seq) of the first bound messages whose route is not their binding's.
+
+    A binding whose first message is no longer in the lake is not checked.
+    """
+    return account_for(lake, semantics_of(lake), F.lit(True), has_horizon=True).bindings
 
 
 def account_for(
@@ -89,7 +106,7 @@ def account_for(
     figures = {name: int(count or 0) for name, count in summed.items()}
     puts = figures.pop(_PUTS)
     figures["waiting"] = _waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
-    figures["has_horizon"] = int(has_horizon)
+    figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
     kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
     bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
     strayed = _first(_strayed(each, has_horizon=has_horizon)) if suspicious else each.limit(0)

@@ -7,13 +7,18 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cache
-from typing import Any, Final
+from functools import cache, partial
+from typing import Any, Final, Self
 
 import pandas as pd
+import pyarrow as pa
 from pyspark.sql import DataFrame
+from pyspark.sql.pandas.types import from_arrow_schema
+from pyspark.sql.types import DataType, StructType, TimestampType
 
+from clwl_spark.checks.quality.column_types import TYPE_ARGUMENTS, has_type, with_times
 from clwl_spark.checks.quality.library import (
+    ColumnMapExpectation,
     ExpectationNotFoundError,
     ExpectationSuiteValidationResult,
     ExpectationValidationResult,
@@ -27,6 +32,7 @@ from clwl_spark.checks.quality.library import (
 )
 from clwl_spark.checks.quality.results import KEPT_ROWS, GateFinding, GateResult, Row, Severity
 from clwl_spark.checks.quality.suites import Expectation
+from clwl_spark.checks.quality.views import pandas_of
 from clwl_spark.errors import SettingsError
 
 OnValidated = Callable[[ExpectationSuiteValidationResult], None]
@@ -46,10 +52,22 @@ class TableRows:
     Attributes:
         frame: the rows, in pandas or in Spark.
         keys: the columns that tell one row from another.
+        schema: the types of the columns, as they are stored; None = not known.
     """
 
     frame: pd.DataFrame | DataFrame
     keys: tuple[str, ...]
+    schema: StructType | None = None
+
+    @classmethod
+    def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
+        """Convert rows to pandas."""
+        return cls(pandas_of(table), keys, from_arrow_schema(table.schema))
+
+    def type_of(self, expectation: Expectation) -> DataType | None:
+        """Return the type of the column that an expectation is about, if there is one."""
+        column = expectation.words.arguments.get("column")
+        return next((x.dataType for x in self.schema or () if x.name == column), None)
 
 
 def keep_nothing(_validation: ExpectationSuiteValidationResult) -> None:
@@ -127,7 +145,9 @@ def _validated(
 ) -> ExpectationSuiteValidationResult:
     """What Great Expectations says of a table."""
     names = ", ".join(dict.fromkeys(x.suite for x in expectations))
-    suite = gx.ExpectationSuite(names, expectations=[_gx_expectation(x) for x in expectations])
+    of_types = [x for x in expectations if x.words.expect in TYPE_ARGUMENTS and rows.type_of(x)]
+    others = [_for_rows(x, rows) for x in expectations if x not in of_types]
+    suite = gx.ExpectationSuite(names, expectations=others)
     result_format: dict[str, Any] = {"result_format": how}
     if how != "BOOLEAN_ONLY":
         # On Spark, too, this is how many rows come to the driver, whatever else is wrong.
@@ -136,7 +156,37 @@ def _validated(
     validation: ExpectationSuiteValidationResult = _batch(rows.frame).validate(
         suite, result_format=result_format
     )
+    validation.results += [_type_result(x, rows) for x in of_types]
+    validation.success = all(x.success for x in validation.results)
     return validation
+
+
+def _for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
+    """Build the expectation, with timestamps in the form that the rows' engine compares."""
+    if not isinstance(rows.type_of(expectation), TimestampType):
+        return _gx_expectation(expectation)
+    is_aggregate = not isinstance(_gx_expectation(expectation), ColumnMapExpectation)
+    as_local = is_aggregate and not isinstance(rows.frame, pd.DataFrame)
+    return _gx_expectation(expectation, partial(with_times, as_local=as_local))
+
+
+def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValidationResult:
+    """Compare the expected type with the stored one, instead of the one that pandas gave it."""
+    stored, words = rows.type_of(expectation) or DataType(), expectation.words
+    try:
+        success, error = has_type(stored, words.arguments.get(TYPE_ARGUMENTS[words.expect])), ""
+    except ValueError as problem:
+        success, error = False, str(problem)
+    return ExpectationValidationResult(
+        success=success,
+        expectation_config=_gx_expectation(expectation).configuration,
+        result={"observed_value": type(stored).__name__},
+        exception_info={
+            "raised_exception": bool(error),
+            "exception_message": error or None,
+            "exception_traceback": error or None,
+        },
+    )
 
 
 def _gate(validation: ExpectationValidationResult) -> str:
@@ -165,8 +215,10 @@ def _context() -> Any:  # noqa: ANN401
     return context
 
 
-def _gx_expectation(expectation: Expectation) -> GxExpectation:
-    """The expectation as Great Expectations has it.
+def _gx_expectation(
+    expectation: Expectation, convert: Callable[[dict[str, Any]], dict[str, Any]] = dict
+) -> GxExpectation:
+    """The expectation as Great Expectations has it, with its arguments converted.
 
     Raises:
         SettingsError: there is none of that name, or it does not take these arguments.
@@ -174,7 +226,7 @@ def _gx_expectation(expectation: Expectation) -> GxExpectation:
     words = expectation.words
     try:
         return get_expectation_impl(words.expect)(
-            **words.arguments,
+            **convert(words.arguments),
             severity=_GX_SEVERITY[expectation.severity],
             meta={_IDENTITY: words.id},
         )

@@ -2,7 +2,7 @@
 
 import re
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
@@ -16,7 +16,7 @@ from clwl_spark.checks.quality.arrow_expectations import unexpected_rows
 from clwl_spark.checks.quality.engines import SparkSqlEngine, SqliteEngine, SqlView
 from clwl_spark.checks.quality.path_tables import COLUMNS, PathTables
 from clwl_spark.checks.quality.results import GateResult, Scope, Severity
-from clwl_spark.checks.quality.suites import Gates, Rule, load_gates, tables_of
+from clwl_spark.checks.quality.suites import LAKE_VIEWS, Gates, Rule, load_gates, tables_of
 from clwl_spark.checks.quality.views import (
     INDEXES,
     RAW,
@@ -55,7 +55,7 @@ class GateInput:
         spark: the same tables as frames.
         views: what is made of the tables.
         indexes: what rules join on, by view.
-        reads_lake: rules can also read the lake's whole tables.
+        read_table: returns a table or view of the lake; None = rules cannot read those.
         paths: a snapshot's flows, which are computed only if a rule names one of their tables.
     """
 
@@ -64,7 +64,7 @@ class GateInput:
     spark: Mapping[str, DataFrame]
     views: Sequence[SqlView]
     indexes: Mapping[str, Sequence[str]]
-    reads_lake: bool = False
+    read_table: Callable[[str], DataFrame] | None = None
     paths: PathTables | None = None
     _added: set[tuple[str, str]] = field(default_factory=set)
 
@@ -80,9 +80,11 @@ class GateInput:
 
     def engine_of(self, rule: Rule) -> SqliteEngine | SparkSqlEngine:
         """The engine that evaluates a rule."""
-        if self.reads_lake and (rule.words.runs_on != "any" or TABLES.keys() & tables_of(rule)):
-            for name in TABLES.keys() & re.findall(r"\w+", rule.words.sql):
-                self.in_spark.add_large(name, self.lake.read_or_empty(name))
+        views = LAKE_VIEWS.keys() & tables_of(rule)
+        is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_of(rule)
+        if self.read_table and is_large:
+            for name in views | TABLES.keys() & re.findall(r"\w+", rule.words.sql):
+                self.in_spark.add_large(name, self.read_table(name))
             return self.in_spark
         small = bool(self.arrow) and rule.words.runs_on == "any"
         engine = self.in_memory if small else self.in_spark

@@ -76,9 +76,8 @@ from great_expectations.exceptions.exceptions import (  # noqa: E402
     ExpectationNotFoundError,
     GreatExpectationsError,
 )
-from great_expectations.expectations.expectation import (  # noqa: E402
-    Expectation as GxExpectation,
-)
+from great_expectations.expectations.expectation import ColumnMapExpectation  # noqa: E402
+from great_expectations.expectations.expectation import Expectation as GxExpectation  # noqa: E402
 from great_expectations.expectations.metadata_types import FailureSeverity  # noqa: E402
 from great_expectations.expectations.registry import get_expectation_impl  # noqa: E402
 
@@ -86,6 +85,7 @@ if _lent_file:
     del sys.modules["__main__"].__file__
 
 __all__ = [
+    "ColumnMapExpectation",
     "ExpectationNotFoundError",
     "ExpectationSuiteIdentifier",
     "ExpectationSuiteValidationResult",

@@ -52,6 +52,7 @@ def _table_in(name: str, tables: Collection[str]) -> str:
     """Find the one table in a name such as `outcomes`, `mq.outcomes.warning` or `queues_suite`."""
     words = "_" + re.sub(r"\W", "_", name.lower()) + "_"
     found = [x for x in tables if f"_{x}_" in words]
+    found = [x for x in found if x != "puts"] or found  # `outcomes_of_puts` is about outcomes
     longest = max(found, key=len, default="")
     return longest if all(x in longest for x in found) else ""
 

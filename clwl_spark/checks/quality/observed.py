@@ -81,7 +81,7 @@ def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Valida
         {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()},
         (),
         {},
-        reads_lake=True,
+        read_table=lake.read_or_empty,
     )
     with data_docs(options.data_docs) as keep:
         results = results_of(gates, rows, judged, keep)

@@ -18,6 +18,7 @@ from clwl_spark.checks.quality.accounts import Accounts
 from clwl_spark.checks.quality.engines import SqlView
 from clwl_spark.checks.quality.logical_order import TABLE as ORDERED_WORDS
 from clwl_spark.checks.quality.logical_order import ordered_words
+from clwl_spark.checks.quality.period import PutPeriod
 from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
 from clwl_spark.snapshots.table_source import TableSource
@@ -25,7 +26,6 @@ from clwl_spark.snapshots.views import with_limit
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import (
     MESSAGES,
-    OUTCOMES,
     QUEUE_MANAGERS,
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
@@ -38,20 +38,27 @@ from clwl_spark.tables.moments import DAY, moment_text
 _UNKNOWN: Final = ""
 
 
-def outcome_tables(lake: TableSource, accounts: Accounts) -> dict[str, DataFrame]:
+def outcome_tables(
+    lake: TableSource, accounts: Accounts, period: PutPeriod
+) -> dict[str, DataFrame]:
     """The tables that rules on outcomes name.
 
     Grain: see the module; every table but the offences is as long as there are groups.
     """
     figures = [(name, count) for name, count in sorted(accounts.figures.items())]
     causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
-    stale = [(moment_text(x.since), x.reason) for x in causes]
+    stale = [
+        (moment_text(x.since), x.reason)
+        for x in causes
+        if not period.until or x.since < period.until
+    ]
+    puts = period.source(lake)
     return {
         "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
-        "outcome_counts": _outcome_counts(lake),
-        "rejected_counts": _rejected_counts(lake),
-        "message_words": message_words(lake),
-        ORDERED_WORDS: ordered_words(lake),
+        "outcome_counts": _outcome_counts(period.consecutive_outcomes(lake)),
+        "rejected_counts": _rejected_counts(puts),
+        "message_words": message_words(puts),
+        ORDERED_WORDS: ordered_words(puts),
         "plans": _plans(lake),
         "candidates": _candidates(lake),
         "message_offences": accounts.offences,
@@ -83,25 +90,21 @@ def message_words(lake: TableSource) -> DataFrame:
     )
 
 
-def _outcome_counts(lake: TableSource) -> DataFrame:
+def _outcome_counts(outcomes: DataFrame) -> DataFrame:
     """Grain: one row per plan, route, reason, day, and whether bound."""
-    return (
-        lake.read_or_empty(OUTCOMES.name)
-        .groupBy(
-            c.PLAN_ID,
-            c.SNAPSHOT_ID,
-            c.QMGR,
-            c.OBJECT_NAME,
-            c.REASON,
-            *(_text(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
-            c.IS_LOCAL,
-            c.BOUND,
-            _day(F.col(c.PUT_TIME)).alias("day"),
-        )
-        .agg(
-            F.count("*").alias("outcomes"),
-            F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
-        )
+    return outcomes.groupBy(
+        c.PLAN_ID,
+        c.SNAPSHOT_ID,
+        c.QMGR,
+        c.OBJECT_NAME,
+        c.REASON,
+        *(_text(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
+        c.IS_LOCAL,
+        c.BOUND,
+        _day(F.col(c.PUT_TIME)).alias("day"),
+    ).agg(
+        F.count("*").alias("outcomes"),
+        F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
     )
 
 

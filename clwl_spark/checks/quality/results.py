@@ -118,6 +118,8 @@ class ValidationReport:
         used: the snapshot that routing uses instead of a quarantined one; None = none.
         seconds: how long it took.
         causes: what keeps messages from arriving, ranked as in `clwl diagnose`.
+        reused_from: the validation of the same content whose results these are; None = none.
+        others: the reports of further snapshots that were checked at the same time.
     """
 
     validation_id: str
@@ -130,6 +132,8 @@ class ValidationReport:
     seconds: float = 0.0
     notes: tuple[str, ...] = field(default=())
     causes: tuple[Finding, ...] = ()
+    reused_from: str | None = None
+    others: tuple["ValidationReport", ...] = ()
 
     def having(self, verdict: Verdict, *severities: Severity) -> list[GateResult]:
         """The gates with that verdict, and one of these severities if any are given."""
@@ -166,6 +170,8 @@ class ValidationReport:
             "notes": list(self.notes),
             "causes": [x.to_json() for x in self.causes],
             "results": [x.to_json() for x in ordered(self.results)],
+            "reused_from": self.reused_from,
+            "others": [x.to_json() for x in self.others],
         }
 
 

@@ -34,12 +34,14 @@ OWN_VIEWS: Final[dict[str, tuple[str, ...]]] = {
     ),
 }
 """Views of a validation that a suite's `table` may name besides the lake's tables: columns."""
+LAKE_VIEWS: Final[dict[str, tuple[str, ...]]] = {"puts": ("qmgr", "put_seq")}
+"""The lake's views that a gate may name, with the columns that identify a failing row."""
 
 _COLUMN_WORDS: Final = ("column", "column_A", "column_B")
 _COLUMN_LIST_WORDS: Final = ("column_list", "column_set")
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 _SCOPES: Final = {
-    **dict.fromkeys((*TABLES, *OWN_VIEWS), Scope.OUTCOMES),
+    **dict.fromkeys((*TABLES, *OWN_VIEWS, *LAKE_VIEWS), Scope.OUTCOMES),
     **{x: Scope.OBSERVED for x in TABLES if x.startswith("observed_")},
     **dict.fromkeys(
         ("snapshots", "ingest_rejects", *(x.name for x in SNAPSHOT_CONTENT)), Scope.TOPOLOGY
@@ -323,7 +325,8 @@ def _expectations(document: Document, words: SuiteWords) -> list[Expectation]:
     expectations = []
     for at, gate in enumerate(words.expectations):
         place: Place = ("expectations", at)
-        _check_columns(document, (*place, "with"), gate, words.table, columns)
+        if words.table not in LAKE_VIEWS:  # their columns are known only when the gate runs
+            _check_columns(document, (*place, "with"), gate, words.table, columns)
         where = document.where(place)
         expectations.append(
             Expectation(gate, words.suite, words.table, Severity(gate.severity), where)
@@ -393,4 +396,4 @@ def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
 
 def _tables() -> dict[str, tuple[str, ...]]:
     """Columns by table."""
-    return {name: tuple(table.names) for name, table in TABLES.items()} | OWN_VIEWS
+    return {name: tuple(table.names) for name, table in TABLES.items()} | OWN_VIEWS | LAKE_VIEWS

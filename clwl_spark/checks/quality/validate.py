@@ -6,10 +6,11 @@ Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
 import json
 import time
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
@@ -32,12 +33,16 @@ from clwl_spark.checks.quality.judge import (
     snapshot_judged,
 )
 from clwl_spark.checks.quality.outcomes import OUTCOME_INDEXES, outcome_tables, outcome_views
+from clwl_spark.checks.quality.period import ALL_PUTS, PutPeriod
 from clwl_spark.checks.quality.results import GateResult, Scope, ValidationReport
-from clwl_spark.checks.quality.suites import OWN_VIEWS, Gates, load_gates, tables_of
+from clwl_spark.checks.quality.reuse import digest_of, report_text, stored_report
+from clwl_spark.checks.quality.suites import LAKE_VIEWS, OWN_VIEWS, Gates, load_gates, tables_of
 from clwl_spark.checks.quality.views import TABLE_KEYS, SnapshotRows, in_memory, read_rows
 from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.checked import checked_snapshots, unchecked_among
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.tables import (
@@ -53,6 +58,15 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 
 
+class _Subject(NamedTuple):
+    """What `gate_results` records about a validated snapshot."""
+
+    snapshot_id: str | None = None
+    loaded_at: datetime | None = None
+    digest: str | None = None
+    report: str | None = None
+
+
 @dataclass(frozen=True, slots=True)
 class ValidateOptions:
     """How a validation is done.
@@ -64,6 +78,8 @@ class ValidateOptions:
         least_agreement: share of a queue manager's compared records, 0 to 1, that has to agree with
             outcomes.
         suite_table: the table that Great Expectations' own suite files check.
+        period: the puts whose outcomes are checked.
+        view: returns one of the lake's `LAKE_VIEWS`; None = there are none.
     """
 
     gates: tuple[Path, ...] = ()
@@ -71,6 +87,36 @@ class ValidateOptions:
     data_docs: Path | None = None
     least_agreement: float = 0.99
     suite_table: str | None = None
+    period: PutPeriod = ALL_PUTS
+    view: Callable[[str], DataFrame] | None = None
+
+
+def validate_unchecked(
+    lake: Lake, options: ValidateOptions = ValidateOptions()
+) -> ValidationReport:
+    """Validate the newest snapshot, and every valid one that has not been checked, oldest first.
+
+    Returns:
+        The newest report with a failed gate, or else with a broken gate, or else the newest of
+        all. The remaining reports are its `others`.
+    """
+    newest, checked = snapshot_catalog(lake).whole(None).snapshot_id, checked_snapshots(lake)
+    reports: dict[str, ValidationReport] = {}
+    # A quarantine can bring a replaced snapshot back, so the list is computed again each time.
+    while waiting := [
+        x for x in (*unchecked_among(snapshot_catalog(lake), checked), newest) if x not in reports
+    ]:
+        reports[waiting[0]] = validate_snapshot(lake, waiting[0], options)
+        checked.add(waiting[0])
+    catalog = snapshot_catalog(lake)
+    heads = [x for x in catalog.ordered if x.snapshot_id in reports]
+    done = [
+        replace(report, used=catalog.in_place_of(x)) if report.failed else report
+        for x in heads
+        for report in [reports[x.snapshot_id]]
+    ]
+    worst = max(reversed(done), key=lambda x: (x.failed, bool(x.broken)))
+    return replace(worst, others=tuple(x for x in done if x is not worst))
 
 
 def validate_snapshot(
@@ -90,24 +136,40 @@ def validate_snapshot(
         InputError: there is no such snapshot, or it is half written.
         MissingColumnsError: a table lacks columns.
     """
-    report = judge_snapshot(lake, snapshot_id, options)
-    head = snapshot_catalog(lake).whole(report.subject)
-    return recorded(lake, _published(lake, head, report), head.snapshot_id)
+    name = snapshot_catalog(lake).whole(snapshot_id).snapshot_id
+    # This is read before the rows, so that a concurrent ingest leaves the snapshot unchecked.
+    loaded_at = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
+    report, digest = _judge_snapshot(lake, name, options)
+    text = report_text(report) if digest and not report.reused_from else None
+    report = _published(lake, snapshot_catalog(lake).whole(name), report)
+    return recorded(lake, report, _Subject(name, loaded_at, text and digest, text))
 
 
 def judge_snapshot(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> ValidationReport:
     """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
+    return _judge_snapshot(source, snapshot_id, options)[0]
+
+
+def _judge_snapshot(
+    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+) -> tuple[ValidationReport, str | None]:
+    """Return the report, and the digest under which it can be reused."""
     gates = load_gates(Scope.TOPOLOGY, options.gates, options.suite_table)
     check_words(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
-    started = time.monotonic()
+    started, notes = time.monotonic(), notes_of(source, gates)
     rows = read_rows(source, name, options.in_memory_rows)
+    is_reusable = isinstance(source, Lake) and options.data_docs is None
+    digest = digest_of(source, rows, gates) if is_reusable else None
+    if (earlier := stored_report(source, digest)) is not None:
+        report = report_of(Scope.TOPOLOGY, name, earlier.results, started, notes)
+        return replace(report, causes=earlier.causes, reused_from=earlier.validation_id), digest
     with data_docs(options.data_docs) as keep:
         results = judge_rows(source, rows, gates, keep)
-    report = report_of(Scope.TOPOLOGY, name, results, started, notes_of(source, gates))
-    return replace(report, causes=causes_of(rows, gates.rules, results))
+    report = report_of(Scope.TOPOLOGY, name, results, started, notes)
+    return replace(report, causes=causes_of(rows, gates.rules, results)), digest
 
 
 def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
@@ -124,7 +186,9 @@ def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) 
     gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
     check_words(gates.expectations)
     started = time.monotonic()
-    return recorded(lake, _judge_outcomes(lake, account(lake), gates, options, started))
+    if period := options.period:
+        gates = replace(gates, notes=(*gates.notes, f"Only the puts {period} were checked."))
+    return recorded(lake, _judge_outcomes(lake, account(lake, period), gates, options, started))
 
 
 def judge_frames(
@@ -183,13 +247,25 @@ def judge_frames(
 def _judge_outcomes(
     source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
 ) -> ValidationReport:
-    frames = outcome_tables(source, accounts)
+    frames = outcome_tables(source, accounts, options.period)
     arrow = in_memory(frames, options.in_memory_rows)
-    rows = SnapshotRows(arrow, frames)
-    judged = GateInput(source, arrow, frames, outcome_views(), OUTCOME_INDEXES, reads_lake=True)
+
+    def read(name: str) -> DataFrame:
+        if name not in LAKE_VIEWS:
+            return options.period.limit(source.read_or_empty(name))
+        if options.view is None:
+            raise UsageError(f"only a lake has the view {name}. Use `clwl validate --outcomes`")
+        return options.period.limit(options.view(name))
+
+    large = {x: read(x) for x in {y.table for y in gates.expectations} if x not in frames}
+    rows = SnapshotRows(arrow, frames | large)
+    judged = GateInput(source, arrow, frames, outcome_views(), OUTCOME_INDEXES, read_table=read)
     with data_docs(options.data_docs) as keep:
         results = results_of(gates, expected_tables(source, rows, gates), judged, keep)
-    return report_of(Scope.OUTCOMES, "outcomes", results, started, notes_of(source, gates))
+    notes = notes_of(source, gates)
+    if options.period and not accounts.figures["messages"]:
+        notes.append("There are no messages in that period.")
+    return report_of(Scope.OUTCOMES, "outcomes", results, started, notes)
 
 
 def judge_rows(
@@ -246,24 +322,29 @@ def notes_of(lake: TableSource, gates: Gates) -> list[str]:
 
 
 def recorded(
-    lake: Lake, report: ValidationReport, snapshot_id: str | None = None
+    lake: Lake, report: ValidationReport, subject: _Subject | None = None
 ) -> ValidationReport:
     """The report, after it was appended to `gate_results` and `gate_failures`."""
+    subject = subject or _Subject()
     lake.create([GATE_RESULTS, GATE_FAILURES])
-    lake.append(GATE_RESULTS.name, _results(lake, report, snapshot_id))
-    if any(x.found.rows for x in report.results):
-        lake.append(GATE_FAILURES.name, _failures(lake, report, snapshot_id))
+    lake.append(GATE_RESULTS.name, _results(lake, report, subject))
+    lake.append(GATE_FAILURES.name, _failures(lake, report, subject.snapshot_id))
     return report
 
 
 def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
     """The tables that expectations are about: a snapshot's in memory if it fits."""
+    parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
 
     def table_rows(name: str) -> TableRows:
-        if name in rows.arrow:
-            return TableRows(rows.pandas(name), TABLE_KEYS.get(name, OWN_VIEWS.get(name, ())))
+        keys = (TABLE_KEYS | OWN_VIEWS | LAKE_VIEWS).get(name, ())
+        # A row condition in the dialect of one engine runs only there.
+        if name in rows.arrow and (name, "spark") not in parsers:
+            return TableRows.in_memory(rows.arrow[name], keys)
         frame = rows.spark[name] if name in rows.spark else lake.read_or_empty(name)
-        return TableRows(frame, TABLE_KEYS.get(name, OWN_VIEWS.get(name, ())))
+        if (name, "pandas") in parsers and (few := in_memory({name: frame}, IN_MEMORY_ROWS)):
+            return TableRows.in_memory(few[name], keys)
+        return TableRows(frame, keys, frame.schema)
 
     return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
 
@@ -289,14 +370,14 @@ def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
     lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
 
 
-def _results(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
+def _results(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
     """Grain: one row per gate."""
     rows = [
         (
             report.validation_id,
             x.gate,
             report.scope.value,
-            snapshot_id,
+            subject.snapshot_id,
             x.suite,
             x.severity.value,
             x.verdict.value,
@@ -309,8 +390,10 @@ def _results(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> p
             x.engine,
             float(x.seconds),
             report.judged_at,
+            subject.loaded_at,
+            *((None, None) if at else (subject.digest, subject.report)),
         )
-        for x in report.results
+        for at, x in enumerate(report.results)
     ]
     return lake.arrow_rows(GATE_RESULTS.name, rows)
 

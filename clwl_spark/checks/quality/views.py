@@ -32,6 +32,7 @@ from clwl_spark.snapshots.snapshot import MOST_HELD
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.small_queries import interpreting
 from clwl_spark.tables import (
     ADMINISTRATION,
     APPLICATION_STATUS,
@@ -94,10 +95,6 @@ class SnapshotRows:
     spark: Mapping[str, DataFrame]
     paths: PathTables = field(default_factory=PathTables)
 
-    def pandas(self, table: str) -> pd.DataFrame:
-        """A table's rows for pandas."""
-        return pandas_of(self.arrow[table])
-
 
 def read_rows(lake: TableSource, snapshot_id: str, most_in_memory: int) -> SnapshotRows:
     """Read a snapshot's rows, into memory where no table has more than that many.
@@ -145,7 +142,8 @@ def _ordered(lake: TableSource) -> pa.Table:
     """Messages put in logical order; grain as `logical_order.ordered_words`."""
     if logical_order.has_none(lake):
         return logical_order.SCHEMA.empty_table()
-    table = to_arrow(logical_order.ordered_words(lake))
+    with interpreting(lake.spark):  # one job, because the result is small
+        table = to_arrow(logical_order.ordered_words(lake))
     keys = [(x, "ascending") for x in table.column_names]
     return table.cast(logical_order.SCHEMA).sort_by(keys)
 

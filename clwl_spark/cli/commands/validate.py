@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from clwl_spark.cli.options import Common, run_command
-from clwl_spark.cli.shared_options import GATES, HTML, NEWEST_SNAPSHOT
+from clwl_spark.cli.shared_options import GATES, HTML
 
 _EXPLAIN = typer.Option(
     "--explain",
@@ -19,7 +19,15 @@ _EXPLAIN = typer.Option(
 class ValidateWords:
     """Options of `clwl validate`."""
 
-    snapshot: Annotated[str | None, NEWEST_SNAPSHOT] = None
+    snapshot: Annotated[
+        str | None,
+        typer.Option(
+            "--snapshot",
+            metavar="ID",
+            help="Name of the snapshot (stored cluster configuration) to check. Default: the "
+            "newest, and every valid snapshot that has not been checked yet.",
+        ),
+    ] = None
     outcomes: Annotated[
         bool,
         typer.Option(
@@ -36,6 +44,23 @@ class ValidateWords:
             "instead of checking the cluster's configuration.",
         ),
     ] = False
+    since: Annotated[
+        str | None,
+        typer.Option(
+            "--since",
+            metavar="TIME",
+            help="With --outcomes, check only the messages put from this time on: an ISO 8601 "
+            "timestamp, a UTC date, or an age such as 2d.",
+        ),
+    ] = None
+    until: Annotated[
+        str | None,
+        typer.Option(
+            "--until",
+            metavar="TIME",
+            help="With --outcomes, check only the messages put before this timestamp, date or age.",
+        ),
+    ] = None
     gates: Annotated[list[Path], GATES] = field(default_factory=list)
     suite_table: Annotated[
         str | None,
@@ -69,7 +94,7 @@ class ValidateWords:
 
 
 def validate(common: Common, options: ValidateWords) -> int:
-    """Run the quality gates on a snapshot, and quarantine it if one fails.
+    """Run the quality gates on new snapshots, and quarantine those that fail.
 
     Routing skips a quarantined snapshot. Gates are defined in files (conf/gates), as Great
     Expectations expectations or SQL queries that return the failing rows. Results go to the
@@ -85,7 +110,7 @@ def validate(common: Common, options: ValidateWords) -> int:
 
     clwl validate --lake build/lake --gates our/gates --on-failure 'mail -s gates mq@example.com'
 
-    clwl validate --lake build/lake --outcomes --data-docs build/docs
+    clwl validate --lake build/lake --outcomes --since 2d --data-docs build/docs
 
     clwl validate --lake build/lake --observed --explain
     """

@@ -21,7 +21,9 @@ def report_table(report: ValidationReport) -> RenderableType:
     if causes:
         title = f"Causes, {len(causes)} of {len(report.causes):,} (clwl diagnose has the fixes)"
         causes.insert(0, Text(title, "bold"))
-    return Group(_verdicts(report), *causes, *(Text(x, _STYLES["warn"]) for x in report.notes))
+    notes = (Text(x, _STYLES["warn"]) for x in report.notes)
+    others = (Text(f"Also checked {x.subject}: {sentence(x)}") for x in report.others)
+    return Group(_verdicts(report), *causes, *notes, *others)
 
 
 def _verdicts(report: ValidationReport) -> RenderableType:
@@ -45,7 +47,10 @@ def _verdicts(report: ValidationReport) -> RenderableType:
 def explained(report: ValidationReport) -> list[RenderableType]:
     """Each gate that did not pass: why it matters, what to do, and the failing rows."""
     bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
-    return [part for result in bad for part in _explained(result)]
+    parts = [part for result in bad for part in _explained(result)]
+    for other in (x for x in report.others if x.failed or x.broken):
+        parts += [Text(f"\nSnapshot {other.subject}", "bold"), *explained(other)]
+    return parts
 
 
 def rule_list(rules: Iterable[Rule]) -> Table:

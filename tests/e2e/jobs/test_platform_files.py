@@ -2,6 +2,7 @@
 
 import ast
 import re
+import subprocess
 import tomllib
 from pathlib import Path
 
@@ -47,7 +48,10 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
         "conform",
         "report",
         "maintain",
+        "snapshots",
     ]
+    assert tasks["route"]["run_if"] == "AT_LEAST_ONE_SUCCESS"
+    assert {"task_key": "validate"} in tasks["snapshots"]["depends_on"]
     named = re.findall(r"\$\{var\.(\w+)\}", (FOLDER / "databricks.yml").read_text())
     assert set(named) == bundle["variables"].keys()
 
@@ -94,7 +98,6 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     assert ANYTHING_ELSE not in NO_RETRY
     pod = cron["jobTemplate"]["spec"]["template"]["spec"]
     (container,) = pod["containers"]
-    assert parses(container["args"]) == "restate"
     assert rule["onExitCodes"]["containerName"] == container["name"]
     assert pod["restartPolicy"] == "Never"
     mounted = {x["name"] for x in container.get("volumeMounts", [])}
@@ -102,10 +105,32 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     assert set(re.findall(r"\$\((\w+)\)", text)) <= {x["name"] for x in container["env"]}
 
 
+@pytest.mark.parametrize("name", ["kubernetes.yml", "kubernetes-spark.yml"])
+@pytest.mark.parametrize(
+    ("failing", "code", "steps"),
+    [("", 0, 3), ("validate", 1, 3), ("validate", 3, 1), ("route", 2, 2), ("restate", 3, 3)],
+)
+def test_the_cron_job_continues_only_after_a_quarantine(name, failing, code, steps):
+    documents = yaml.safe_load_all((FOLDER / name).read_text())
+    (cron,) = (x["spec"] for x in documents if x["kind"] == "CronJob")
+    (container,) = cron["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+    stub = f'clwl() {{ echo "$@"; [ "$1" != "{failing}" ] || return {code}; }}'
+    command = [re.sub(r"clwl\(\) \{[^}]*\}", stub, x) for x in container["command"]]
+    done = subprocess.run(
+        [*command, *container["args"]], capture_output=True, text=True, check=False
+    )
+    called = [parses(x.split()) for x in done.stdout.splitlines()]
+    assert (done.returncode, called) == (code, ["validate", "route", "restate"][:steps])
+
+
 def test_the_airflow_dag_has_commands_of_clwl():
     tree = ast.parse((FOLDER / "airflow_clwl.py").read_text())
+    constants = {"ONLY_CHECKED": "--set=unchecked_snapshots=reject"}
     called = [
-        [x.value if isinstance(x, ast.Constant) else "x" for x in call.args]
+        [
+            x.value if isinstance(x, ast.Constant) else constants.get(getattr(x, "id", ""), "x")
+            for x in call.args
+        ]
         for call in ast.walk(tree)
         if isinstance(call, ast.Call) and getattr(call.func, "id", "") == "clwl"
     ]

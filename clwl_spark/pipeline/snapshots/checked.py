@@ -1,0 +1,52 @@
+"""Which snapshots the quality gates have checked, according to `gate_results`."""
+
+from collections.abc import Collection
+
+import pyarrow.compute as pc
+
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import GATE_RESULTS, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.quality import JUDGED_AT, SNAPSHOT_LOADED_AT
+
+
+def checked_snapshots(lake: TableSource) -> set[str]:
+    """Return the snapshots on whose current content a validation has evaluated all its gates."""
+    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT)).to_pylist()
+    loaded = {x[c.SNAPSHOT_ID]: x[c.LOADED_AT] for x in heads}
+    keys = ["validation_id", c.SNAPSHOT_ID, JUDGED_AT, SNAPSHOT_LOADED_AT]
+    rows = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
+    rows = rows.append_column("broken", pc.equal(rows["verdict"], "ERROR"))
+    checked = set()
+    for row in rows.group_by(keys).aggregate([("broken", "any")]).to_pylist():
+        name, then = row[c.SNAPSHOT_ID], row[SNAPSHOT_LOADED_AT]
+        if row["broken_any"] or name not in loaded:
+            continue
+        now = loaded[name]
+        # Earlier releases recorded only the time of the validation.
+        if then == now or (then is None and row[JUDGED_AT] >= now):
+            checked.add(name)
+    return checked
+
+
+def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:
+    """Return the snapshots that routing can use although they are not `checked`, oldest first.
+
+    A timeline can have thousands of snapshots that only change a channel's status. Those count as
+    checked if the valid snapshot that they continue is.
+    """
+    passed, unchecked = set(), []
+    for head in catalog.valid:
+        if head.snapshot_id in checked or (head.base in passed and head.continues(head.base)):
+            passed.add(head.snapshot_id)
+        else:
+            unchecked.append(head.snapshot_id)
+    return unchecked
+
+
+def unchecked_snapshots(lake: TableSource) -> list[str]:
+    """Return the snapshots that routing can use although no gate has checked them."""
+    if not lake.exists(SNAPSHOTS.name):
+        return []
+    return unchecked_among(snapshot_catalog(lake), checked_snapshots(lake))
