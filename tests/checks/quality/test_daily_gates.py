@@ -86,6 +86,9 @@ def test_routing_rejects_an_unchecked_snapshot_or_warns(lake, spark, tmp_path):
 
 
 def test_results_are_reused_only_for_the_same_content_and_gates(lake, tmp_path):
+    status = "CHANNEL(TO.A) CHLTYPE(CLUSSDR) RQMNAME(A) STATUS(RETRYING) XQMSGSA(9)"
+    (tmp_path / "LAB/L.txt").write_text(f"AMQ8417I: Display Channel Status details.\n   {status}\n")
+    ingest(lake, tmp_path, "monday")
     first = lake.validate().to_json()
     ingest(lake, tmp_path, "tuesday")
     second = lake.validate().to_json()

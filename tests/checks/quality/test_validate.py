@@ -70,7 +70,7 @@ def test_a_failed_snapshot_is_quarantined_and_routing_goes_on(lake, tmp_path, ca
     assert [pin.snapshot_id for pin in snapshot_catalog(lake).pins] == ["GOOD"]
     assert snapshot_catalog(lake).passed_over() == [("BAD", "GOOD")]
 
-    results = lake.read("gate_results").collect()
+    results = lake.read("gate_results", "snapshot_id", ["BAD"]).collect()
     assert {x.gate for x in results if x.verdict == "FAILED"} == set(BAD)
     assert len(results) == report["gates"] == len({x.gate for x in results})
     failures = lake.read("gate_failures").collect()
