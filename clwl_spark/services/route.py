@@ -32,15 +32,25 @@ from clwl_spark.services.unchecked import require_checked
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, SNAPSHOTS
+from clwl_spark.tables import (
+    HOP_BATCHES,
+    HOP_ENDINGS,
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    ROUTE_PLANS,
+    SNAPSHOTS,
+)
 from clwl_spark.tables.moments import moment_text
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
-    "these counts cover only the first hop. `clwl report` shows whether messages arrive.",
+    "these counts cover only the first hop. `clwl route --hops 10` or `clwl report` shows whether "
+    "messages arrive.",
 )
 """The verdict of a run that has not counted final dispositions."""
-_QUICK_OUTCOMES: Final = 250_000
+_QUICK_ROWS: Final = {ROUTE_PLANS.name: 200, SNAPSHOTS.name: MOST_EXPECTED, OUTCOMES.name: 250_000}
+"""Each plan's later hops take about 2 ms to follow, which is more than it took to route it."""
 _STALE_CHECK_SECONDS: Final = 60
 """The check reads all of `runs`, which is too much for every small batch."""
 
@@ -136,10 +146,9 @@ def route(context: Context, hops: int | None = None) -> RouteResult:
 def quick_dispositions(context: Context) -> DispositionCounts | None:
     """Return how the lake's messages end, or None if that would slow a plain run down much."""
     lake = context.lake
-    is_small = lake.is_embedded and lake.count(OUTCOMES.name) <= _QUICK_OUTCOMES
     # The run has succeeded, so an error in its summary must not change the exit code.
     with suppress(ClwlError):
-        if is_small and lake.count(SNAPSHOTS.name) <= MOST_EXPECTED:
+        if lake.is_embedded and all(lake.count(x) <= y for x, y in _QUICK_ROWS.items()):
             return _dispositions(context)
     return None
 
