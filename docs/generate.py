@@ -26,7 +26,7 @@ from clwl_spark.present.questions.texts import all_questions, all_views, tables_
 from clwl_spark.present.report.surprises import why_rejected
 from clwl_spark.storage.access import Storage
 from clwl_spark.tables import TABLES, TOPOLOGY, Table
-from clwl_spark.tables.declare import Column
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column
 
 COMMON: Final = frozenset(x.name for x in fields(Common))
 REASONS: Final = {
@@ -70,7 +70,8 @@ reads as null. A *checked* column has a CHECK constraint."""
 _VIEWS: Final = """\
 The same SQL runs in Spark and DuckDB. `clwl ask NAME` answers a question, and `--sql` prints its
 query with the views it needs. `clwl ask --page FILE` writes all answers to one HTML page, and
-`clwl ask --create-views` creates permanent views in a catalog."""
+`clwl ask --create-views` creates permanent views in a catalog. Views count later hops where
+`clwl route --hops` has routed them: see [whole paths](../how-to/python-and-sql.md#whole-paths)."""
 _GATES: Final = """\
 These are the built-in gates, defined in `conf/gates`. A snapshot that fails an `error` gate is
 quarantined; a `warn` gate only reports. See [how to use and add gates](../how-to/validate.md)."""
@@ -222,11 +223,22 @@ def _toml(value: object) -> str:
 def tables() -> str:
     """Every table of a lake and its columns."""
     topology = {x.name for x in TOPOLOGY}
-    listed = [(f"[`{x.name}`](#{x.name})", _prose(x.comment)) for x in TABLES.values()]
+    main = [x for x in TABLES.values() if x.comment.startswith(FOR_ANALYSTS)]
+
+    def listed(some: list[Table]) -> str:
+        comments = (_prose(x.comment.removeprefix(f"{FOR_ANALYSTS} ")) for x in some)
+        names = (f"[`{x.name}`](#{x.name})" for x in some)
+        return table(("table", "contents"), zip(names, comments, strict=True))
+
     parts = [
         "# Tables",
         _TABLES,
-        table(("table", "contents"), listed),
+        "## Tables for analysts",
+        "Most questions need only these tables, or the [views](views.md) on them.",
+        listed(main),
+        "## Other tables",
+        "These hold the configuration, MQ's own records, simulations and clwl's bookkeeping.",
+        listed([x for x in TABLES.values() if x not in main]),
     ]
     for known in TABLES.values():
         parts += [f"## {known.name} {{ #{known.name} }}", _prose(known.comment) + "."]

@@ -79,7 +79,11 @@ def of_answer(answer: Answer) -> pd.DataFrame:
         (dict(zip(result.columns, x, strict=True)) for x in result.rows), result.columns
     )
     return _with_attrs(
-        frame, question=question.question, answers=question.answers, more=result.more
+        frame,
+        question=question.question,
+        answers=question.answers,
+        more=result.more,
+        note=result.note or None,
     )
 
 

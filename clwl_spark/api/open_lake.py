@@ -1158,13 +1158,15 @@ class OpenLake:
         Args:
             name: Name of the query.
             limit: Maximum number of rows.
-            object_name: Only include this object. Applies to `puts` and `shares-per-hour`.
-            since: Start of the period. Applies to `puts`, `shares-per-hour` and `changes-per-day`.
+            object_name: Only include this object. Applies to `puts`, `message-hops` and
+                `shares-per-hour`.
+            since: Start of the period. Applies to those queries and to `changes-per-day`.
             until: End of the period. Applies to the same queries as `since`.
 
         Returns:
             The query's rows. `attrs["question"]` and `attrs["answers"]` describe them, and
-            `attrs["more"]` is true if `limit` cut them short.
+            `attrs["more"]` is true if `limit` cut them short. `attrs["note"]` is set if messages
+            lack their later hops.
 
         Raises:
             UnknownQuestionError: No query has this name.

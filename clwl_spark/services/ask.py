@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -37,6 +37,8 @@ from clwl_spark.spark.temp_views import named_frames
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS
 from clwl_spark.time_options import Moment, span_of
 
+_Span = tuple[datetime | None, datetime | None]
+
 
 @dataclass(frozen=True, slots=True)
 class AskOptions:
@@ -48,11 +50,14 @@ class AskOptions:
     since: Moment | None = None
     until: Moment | None = None
 
+    def span(self) -> _Span:
+        """Return `since` and `until` as timestamps."""
+        return span_of(self.since, self.until)
+
     def question(self) -> Question:
         """Return the query with its parameters applied."""
-        since, until = span_of(self.since, self.until)
         name = self.object_name and jms.destination(self.object_name).object_name
-        return with_parameters(question_named(self.name), name, since, until)
+        return with_parameters(question_named(self.name), name, *self.span())
 
     def footprint(self) -> Footprint:
         """Return the tables that the query reads."""
@@ -113,7 +118,7 @@ def ask(context: Context, options: AskOptions) -> Answer:
         UsageError: the query does not accept a parameter, or the limit is below 1.
         MissingLakeError: nothing has been routed yet.
     """
-    (result,) = _run(context, [options.question()], options.limit)
+    (result,) = _run(context, [options.question()], options.limit, options.span())
     if SNAPSHOTS.name in options.footprint().reads and context.source.exists(SNAPSHOTS.name):
         snapshot_catalog(context.source).note_skipped()
     return Answer(result)
@@ -151,7 +156,7 @@ def create_views(context: Context) -> list[str]:
 def view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
     """Return a view as a DataFrame, which can be read until `lifetime` is closed."""
     named = lifetime.enter_context(named_frames(context.lake.spark))
-    return running.view_frame(context.lake, named, name)
+    return running.view_frame(context.lake, named, name, context.routed_by)
 
 
 def list_questions() -> QuestionList:
@@ -171,14 +176,19 @@ def sql_script(settings: Settings, options: AskOptions | None = None) -> str:
     return question_script(options.question(), settings.lake)
 
 
-def _run(context: Context, questions: Sequence[Question], limit: int) -> list[QueryResult]:
+def _run(
+    context: Context, questions: Sequence[Question], limit: int, span: _Span = (None, None)
+) -> list[QueryResult]:
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
+    of_hops = [x for x in questions if running.reads_hops(x.sql)]
+    note = running.hops_note(context.lake, *span) if of_hops else ""
     results = []
-    with running.prepared(context.lake, questions, context.ladder()) as named:
+    with running.prepared(context.lake, questions, context.routed_by) as named:
         for done, question in enumerate(questions):
             context.progress("questions", done, len(questions))
-            results.append(running.ask(named, question, limit))
+            result = running.ask(named, question, limit)
+            results.append(replace(result, note=note) if question in of_hops else result)
         context.progress("questions", len(questions), len(questions))
     return results

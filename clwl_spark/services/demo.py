@@ -1,4 +1,4 @@
-"""Build a small cluster, route a day of its traffic, and check a change that has a mistake."""
+"""Build a small cluster, follow a day of its traffic, and check a change that has a mistake."""
 
 import time
 from dataclasses import dataclass, replace
@@ -14,12 +14,12 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
-from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.report import ReportOptions, report
+from clwl_spark.services.route import route
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.request import ExplainRequest, Explanation, explain
@@ -39,6 +39,7 @@ _NEXT_DAY: Final = "next-day"
 _VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
 _NIGHT_FROM: Final = datetime(2026, 9, 14, 22, tzinfo=UTC)
 """After the first day's last message."""
+_HOPS: Final = 10
 _STATE_PARTITIONS: Final = 2
 """Nine queue managers need no more, and fewer partitions finish sooner."""
 
@@ -55,6 +56,7 @@ class DemoResult:
         night: the gates' results for the faulty change; None if an earlier demo quarantined it.
         report: the HTML report; None if the lake is not a local folder.
         seconds: how long it took.
+        dispositions: how the messages end.
     """
 
     lake: str
@@ -64,6 +66,7 @@ class DemoResult:
     night: ValidationReport | None
     report: Path | None
     seconds: float
+    dispositions: DispositionCounts | None = None
 
     @property
     def night_errors(self) -> ValidationReport | None:
@@ -112,8 +115,8 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
         next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=_SNAPSHOT)
         ingest(lake, [samples / "change" / f"{_NEXT_DAY}.mqsc"], _NEXT_DAY, next_day)
         _put(lake, samples / "messages.csv", day=1)
-    options = replace(route_options(context.settings), state_partitions=_STATE_PARTITIONS)
-    routed = route(lake, options, progress)
+    settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
+    routed = route(replace(context, settings=settings), _HOPS)
     progress("gates", 0, 1)
     night = _check_night(lake, samples / "change" / NIGHT_SCRIPT)
     progress("gates", 1, 1)
@@ -123,7 +126,9 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
     progress("report", 1, 1)
     explanation = explain(lake, ExplainRequest(qmgr=PUTTER, object_name=QUEUE))
     seconds = round(time.monotonic() - started, 3)
-    return DemoResult(lake.root, ingested, routed, explanation, night, file, seconds)
+    return DemoResult(
+        lake.root, ingested, routed.summary, explanation, night, file, seconds, routed.dispositions
+    )
 
 
 def _check_is_demo(lake: Lake) -> None:

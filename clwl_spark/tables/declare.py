@@ -39,6 +39,8 @@ _TYPES: Final[dict[str, DataType]] = {
     )
 }
 """By their words; Spark's own reader of these words asks Java, which workers do not have."""
+FOR_ANALYSTS: Final = "For analysts."
+"""It starts the comments of the few tables that an analyst needs, so that a catalog shows them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Final
 
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
 
 HOP: Final = "hop"
 AT_QMGR: Final = "at_qmgr"
@@ -99,8 +99,8 @@ HOP_ENDINGS: Final = Table(
 )
 HOPS: Final = Table(
     "hops",
-    "One row per message and queue manager it passes through; each copy of a DIRECT "
-    "publication has its own row",
+    f"{FOR_ANALYSTS} One row per message and queue manager it passes through; each copy of a "
+    "DIRECT publication has its own row",
     (
         key(c.QMGR, "Queue manager where the message was first put"),
         key(c.PUT_SEQ, "The message's put_seq on that queue manager", "bigint"),

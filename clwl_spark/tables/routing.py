@@ -5,7 +5,7 @@ from typing import Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
 
 LOAD: Final = Column(
     "load_id", "string", "Load that supplied the row (loads); null = unknown", optional=True
@@ -39,7 +39,7 @@ _MUST_BE_THERE: Final = (c.PUT_TIME, c.OBJECT_NAME)
 """Beside the key; whoever puts nothing but plain messages needs no other column."""
 MESSAGES: Final = Table(
     "messages",
-    "One row per put; (qmgr, put_seq) identifies it",
+    f"{FOR_ANALYSTS} One row per put; (qmgr, put_seq) identifies it",
     (
         Column(c.QMGR, "string", "Queue manager where the message is put", True, nullable_key=True),
         Column(
@@ -55,7 +55,8 @@ MESSAGES: Final = Table(
 )
 OUTCOMES: Final = Table(
     "outcomes",
-    "One row per routed message; one per copy of a publication with CLROUTE(DIRECT)",
+    f"{FOR_ANALYSTS} One row per routed message, with its first hop; one per copy of a "
+    "publication with CLROUTE(DIRECT)",
     (
         key(c.QMGR, "Queue manager where the message was put"),
         key(c.PUT_SEQ, "The message's put_seq", "bigint"),
@@ -89,7 +90,7 @@ OUTCOMES: Final = Table(
 )
 REJECTED_MESSAGES: Final = Table(
     "rejected_messages",
-    "One row per message that was rejected instead of routed",
+    f"{FOR_ANALYSTS} One row per message that was rejected instead of routed",
     (
         text(c.QMGR, "As in messages"),
         Column(c.PUT_SEQ, "bigint", "As in messages"),

@@ -6,7 +6,7 @@ from typing import Final
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import ATTRIBUTES, Attribute
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, number, text, word
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, number, text, word
 
 _SNAPSHOT = key(c.SNAPSHOT_ID, "The snapshot that the row belongs to")
 _OBSERVER = key(
@@ -47,7 +47,8 @@ def _column(attribute: Attribute) -> Column:
 
 SNAPSHOTS: Final = Table(
     "snapshots",
-    "One row per state of the cluster, in effect from valid_from until the next valid one",
+    f"{FOR_ANALYSTS} One row per state of the cluster, in effect from valid_from until the "
+    "next valid one",
     (
         key(c.SNAPSHOT_ID, "Name of the snapshot"),
         Column(c.VALID_FROM, "timestamp", "When the snapshot takes effect"),

@@ -63,8 +63,8 @@ class AskWords:
         typer.Option(
             "--object",
             metavar="NAME",
-            help="With the queries puts and shares-per-hour: include only messages put to this "
-            "queue or topic string.",
+            help="With the queries puts, message-hops and shares-per-hour: include only messages "
+            "put to this queue or topic string.",
         ),
     ] = None
     since: Annotated[
@@ -72,8 +72,8 @@ class AskWords:
         typer.Option(
             "--since",
             metavar="TIME",
-            help="With the queries puts, shares-per-hour and changes-per-day: include only the "
-            "puts, hours or days that start at or after this time (ISO 8601).",
+            help="With the queries puts, message-hops, shares-per-hour and changes-per-day: "
+            "include only the puts, hours or days that start at or after this time (ISO 8601).",
         ),
     ] = None
     until: Annotated[
@@ -81,8 +81,8 @@ class AskWords:
         typer.Option(
             "--until",
             metavar="TIME",
-            help="With the queries puts, shares-per-hour and changes-per-day: include only the "
-            "puts, hours or days that start before this time (ISO 8601).",
+            help="With the queries puts, message-hops, shares-per-hour and changes-per-day: "
+            "include only the puts, hours or days that start before this time (ISO 8601).",
         ),
     ] = None
 

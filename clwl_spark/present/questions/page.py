@@ -67,9 +67,10 @@ def page(lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: d
 def _answered(answer: QueryResult) -> str:
     """A question, its result, and its SQL."""
     question = answer.question
+    note = answer.note and f"<p><strong>Note:</strong> {escape(answer.note)}</p>"
     return (
         f'<section id="{escape(question.name)}"><h2>{escape(question.question)}</h2>'
-        f'<p class="dim">{escape(question.answers)}</p>{_result(answer)}'
+        f'<p class="dim">{escape(question.answers)}</p>{note}{_result(answer)}'
         f"<details><summary>SQL of <code>clwl ask {escape(question.name)}</code></summary>"
         f"<pre>{escape(question.sql)}</pre></details></section>"
     )
@@ -79,6 +80,7 @@ def _result(answer: QueryResult) -> str:
     if not answer.rows:
         return "<p>None.</p>"
     more = f'<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
+    answer = answer.for_readers()
     kinds = [' class="number"' if x in answer.numbers else "" for x in answer.columns]
     heads = "".join(
         f'<th scope="col"{kind}>{escape(x.replace("_", " "))}</th>'

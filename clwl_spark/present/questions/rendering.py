@@ -42,6 +42,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
             for row in answer.rows
         ],
         "more": answer.more,
+        "note": answer.note or None,
     }
 
 

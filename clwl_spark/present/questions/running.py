@@ -1,18 +1,21 @@
 """Questions asked of a lake, and its views made permanent in a catalog."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from pyspark.errors import UnsupportedOperationException
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.place import name_in_catalog
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.pipeline.hops.dispositions import completed_tables
 from clwl_spark.planning.plans import Ladder
+from clwl_spark.present.questions.later_plans import with_later_plans
 from clwl_spark.present.questions.texts import (
     Question,
     View,
@@ -26,8 +29,18 @@ from clwl_spark.spark.frames import MOST_ROWS, to_arrow
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.spark.temp_views import NamedFrames, named_frames
 from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_PLANS, TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.moments import micros, moment_text
 
 _FINAL: Final = "final_dispositions"
+_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
+_NOT_FOLLOWED: Final = """SELECT
+  CAST(sum(not_followed) AS BIGINT) AS not_followed,
+  CAST(sum(messages) AS BIGINT) AS messages,
+  min(CASE WHEN NOT whole_paths THEN hour END) AS first_hour,
+  max(CASE WHEN NOT whole_paths THEN hour END) AS last_hour
+FROM hop_coverage"""
+_WHOLE_PATHS: Final = "whole_paths"
 _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
 
 
@@ -53,6 +66,7 @@ class QueryResult:
         numbers: those of them that hold numbers.
         rows: values in the order of columns; moments are in UTC.
         more: there are rows beyond the limit.
+        note: which messages lack their later hops; "" if none do, or it does not matter.
     """
 
     question: Question
@@ -60,11 +74,18 @@ class QueryResult:
     numbers: frozenset[str]
     rows: tuple[tuple[Any, ...], ...]
     more: bool
+    note: str = ""
+
+    def for_readers(self) -> "QueryResult":
+        """Leave out the last column, `whole_paths`, if it is true in every row."""
+        if self.columns[-1] != _WHOLE_PATHS or not all(x[-1] for x in self.rows):
+            return self
+        return replace(self, columns=self.columns[:-1], rows=tuple(x[:-1] for x in self.rows))
 
 
 @contextmanager
 def prepared(
-    lake: Lake, questions: Iterable[Question], ladder: Ladder | None = None
+    lake: Lake, questions: Iterable[Question], ladder: Callable[[], Ladder] | None = None
 ) -> Iterator[NamedFrames]:
     """What the questions can be asked of, for the block; the lake's session is left as it was.
 
@@ -74,7 +95,8 @@ def prepared(
     Args:
         lake: the lake.
         questions: what will be asked.
-        ladder: with rules, `final_dispositions` has expected rows where `hops` has none.
+        ladder: returns the lake's rules. With it, the plans of later hops are added, and
+            `final_dispositions` has expected rows where `hops` has none.
 
     Raises:
         MissingColumnsError: a table lacks columns, or has them with other types.
@@ -85,10 +107,10 @@ def prepared(
         named_frames(lake.spark) as named,
         named_frames(lake.spark) as completed,
     ):
-        _name_sources(lake, named, queries)
+        _name_sources(lake, named, queries, ladder)
         # This comes last, so that the view `puts` keeps to what was really routed.
         if ladder and any(_FINAL in x for x in queries):
-            hops, endings = completed_tables(lake, ladder)
+            hops, endings = completed_tables(lake, ladder())
             completed.add(HOPS.name, hops)
             completed.add(HOP_ENDINGS.name, endings)
             completed.add(ROUTE_PLANS.name, lake.read_or_empty(ROUTE_PLANS.name))
@@ -96,7 +118,9 @@ def prepared(
         yield named
 
 
-def view_frame(lake: Lake, named: NamedFrames, name: str) -> DataFrame:
+def view_frame(
+    lake: Lake, named: NamedFrames, name: str, ladder: Callable[[], Ladder] | None = None
+) -> DataFrame:
     """Return a view as a DataFrame, which can be read for as long as `named` is kept.
 
     Raises:
@@ -104,17 +128,24 @@ def view_frame(lake: Lake, named: NamedFrames, name: str) -> DataFrame:
     """
     if name not in all_views():
         raise UsageError(f"unknown view {name!r}: {did_you_mean(name, all_views())}")
-    sql = for_spark(all_views()[name].sql)
-    _name_sources(lake, named, [sql])
+    sql = f"SELECT * FROM {name}"  # noqa: S608  (one of our views)
+    _name_sources(lake, named, [sql], ladder)
     return named.query(sql)
 
 
-def _name_sources(lake: Lake, named: NamedFrames, queries: Sequence[str]) -> None:
+def _name_sources(
+    lake: Lake,
+    named: NamedFrames,
+    queries: Sequence[str],
+    ladder: Callable[[], Ladder] | None,
+) -> None:
     tables = tables_of(*queries)
-    frames = run_parallel(lake.spark, lake.read_or_empty, tables)
-    for name, frame in zip(tables, frames, strict=True):
-        named.add(name, frame)
+    frames = dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
     needed = {view.name for sql in queries for view in views_of(sql)}
+    if ladder and needed & _OF_PLANS:
+        frames |= with_later_plans(lake, ladder)
+    for name, frame in frames.items():
+        named.add(name, frame)
     for name, view in all_views().items():
         if name in needed:
             named.add(name, named.query(for_spark(view.sql)))
@@ -134,6 +165,33 @@ def ask(named: NamedFrames, question: Question, limit: int) -> QueryResult:
     numbers = frozenset(name for name, kind in types if kind.startswith(("int", "double")))
     columns = tuple(table.column_names)
     return QueryResult(question, columns, numbers, tuple(rows[:limit]), len(rows) > limit)
+
+
+def reads_hops(sql: str) -> bool:
+    """Return whether a query's result depends on the hops that were routed."""
+    return HOPS.name in tables_of(sql)
+
+
+def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str:
+    """Describe the messages of a period whose later hops are missing; "" if there are none."""
+    with named_frames(lake.spark) as named:
+        for name in tables_of(_NOT_FOLLOWED):
+            rows, time = lake.read_or_empty(name), F.col(c.PUT_TIME)
+            rows = rows.where(time >= F.timestamp_micros(F.lit(micros(since)))) if since else rows
+            rows = rows.where(time < F.timestamp_micros(F.lit(micros(until)))) if until else rows
+            named.add(name, rows)
+        for view in views_of(_NOT_FOLLOWED):
+            named.add(view.name, named.query(for_spark(view.sql)))
+        (row,) = to_arrow(named.query(_NOT_FOLLOWED)).to_pylist()
+    missing, messages, first, last = row.values()
+    if not missing:
+        return ""
+    start, end = (moment_text(x, "seconds") for x in (first, last + timedelta(hours=1)))
+    return (
+        f"Later hops are missing for {missing:,} of {messages:,} messages, which were put between "
+        f"{start} and {end}, so this answer can miss part of their paths. Run "
+        "`clwl route --hops 10` to follow them."
+    )
 
 
 def create_views(lake: Lake) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Final
 
 from clwl_spark.present.questions.texts import Question, View, all_views, tables_of, views_of
 from clwl_spark.storage.places import is_uri
-from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
+from clwl_spark.tables import HOPS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
 
 _LINE: Final = 98
 _TYPES: Final[Mapping[str, str]] = {
@@ -36,6 +36,11 @@ def question_script(question: Question, lake: str = "") -> str:
     """
     head = _remark(f"{question.question} {question.answers}")
     views = views_of(question.sql)
+    if HOPS.name in tables_of(question.sql):
+        head += _remark(
+            "Later hops are counted only where `clwl route --hops` has routed them: see the view "
+            "hop_coverage."
+        )
     return "\n".join(
         [*head, *_sources(tables_of(question.sql), lake), *map(_create_view_sql, views)]
     ) + (f"\n{question.sql};\n")

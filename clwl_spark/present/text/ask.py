@@ -20,6 +20,7 @@ _MOST_COLUMNS = 12
 
 def answer_table(answer: QueryResult) -> list[RenderableType]:
     """The question, its rows, and what to read from them."""
+    answer = answer.for_readers()
     rows = [
         [cell(x, value) for x, value in zip(answer.columns, row, strict=True)]
         for row in answer.rows
@@ -37,6 +38,8 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
             parts.append(Text("\n  ".join(lines)))
     if answer.more:
         parts.append(Text(f"Showing the first {len(rows):,} rows; use --limit N for more", "dim"))
+    if answer.note:
+        parts.append(Text(f"Note: {answer.note}"))
     return [*parts, Text(answer.question.answers, "dim")]
 
 

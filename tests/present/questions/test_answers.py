@@ -199,7 +199,7 @@ def test_a_change_of_a_whole_point_is_told_whatever_its_last_bits_are():
     sides = [("S1", 0.28), ("S3", 0.5), ("S2", 0.29)]
     shares_there = " UNION ALL ".join(
         f"SELECT '{x}' AS snapshot_id, 'QUEUE' AS object_type, 'Q' AS object_name, "
-        f"'' AS object_qmgr, 'B' AS dest_qmgr, {share} AS share"
+        f"'' AS object_qmgr, 'B' AS dest_qmgr, {share} AS share, 1 AS hop, true AS whole_paths"
         for x, share in sides
     )
     connection.execute(f"CREATE VIEW share_per_snapshot AS {shares_there}")
@@ -209,7 +209,7 @@ def test_a_change_of_a_whole_point_is_told_whatever_its_last_bits_are():
         f"TIMESTAMP '2024-05-06 {hour}:00:00' AS valid_from"
         for x, hour, status in (*heads, ("S2", 14, "VALID"))
     )
-    connection.execute(f"CREATE VIEW snapshot_history AS {history}")
+    connection.execute(f"CREATE OR REPLACE VIEW snapshots AS {history}")
     (row,) = rows_of(connection, all_questions()["moved-traffic"].sql)
     assert (row["before_it"], row["after_it"]) == ("S1", "S2")
     assert row["points"] == pytest.approx(1)
@@ -221,11 +221,12 @@ def test_five_points_are_not_more_than_five_whatever_the_last_bits_are(deviation
     connection.execute(
         "CREATE VIEW queue_manager_balance AS SELECT 'QUEUE' AS object_type, 'Q' AS object_name, "
         "'' AS object_qmgr, 'B' AS dest_qmgr, 1 AS messages, 0.5 AS share, 0.5 AS ideal_share, "
+        "1 AS hop, true AS whole_paths, "
         f"2 AS destinations, 1.0 AS greatest_to_least, {deviation!r}::DOUBLE AS largest_deviation"
     )
     connection.execute(
         "CREATE VIEW bindings_per_hour AS SELECT 'QUEUE' AS object_type, 'Q' AS object_name, "
-        "'' AS object_qmgr, 1 AS choices, 1 AS routed"
+        "'' AS object_qmgr, 1 AS choices, 1 AS routed, 1 AS hop"
     )
     assert len(rows_of(connection, all_questions()["unbalanced"].sql)) == count
 

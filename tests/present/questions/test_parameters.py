@@ -46,7 +46,7 @@ def test_a_name_is_never_sql(named, duckdb_lake, name, rows):
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        ("failures --object Q", "use a query that does: puts, shares-per-hour"),
+        ("failures --object Q", "use a query that does: message-hops, puts"),
         ("--since 2026-01-01T00:00Z", "apply only to a named query"),
         ("changes-per-day --since yesterday", "--since 'yesterday' is not a valid timestamp"),
         ("changes-per-day --since 2026-01-02T00:00Z --until 2026-01-01T00:00Z", "not later"),

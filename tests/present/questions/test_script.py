@@ -67,7 +67,7 @@ def test_optional_columns_that_a_table_lacks_are_null(lake):
 
 def test_without_a_folder_the_tables_are_the_readers():
     script = question_script(question_named("deciding-rules"))
-    assert "-- It reads the tables outcomes, route_candidates, route_plans, runs." in script
+    assert "-- It reads the tables hops, outcomes, route_candidates, route_plans, runs." in script
     assert "delta" not in script
     assert duck().execute(script).fetchall() == []
 

@@ -90,6 +90,8 @@ def test_views_come_after_those_that_they_use():
         seen.add(name)
     assert [x.name for x in views_of("SELECT * FROM rule_funnel")][-1] == "rule_funnel"
     assert {x.name for x in views_of("SELECT * FROM rule_funnel")} == {
+        "hop_coverage",
+        "hop_outcomes",
         "ladder",
         "plan_traffic",
         "rule_funnel",
@@ -99,7 +101,7 @@ def test_views_come_after_those_that_they_use():
 def test_what_a_query_reads_is_found_where_it_reads_and_nowhere_else():
     sql = "SELECT messages, 'FROM queues' -- FROM runs\nfrom snapshots JOIN\n  topics ON true"
     assert tables_of(sql) == ["snapshots", "topics"]
-    assert tables_of("SELECT * FROM share_per_hour") == [OUTCOMES.name]
+    assert tables_of("SELECT * FROM share_per_hour") == ["hops", OUTCOMES.name]
     assert views_of(sql) == []
 
 

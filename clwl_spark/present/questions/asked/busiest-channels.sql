@@ -25,7 +25,9 @@ SELECT
   sum(bytes) / CAST(nullif(sum(sized), 0) AS DOUBLE) AS average_bytes,
   max(CASE WHEN busiest = 1 THEN hour END) AS busiest_hour,
   max(CASE WHEN busiest = 1 THEN messages END) AS messages_in_it,
-  max(CASE WHEN busiest = 1 THEN bytes END) AS bytes_in_it
+  max(CASE WHEN busiest = 1 THEN bytes END) AS bytes_in_it,
+  w.whole_paths
 FROM numbered
-GROUP BY qmgr, channel, dest_qmgr
+CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM hop_coverage) AS w
+GROUP BY qmgr, channel, dest_qmgr, w.whole_paths
 ORDER BY messages DESC, qmgr, channel, dest_qmgr

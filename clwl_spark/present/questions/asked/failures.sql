@@ -10,9 +10,9 @@ WITH totals AS (
     object_type,
     object_name,
     object_qmgr,
-    sum(messages) AS messages,
-    max(CASE WHEN reason = 0 THEN last_put END) AS last_good_put
-  FROM reasons_per_hour
+    count(*) AS messages,
+    max(CASE WHEN reason = 0 THEN put_time END) AS last_good_put
+  FROM outcomes
   GROUP BY qmgr, object_type, object_name, object_qmgr
 ),
 at_the_put AS (
@@ -22,10 +22,10 @@ at_the_put AS (
     object_name,
     object_qmgr,
     reason,
-    sum(messages) AS failed,
-    min(first_put) AS first_put,
-    max(last_put) AS last_put
-  FROM reasons_per_hour
+    count(*) AS failed,
+    min(put_time) AS first_put,
+    max(put_time) AS last_put
+  FROM outcomes
   WHERE reason <> 0
   GROUP BY qmgr, object_type, object_name, object_qmgr, reason
 ),

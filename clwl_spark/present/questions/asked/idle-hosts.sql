@@ -4,7 +4,7 @@
 --   chosen, because of low traffic, binding or CLWLMRUC.
 WITH received AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, count(*) AS messages
-  FROM outcomes
+  FROM hop_outcomes
   WHERE reason = 0
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 )
@@ -15,11 +15,14 @@ SELECT
   h.rule,
   coalesce(h.rule_name, 'none: it is a route') AS rule_name,
   CAST(sum(h.plan_messages) AS BIGINT) AS messages_put,
-  count(DISTINCT h.qmgr) AS putting_queue_managers
+  count(DISTINCT h.qmgr) AS putting_queue_managers,
+  w.whole_paths
 FROM host_verdicts AS h
 LEFT JOIN received AS r ON r.object_type = h.object_type AND r.object_name = h.object_name
   AND r.object_qmgr = h.object_qmgr AND r.dest_qmgr = h.dest_qmgr
+CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w
 WHERE h.plan_messages > 0 AND r.messages IS NULL
-GROUP BY h.object_type, h.object_name, h.object_qmgr, h.dest_qmgr, h.rule, h.rule_name
+GROUP BY h.object_type, h.object_name, h.object_qmgr, h.dest_qmgr, h.rule, h.rule_name,
+  w.whole_paths
 ORDER BY messages_put DESC, h.object_name, h.object_qmgr, h.object_type, h.dest_qmgr,
   h.rule NULLS LAST

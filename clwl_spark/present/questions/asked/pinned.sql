@@ -4,16 +4,16 @@
 --   coarse balancing; DEFBIND(NOTFIXED) balances each message. ON_OPEN messages without an open_id
 --   count as separate opens and are not listed (see runs.own_opens).
 WITH spread AS (
-  SELECT object_type, object_name, object_qmgr, max(destinations) AS destinations,
-    max(largest_deviation) AS largest_deviation
+  SELECT object_type, object_name, object_qmgr, hop, max(destinations) AS destinations,
+    max(largest_deviation) AS largest_deviation, bool_and(whole_paths) AS whole_paths
   FROM queue_manager_balance
-  GROUP BY object_type, object_name, object_qmgr
+  GROUP BY object_type, object_name, object_qmgr, hop
 ),
 bindings AS (
-  SELECT qmgr, object_type, object_name, object_qmgr, CAST(sum(messages) AS BIGINT) AS messages,
+  SELECT qmgr, object_type, object_name, object_qmgr, hop, CAST(sum(messages) AS BIGINT) AS messages,
     CAST(sum(bound) AS BIGINT) AS bound, sum(routed) AS routed, sum(choices) AS choices
   FROM bindings_per_hour
-  GROUP BY qmgr, object_type, object_name, object_qmgr
+  GROUP BY qmgr, object_type, object_name, object_qmgr, hop
 )
 SELECT
   b.qmgr,
@@ -24,9 +24,11 @@ SELECT
   b.bound,
   b.bound / CAST(b.messages AS DOUBLE) AS bound_share,
   b.routed / CAST(nullif(b.choices, 0) AS DOUBLE) AS messages_per_choice,
-  s.largest_deviation
+  s.largest_deviation,
+  b.hop,
+  s.whole_paths
 FROM bindings AS b
 JOIN spread AS s ON s.object_type = b.object_type AND s.object_name = b.object_name
-  AND s.object_qmgr = b.object_qmgr
+  AND s.object_qmgr = b.object_qmgr AND s.hop = b.hop
 WHERE b.bound > 0 AND s.destinations > 1
-ORDER BY b.bound DESC, b.qmgr, b.object_name, b.object_qmgr, b.object_type
+ORDER BY b.bound DESC, b.qmgr, b.object_name, b.object_qmgr, b.object_type, b.hop

@@ -1,19 +1,19 @@
 -- question: How were each object's messages distributed, hour by hour?
--- answers: One row per object, hour and channel, in time order. share is the fraction of the
---   object's routed messages in that hour. points is the change, in percentage points, since the
---   last hour in which the channel carried messages for the object.
+-- answers: One row per object, hour, hop and channel, in time order. share is the fraction of the
+--   object's routed messages in that hour at that hop. points is the change, in percentage points,
+--   since the last hour in which the channel carried messages for the object.
 WITH compared AS (
   SELECT
     *,
     100 * (
       share - lag(share) OVER (
-        PARTITION BY object_type, object_name, object_qmgr, dest_qmgr, channel ORDER BY hour
+        PARTITION BY object_type, object_name, object_qmgr, hop, dest_qmgr, channel ORDER BY hour
       )
     ) AS points
   FROM share_per_hour
   WHERE TRUE /* object: object_name */
 )
-SELECT object_name, object_qmgr, hour, dest_qmgr, channel, messages, share, points
+SELECT object_name, object_qmgr, hour, dest_qmgr, channel, messages, share, points, hop, whole_paths
 FROM compared
 WHERE TRUE /* time: hour */
-ORDER BY object_name, object_qmgr, object_type, hour, dest_qmgr, channel NULLS LAST
+ORDER BY object_name, object_qmgr, object_type, hour, hop, dest_qmgr, channel NULLS LAST

@@ -1,7 +1,7 @@
 -- question: When was each snapshot in effect, and did its failure rate change?
 -- answers: One row per snapshot, in time order. points is the change in failed_share from the
 --   previous valid snapshot, in percentage points. resets counts the queue managers whose balancing
---   history was reset.
+--   history was reset. failed counts the puts that fail at any hop.
 SELECT
   s.snapshot_id,
   s.status,
@@ -11,7 +11,8 @@ SELECT
   s.failed,
   s.failed_share,
   100 * (s.failed_share - b.failed_share) AS points,
-  s.resets
+  s.resets,
+  s.whole_paths
 FROM snapshot_history AS s
 LEFT JOIN snapshot_history AS b ON b.snapshot_id = s.previous_id
 ORDER BY s.valid_from NULLS LAST, s.snapshot_id

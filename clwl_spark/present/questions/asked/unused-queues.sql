@@ -32,8 +32,9 @@ used AS (
   UNION
   SELECT dest_object AS queue FROM routed
 )
-SELECT h.queue, h.cluster, h.hosts, h.put_disabled
+SELECT h.queue, h.cluster, h.hosts, h.put_disabled, w.whole_paths
 FROM hosted AS h
 LEFT JOIN used AS u ON u.queue = h.queue
+CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM hop_coverage) AS w
 WHERE u.queue IS NULL
 ORDER BY h.queue, h.cluster

@@ -1,5 +1,5 @@
 -- title: Bound and out-of-order messages, hour by hour
--- row: a putting queue manager, object and hour
+-- row: a putting queue manager, object, hour and hop
 -- column qmgr: Queue manager where the message is put
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
@@ -12,18 +12,27 @@
 -- column out_of_order_share: out_of_order / messages
 -- column routed: Messages with reason 0
 -- column choices: Routed messages that are not bound
-SELECT
-  qmgr,
-  object_type,
-  object_name,
-  object_qmgr,
-  date_trunc('HOUR', put_time) AS hour,
-  count(*) AS messages,
-  count(*) FILTER (WHERE bound) AS bound,
-  count(*) FILTER (WHERE bound) / CAST(count(*) AS DOUBLE) AS bound_share,
-  count(*) FILTER (WHERE out_of_order) AS out_of_order,
-  count(*) FILTER (WHERE out_of_order) / CAST(count(*) AS DOUBLE) AS out_of_order_share,
-  count(*) FILTER (WHERE reason = 0) AS routed,
-  count(*) FILTER (WHERE reason = 0 AND NOT bound) AS choices
-FROM outcomes
-GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time)
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
+WITH counted AS (
+  SELECT
+    qmgr,
+    object_type,
+    object_name,
+    object_qmgr,
+    date_trunc('HOUR', put_time) AS hour,
+    count(*) AS messages,
+    count(*) FILTER (WHERE bound) AS bound,
+    count(*) FILTER (WHERE bound) / CAST(count(*) AS DOUBLE) AS bound_share,
+    count(*) FILTER (WHERE out_of_order) AS out_of_order,
+    count(*) FILTER (WHERE out_of_order) / CAST(count(*) AS DOUBLE) AS out_of_order_share,
+    count(*) FILTER (WHERE reason = 0) AS routed,
+    count(*) FILTER (WHERE reason = 0 AND NOT bound) AS choices,
+    hop
+  FROM hop_outcomes
+  GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop
+),
+hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
+SELECT c.*, h.whole_paths
+FROM counted AS c
+LEFT JOIN hours AS h ON h.hour = c.hour

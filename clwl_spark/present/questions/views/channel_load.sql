@@ -1,4 +1,4 @@
--- title: Traffic on each channel, hour by hour
+-- title: Traffic on each channel at any hop, hour by hour
 -- row: a sending queue manager, channel, destination queue manager and hour
 -- column qmgr: Sending queue manager
 -- column channel: Channel
@@ -8,20 +8,22 @@
 -- column share: Fraction of all messages that qmgr routed in that hour, including local ones
 -- column sized: Messages whose length is known
 -- column bytes: Sum of their msg_length; null = no length is known
+-- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH put_rows AS (
   SELECT
-    qmgr,
+    qmgr AS first_qmgr,
     put_seq,
     msg_length,
     FALSE AS is_outcome,
+    qmgr,
     CAST(NULL AS STRING) AS channel,
     CAST(NULL AS STRING) AS dest_qmgr,
     put_time
   FROM messages
   WHERE msg_length IS NOT NULL
   UNION ALL
-  SELECT qmgr, put_seq, NULL, TRUE, channel, dest_qmgr, put_time
-  FROM outcomes
+  SELECT first_qmgr, put_seq, NULL, TRUE, qmgr, channel, dest_qmgr, put_time
+  FROM hop_outcomes
   WHERE reason = 0
 ),
 measured AS (
@@ -34,7 +36,7 @@ measured AS (
     put_time,
     is_outcome,
     max(msg_length) OVER (
-      PARTITION BY qmgr ORDER BY put_seq RANGE BETWEEN CURRENT ROW AND CURRENT ROW
+      PARTITION BY first_qmgr ORDER BY put_seq RANGE BETWEEN CURRENT ROW AND CURRENT ROW
     ) AS msg_length
   FROM put_rows
 ),
@@ -62,7 +64,9 @@ shared AS (
     sized,
     bytes
   FROM counted
-)
-SELECT qmgr, channel, dest_qmgr, hour, messages, share, sized, bytes
-FROM shared
-WHERE channel IS NOT NULL
+),
+hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
+SELECT s.*, h.whole_paths
+FROM shared AS s
+LEFT JOIN hours AS h ON h.hour = s.hour
+WHERE s.channel IS NOT NULL

@@ -1,4 +1,5 @@
--- title: How each message ends, as far as `clwl route --hops` has followed it
+-- title: How each message ends, as far as `clwl route --hops` has followed it. Other messages
+--   have no row here; the view puts lists them too
 -- row: a message, or one subscriber's copy of a publication
 -- column qmgr: Queue manager where the message was put
 -- column put_seq: The message's put_seq

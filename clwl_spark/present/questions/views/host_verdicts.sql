@@ -12,6 +12,7 @@
 -- column rule_name: Name of that rule
 -- column plan_messages: Messages that used the plan
 -- column messages: How many of them went to dest_qmgr
+-- column whole_paths: As in plan_traffic
 WITH hosts AS (
   SELECT
     c.plan_id,
@@ -24,7 +25,7 @@ WITH hosts AS (
 ),
 received AS (
   SELECT plan_id, dest_qmgr, count(*) AS messages
-  FROM outcomes
+  FROM hop_outcomes
   WHERE reason = 0
   GROUP BY plan_id, dest_qmgr
 )
@@ -40,7 +41,8 @@ SELECT
   l.rule,
   l.rule_name,
   p.messages AS plan_messages,
-  coalesce(r.messages, 0) AS messages
+  coalesce(r.messages, 0) AS messages,
+  p.whole_paths
 FROM hosts AS h
 JOIN plan_traffic AS p ON p.plan_id = h.plan_id
 LEFT JOIN ladder AS l ON l.place = h.last_place AND NOT h.is_route

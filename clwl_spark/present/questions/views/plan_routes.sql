@@ -1,4 +1,5 @@
--- title: Each plan's routes, with the share implied by CLWLWGHT
+-- title: Each plan's routes, with the share implied by CLWLWGHT. It covers the same plans as
+--   plan_traffic
 -- row: a plan and a queue manager that its messages may go to
 -- column plan_id: Plan ID
 -- column dest_qmgr: Destination queue manager

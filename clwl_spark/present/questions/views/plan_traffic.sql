@@ -1,4 +1,5 @@
--- title: Plans and their message counts
+-- title: Plans and their message counts. The table route_plans has the plans of first hops;
+--   `clwl ask` and `lake.view` add those of later hops
 -- row: a plan (route_plans): a distinct request in a snapshot
 -- column plan_id: Plan ID
 -- column snapshot_id: Snapshot that the plan applies to
@@ -16,17 +17,34 @@
 -- column bound: Outcomes bound to the route of an earlier message
 -- column first_put: Earliest put_time; null = no messages
 -- column last_put: Latest put_time
+-- column whole_paths: False if later hops of that snapshot, or their plans, are missing
 WITH counted AS (
   SELECT
     plan_id,
+    min(snapshot_id) AS snapshot_id,
     count(*) AS messages,
     count(*) FILTER (WHERE reason = 0) AS routed,
     count(*) FILTER (WHERE reason <> 0) AS failed,
     count(*) FILTER (WHERE bound) AS bound,
     min(put_time) AS first_put,
     max(put_time) AS last_put
-  FROM outcomes
+  FROM hop_outcomes
   GROUP BY plan_id
+),
+joined AS (
+  SELECT
+    p.*, t.messages, t.routed, t.failed, t.bound, t.first_put, t.last_put,
+    min(p.plan_id IS NOT NULL)
+      OVER (PARTITION BY coalesce(p.snapshot_id, t.snapshot_id)) AS has_all_plans
+  FROM (
+    SELECT plan_id, snapshot_id, qmgr, object_type, object_name, object_qmgr, via, kind,
+      resolved_object, choices
+    FROM route_plans
+  ) AS p
+  FULL JOIN counted AS t ON t.plan_id = p.plan_id
+),
+followed AS (
+  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
 )
 SELECT
   p.plan_id,
@@ -39,11 +57,13 @@ SELECT
   p.kind,
   p.resolved_object,
   coalesce(p.choices, 1) AS choices,
-  coalesce(t.messages, 0) AS messages,
-  coalesce(t.routed, 0) AS routed,
-  coalesce(t.failed, 0) AS failed,
-  coalesce(t.bound, 0) AS bound,
-  t.first_put,
-  t.last_put
-FROM route_plans AS p
-LEFT JOIN counted AS t ON t.plan_id = p.plan_id
+  coalesce(p.messages, 0) AS messages,
+  coalesce(p.routed, 0) AS routed,
+  coalesce(p.failed, 0) AS failed,
+  coalesce(p.bound, 0) AS bound,
+  p.first_put,
+  p.last_put,
+  p.has_all_plans AND coalesce(f.whole_paths, true) AS whole_paths
+FROM joined AS p
+LEFT JOIN followed AS f ON f.snapshot_id = p.snapshot_id
+WHERE p.plan_id IS NOT NULL

@@ -17,7 +17,8 @@
 -- column reason: MQ reason code (MQRC) of the put that failed; 0 = none
 -- column detail: What is wrong, or why the disposition is unknown; null = nothing
 -- column deciding_rule: Last rule that eliminated a candidate at the first hop, ignoring the cluster
---   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none
+--   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none. The view
+--   routed_hops has the rule of every hop
 -- column snapshot_id: Snapshot in effect at put_time
 -- column load_id: Load that supplied the put (loads); null = another writer, or an earlier release
 -- column run_id: Run that routed the first hop (runs); null = none, or an earlier release

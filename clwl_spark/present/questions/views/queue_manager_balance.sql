@@ -1,5 +1,6 @@
 -- title: How evenly each object's messages are spread
--- row: a balanced object and a queue manager that received, or should receive, its messages
+-- row: a balanced object, a hop and a queue manager that received, or should receive, its
+--   messages
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
 -- column object_qmgr: Object queue manager named by the put; blank = none
@@ -15,51 +16,59 @@
 -- column least: Fewest messages received by one destination
 -- column greatest_to_least: greatest / least; null = a destination received none
 -- column largest_deviation: Largest difference between share and ideal_share, 0 to 1
-WITH chosen AS (
-  SELECT p.object_type, p.object_name, p.object_qmgr, r.dest_qmgr, 0 AS messages,
-    p.routed * r.ideal_share AS ideal_messages
-  FROM plan_traffic AS p
-  JOIN plan_routes AS r ON r.plan_id = p.plan_id
-  WHERE p.routed > 0
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column whole_paths: False if any later hops, or their plans, are missing (plan_traffic)
+WITH counted AS (
+  SELECT plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound, count(*) AS messages
+  FROM hop_outcomes
+  WHERE reason = 0
+  GROUP BY plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound
+),
+chosen AS (
+  SELECT o.object_type, o.object_name, o.object_qmgr, o.hop, r.dest_qmgr, 0 AS messages,
+    o.messages * r.ideal_share AS ideal_messages
+  FROM counted AS o
+  JOIN plan_routes AS r ON r.plan_id = o.plan_id
 ),
 went AS (
-  SELECT object_type, object_name, object_qmgr, dest_qmgr, count(*) AS messages,
-    0e0 AS ideal_messages
-  FROM outcomes AS o
+  SELECT object_type, object_name, object_qmgr, hop, dest_qmgr, messages, 0e0 AS ideal_messages
+  FROM counted AS o
   LEFT JOIN (SELECT DISTINCT plan_id FROM plan_routes) AS r ON r.plan_id = o.plan_id
   -- A bound message keeps its route even if its own plan has none.
-  WHERE reason = 0 AND (bound OR r.plan_id IS NOT NULL)
-  GROUP BY object_type, object_name, object_qmgr, dest_qmgr
+  WHERE (bound AND hop = 1) OR r.plan_id IS NOT NULL
 ),
 summed AS (
   SELECT
     object_type,
     object_name,
     object_qmgr,
+    hop,
     dest_qmgr,
     CAST(sum(messages) AS BIGINT) AS messages,
     sum(ideal_messages) AS ideal_messages
   FROM (SELECT * FROM chosen UNION ALL SELECT * FROM went) AS both_sides
-  GROUP BY object_type, object_name, object_qmgr, dest_qmgr
+  GROUP BY object_type, object_name, object_qmgr, hop, dest_qmgr
 ),
 compared AS (
   SELECT
     object_type,
     object_name,
     object_qmgr,
+    hop,
     dest_qmgr,
     messages,
     -- Spread the messages of plans without a route in the same proportions as the rest.
-    ideal_messages * sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr)
-      / nullif(sum(ideal_messages) OVER (PARTITION BY object_type, object_name, object_qmgr), 0e0)
+    ideal_messages * sum(messages) OVER one_object
+      / nullif(sum(ideal_messages) OVER one_object, 0e0)
       AS ideal_messages,
     CAST(
-      sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr) AS BIGINT
+      sum(messages) OVER one_object AS BIGINT
     ) AS object_messages,
-    count(*) OVER (PARTITION BY object_type, object_name, object_qmgr) AS destinations,
-    max(messages) OVER (PARTITION BY object_type, object_name, object_qmgr) AS greatest,
-    min(messages) OVER (PARTITION BY object_type, object_name, object_qmgr) AS least
+    count(*) OVER one_object AS destinations,
+    max(messages) OVER one_object AS greatest,
+    min(messages) OVER one_object AS least
   FROM summed
+  WINDOW one_object AS (PARTITION BY object_type, object_name, object_qmgr, hop)
 )
 SELECT
   object_type,
@@ -77,5 +86,8 @@ SELECT
   least,
   greatest / CAST(nullif(least, 0) AS DOUBLE) AS greatest_to_least,
   max(abs(messages - ideal_messages) / object_messages)
-    OVER (PARTITION BY object_type, object_name, object_qmgr) AS largest_deviation
+    OVER (PARTITION BY object_type, object_name, object_qmgr, hop) AS largest_deviation,
+  hop,
+  w.whole_paths
 FROM compared
+CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w

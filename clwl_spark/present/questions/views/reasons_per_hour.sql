@@ -1,5 +1,5 @@
 -- title: Reason codes of puts, hour by hour
--- row: a putting queue manager, object, hour and reason code, including 0
+-- row: a putting queue manager, object, hour, hop and reason code, including 0
 -- column qmgr: Queue manager where the message is put
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
@@ -11,6 +11,8 @@
 -- column share: Fraction of the queue manager's messages to the object in that hour
 -- column first_put: Earliest put_time
 -- column last_put: Latest put_time
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH counted AS (
   SELECT
     qmgr,
@@ -18,13 +20,15 @@ WITH counted AS (
     object_name,
     object_qmgr,
     date_trunc('HOUR', put_time) AS hour,
+    hop,
     reason,
     count(*) AS messages,
     min(put_time) AS first_put,
     max(put_time) AS last_put
-  FROM outcomes
-  GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), reason
-)
+  FROM hop_outcomes
+  GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, reason
+),
+hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
 SELECT
   c.qmgr,
   c.object_type,
@@ -36,10 +40,13 @@ SELECT
   c.messages,
   c.messages / CAST(
     sum(c.messages) OVER (
-      PARTITION BY c.qmgr, c.object_type, c.object_name, c.object_qmgr, c.hour
+      PARTITION BY c.qmgr, c.object_type, c.object_name, c.object_qmgr, c.hour, c.hop
     ) AS DOUBLE
   ) AS share,
   c.first_put,
-  c.last_put
+  c.last_put,
+  c.hop,
+  h.whole_paths
 FROM counted AS c
 LEFT JOIN reason_names AS n ON n.reason = c.reason
+LEFT JOIN hours AS h ON h.hour = c.hour

@@ -1,4 +1,5 @@
--- title: Outcomes with readable message IDs and reason names
+-- title: The first hop of each message, with readable IDs and reason names. For whole paths, use
+--   routed_hops
 -- row: a routed message, or one copy of a publication with CLROUTE(DIRECT)
 -- column qmgr: Queue manager where the message was put
 -- column put_seq: The message's put_seq

@@ -16,6 +16,7 @@
 --   rules 0, 1 and 2
 -- column messages: Messages that used the plan
 -- column eliminated_messages: eliminated multiplied by messages: the rule's effect on traffic
+-- column whole_paths: As in plan_traffic
 WITH verdicts AS (
   SELECT
     c.plan_id,
@@ -54,6 +55,7 @@ SELECT
   f.candidates - f.eliminated AS candidates_left,
   coalesce(f.place = f.deciding_place, false) AS is_deciding,
   p.messages,
-  f.eliminated * p.messages AS eliminated_messages
+  f.eliminated * p.messages AS eliminated_messages,
+  p.whole_paths
 FROM falling AS f
 JOIN plan_traffic AS p ON p.plan_id = f.plan_id

@@ -1,5 +1,5 @@
 -- title: Where each object's messages went, hour by hour
--- row: an object, hour, destination queue manager and channel
+-- row: an object, hour, hop, destination queue manager and channel
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
 -- column object_qmgr: Object queue manager named by the put; blank = none
@@ -8,29 +8,37 @@
 -- column channel: Channel used; null = delivered locally, or sent to a transmission queue named in
 --   a definition
 -- column messages: Routed messages, from all queue managers
--- column share: Fraction of the object's routed messages in that hour
+-- column share: Fraction of the object's routed messages in that hour, at that hop
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH counted AS (
   SELECT
     object_type,
     object_name,
     object_qmgr,
     date_trunc('HOUR', put_time) AS hour,
+    hop,
     dest_qmgr,
     channel,
     count(*) AS messages
-  FROM outcomes
+  FROM hop_outcomes
   WHERE reason = 0
-  GROUP BY object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), dest_qmgr, channel
-)
+  GROUP BY
+    object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, dest_qmgr, channel
+),
+hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
 SELECT
   object_type,
   object_name,
   object_qmgr,
-  hour,
+  c.hour,
   dest_qmgr,
   channel,
   messages,
   messages / CAST(
-    sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr, hour) AS DOUBLE
-  ) AS share
-FROM counted
+    sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr, c.hour, hop) AS DOUBLE
+  ) AS share,
+  hop,
+  h.whole_paths
+FROM counted AS c
+LEFT JOIN hours AS h ON h.hour = c.hour

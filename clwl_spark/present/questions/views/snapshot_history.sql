@@ -7,11 +7,12 @@
 --   valid
 -- column previous_id: The valid snapshot before it; null = none, or not valid
 -- column messages: Messages routed under it
--- column failed: Messages whose put failed
+-- column failed: Messages whose put failed, at any hop
 -- column failed_share: failed / messages; null = no messages
 -- column resets: Queue managers whose balancing history was reset when it took effect
 -- column first_put: put_time of the first message under it
 -- column last_put: put_time of the last message under it
+-- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
 WITH ordered AS (
   SELECT
     snapshot_id,
@@ -36,12 +37,15 @@ resets AS (
 counted AS (
   SELECT
     snapshot_id,
-    count(*) AS messages,
+    count(*) FILTER (WHERE hop = 1) AS messages,
     count(*) FILTER (WHERE reason <> 0) AS failed,
     min(put_time) AS first_put,
     max(put_time) AS last_put
-  FROM outcomes
+  FROM hop_outcomes
   GROUP BY snapshot_id
+),
+followed AS (
+  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
 )
 SELECT
   s.snapshot_id,
@@ -51,11 +55,13 @@ SELECT
   v.previous_id,
   coalesce(t.messages, 0) AS messages,
   coalesce(t.failed, 0) AS failed,
-  t.failed / CAST(t.messages AS DOUBLE) AS failed_share,
+  t.failed / CAST(nullif(t.messages, 0) AS DOUBLE) AS failed_share,
   coalesce(r.resets, 0) AS resets,
   t.first_put,
-  t.last_put
+  t.last_put,
+  coalesce(f.whole_paths, true) AS whole_paths
 FROM snapshots AS s
 LEFT JOIN ordered AS v ON v.snapshot_id = s.snapshot_id
 LEFT JOIN resets AS r ON r.snapshot_id = s.snapshot_id
 LEFT JOIN counted AS t ON t.snapshot_id = s.snapshot_id
+LEFT JOIN followed AS f ON f.snapshot_id = s.snapshot_id
