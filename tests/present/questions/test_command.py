@@ -53,7 +53,7 @@ def test_sql_is_printed_as_it_is(capsys):
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
     assert shown.count("delta_scan('s3://b/lake/") == 11
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 10 + len(all_views())
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 11 + len(all_views())
 
 
 @pytest.mark.parametrize(
