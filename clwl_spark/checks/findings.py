@@ -98,7 +98,14 @@ def affected_flows(puts: Iterable[tuple[Place, float, float]]) -> tuple[Affected
 class Cause(NamedTuple):
     """A command, or a difference between two versions written as one.
 
-    `removed` means that the file and line are those of the earlier version.
+    Attributes:
+        qmgr: where it runs.
+        command: the command, or the difference in the form of one.
+        file: where it is.
+        line: its first line; 0 = unknown.
+        removed: the file and line are those of the earlier version.
+        written: the command at that line, without secrets. Reports quote only this.
+        difference: how two versions differ, in words.
     """
 
     qmgr: str
@@ -106,6 +113,8 @@ class Cause(NamedTuple):
     file: str = ""
     line: int = 0
     removed: bool = False
+    written: str = ""
+    difference: str = ""
 
     @property
     def origin(self) -> "Cause":

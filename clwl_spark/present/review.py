@@ -1,8 +1,7 @@
-"""A review for a terminal, as Markdown for a pull request, and as JUnit XML."""
+"""A review for a terminal and as JUnit XML, and the texts that all formats share."""
 
 import re
 import shlex
-import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
@@ -11,7 +10,7 @@ from rich.text import Text
 
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.acceptance import ACCEPT_FILE, opened_name
-from clwl_spark.checks.review.result import Kind, Review
+from clwl_spark.checks.review.result import BackOut, Kind, Review
 from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.present.printable import printable
@@ -39,36 +38,23 @@ _HEADINGS: Final[dict[str, str]] = {
 }
 _SCREEN: Final = 30
 """A report with more lines describes only its first finding in full."""
-_BRIEF_PER_FULL: Final = 4
-_LONGEST_SECTION: Final = 3_800
-"""Characters. With every section at this length, a comment is within GitHub's limit of 65,536."""
+BRIEF_PER_FULL: Final = 4
+"""Findings that get one line, for each that --limit describes in full."""
 
 
 def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
-    """Yield the report for a terminal."""
+    """Yield the report for a terminal. The finding that the verdict states is not repeated."""
     yield from verdict_lines(review.assessment)
     sections = [*_sections(review, limit)]
     is_crowded = limit <= LIMIT < len(review.concerns)
     if is_crowded := is_crowded and sum(len(x) + 2 for _, x in sections) > _SCREEN:
         sections = [*_sections(review, limit, is_crowded=True)]
     for at, (heading, lines) in enumerate(sections):
-        yield Text(heading if is_crowded and at else f"\n{heading}", style="bold")
+        if heading:
+            yield Text(heading if is_crowded and at > 1 else f"\n{heading}", style="bold")
         yield from (Text(f"  {printable(x)}") for x in lines)
     hint = f" For details, add --limit {len(review.concerns)}." if is_crowded else ""
-    yield Text(f"\n{_totals(review)}{hint}", style="dim")
-
-
-def review_markdown(review: Review, limit: int = LIMIT) -> str:
-    """Return a pull request comment. Names are inside code, where no markup or mention works."""
-    assessment = review.assessment
-    summary = printable(assessment.summary)[:_LONGEST_SECTION]
-    ticks = _fence(summary, 1)
-    parts = [f"### MQ change review: {assessment.verdict.upper()}", f"{ticks} {summary} {ticks}"]
-    for heading, lines in _sections(review, limit):
-        text = "\n".join(map(printable, lines))
-        text = f"{text[:_LONGEST_SECTION]} ..." if text[_LONGEST_SECTION:] else text
-        parts += [f"#### {heading}", f"{_fence(text, 3)}text\n{text}\n{_fence(text, 3)}"]
-    return "\n\n".join([*parts, _totals(review)]) + "\n"
+    yield Text(f"\n{totals(review)}{hint}", style="dim")
 
 
 def review_junit(review: Review) -> str:
@@ -88,7 +74,7 @@ def review_junit(review: Review) -> str:
             review,
             x.verdict,
             (str(x.kind), x.summary),
-            [*_details(x, len(x.causes) + len(x.safe_order))],
+            [x.summary, *_details(x, len(x.causes) + len(x.safe_order), set())],
         )
         if x.causes and x.causes[0].line:
             case.attrib |= {"file": _for_xml(x.causes[0].file), "line": str(x.causes[0].line)}
@@ -103,20 +89,6 @@ def review_junit(review: Review) -> str:
     root.append(suite)
     ET.indent(root)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
-
-
-def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
-    """Return the comment for a review that could not run. `notes` are files to save."""
-    problem = printable(problem)[:_LONGEST_SECTION]
-    texts = [
-        (
-            "text",
-            "\n".join(textwrap.wrap(problem, 100, break_long_words=False, break_on_hyphens=False)),
-        )
-    ]
-    texts += (("yaml", printable(x, "\n")) for x in notes)
-    blocks = (f"{_fence(x, 3)}{kind}\n{x}\n{_fence(x, 3)}" for kind, x in texts)
-    return "\n\n".join(["### MQ change review: NOT REVIEWED", *blocks]) + "\n"
 
 
 def refusal_junit(problem: str, notes: Sequence[str]) -> str:
@@ -152,49 +124,56 @@ def _for_xml(text: str) -> str:
     return re.sub("[\ufffe\uffff]", "\ufffd", printable(text))
 
 
-def _fence(text: str, shortest: int) -> str:
-    return "`" * max([shortest, *(len(x) + 1 for x in re.findall("`+", text))])
-
-
 def _sections(
     review: Review, limit: int, *, is_crowded: bool = False
 ) -> Iterator[tuple[str, list[str]]]:
-    named: set[Cause] = set()
-    sections: dict[str, list[str]] = {}
+    """Yield headings and their lines. The first has no heading, and continues the verdict."""
+    worst, said = review.worst, set[object]()
+    named = {*worst.causes} if worst else set()
+    yield "", [*_details(worst, limit, said)] if worst else []
     groups: dict[str, list[Finding]] = {}
     for x in sorted(review.concerns, key=lambda x: x.verdict == Verdict.OK):
-        groups.setdefault("Accepted" if x.accepted else _HEADINGS[x.kind], []).append(x)
+        if x is not worst:
+            groups.setdefault("Accepted" if x.accepted else _HEADINGS[x.kind], []).append(x)
     for heading, concerns in groups.items():
-        if is_crowded:
-            opening = [] if sections else [*_details(concerns.pop(0), limit)]
-            briefs = _one_line_each(concerns, named)
-            sections[heading] = [*opening, *_first(briefs, limit * _BRIEF_PER_FULL)]
-            continue
         # Leave most of the screen to the findings that fail the review.
         is_aside = review.failed and concerns[0].verdict == Verdict.OK
-        full = max(limit // LIMIT, 1) if is_aside else limit
-        brief = [" and ".join(_cause_lines(x.causes)[:2]) or x.summary for x in concerns[full:]]
-        sections[heading] = [
-            *(line for x in concerns[:full] for line in _details(x, limit)),
-            *_first([f"also {x}" for x in brief], full * _BRIEF_PER_FULL),
+        size = max(limit // LIMIT, 1) if is_aside else limit
+        full = [] if is_crowded else concerns[:size]
+        lines = [
+            y for x in full for y in (x.summary, *(f"  {z}" for z in _details(x, limit, said)))
         ]
-    sections["Notes"] = [*review.notes]
-    if undo := review.back_out:
-        state = (
-            "Running them restores the definitions."
-            if undo.verified
-            else "They do NOT restore everything."
+        briefs = _one_line_each(concerns[len(full) :], named)
+        yield (
+            heading,
+            [*lines, *first_lines(briefs, (limit if is_crowded else size) * BRIEF_PER_FULL)],
         )
-        head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
-        sections["Back-out"] = [head, *_first(undo.limits, limit * _BRIEF_PER_FULL)]
+    yield "Notes", [*review.notes]
+    if review.back_out:
+        yield "Back-out", back_out_lines(review.back_out, limit * BRIEF_PER_FULL)
+    if advice := accept_advice(review, limit):
+        yield "If this is intended", [f"Add {''.join(advice)}"]
+
+
+def back_out_lines(undo: BackOut, limit: int) -> list[str]:
+    """Return whether a back-out restores everything, and then what it does not undo."""
+    state = (
+        "Running them restores the definitions."
+        if undo.verified
+        else "They do NOT restore everything."
+    )
+    head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
+    return [head, *first_lines(undo.limits, limit)]
+
+
+def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
+    """Return the options that would accept the failing findings, and the rest of the sentence."""
     failing = (x for x in review.concerns if review.fails(x.verdict))
-    names = dict.fromkeys(name for x in failing for name in x.accept)
-    if names:
-        options = shlex.join(word for x in [*names][:limit] for word in ("--accept", x))
-        more = f" and so on for {len(names):,} names" if len(names) > limit else ""
-        advice = f"Add {options}{more}, or list each name in {ACCEPT_FILE}."
-        sections["If this is intended"] = [advice]
-    yield from sections.items()
+    if not (names := dict.fromkeys(name for x in failing for name in x.accept)):
+        return None
+    options = shlex.join(word for x in [*names][:limit] for word in ("--accept", x))
+    more = f" and so on for {len(names):,} names" if len(names) > limit else ""
+    return options, f"{more}, or list each name in {ACCEPT_FILE}."
 
 
 def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
@@ -209,46 +188,64 @@ def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
             first, *others = _cause_lines(new or x.causes)
             more = f" and {len(others):,} more" if others else ""
             count = f"{len(x.flows):,} flow{'s' if len(x.flows) > 1 else ''}"
-            lines.append(f"{first.partition(', was ')[0]}{more} ({count})")
+            lines.append(f"{first.partition(' instead of ')[0]}{more} ({count})")
         else:
             lines.append(": ".join([*(y.location for y in x.causes[:1] if y.file), x.summary]))
     more = f" (and {len(repeats) - 1:,} more)" if repeats[1:] else ""
     return [*lines, *(x + more for x in repeats[:1])]
 
 
-def _details(concern: Finding, limit: int) -> Iterator[str]:
-    yield concern.summary
-    yield from (f"  {x}" for x in _first(_cause_lines(concern.causes), limit))
+def _details(concern: Finding, limit: int, said: set[object]) -> Iterator[str]:
+    """Yield the lines that follow a finding's summary."""
+    yield from first_lines(_cause_lines(concern.causes), limit)
+    is_new = ("order", concern.safe_order) not in said
+    yield from (f"{label}: {text}" for label, text in facts(concern, said))
+    if is_new and concern.verdict != Verdict.OK:
+        steps = [f"{n}. {_cause_line(x)}" for n, x in enumerate(concern.safe_order, 1)]
+        yield from (f"  {x}" for x in first_lines(steps, limit * BRIEF_PER_FULL))
+
+
+def facts(concern: Finding, said: set[object]) -> Iterator[tuple[str, str]]:
+    """Yield labelled facts about a finding. `said` remembers the safe order, which all share."""
     if concern.verdict != Verdict.OK and concern.flows:
         names, sizes = listed(opened_name(x.put) for x in concern.flows), ", ".join(concern.sizes)
-        yield f"  affects: puts on {listed(concern.senders)} to {names} ({sizes})"
+        if len(concern.flows) > 1 or concern.messages:
+            yield "affects", f"puts on {listed(concern.senders)} to {names} ({sizes})"
         if concern.path[1:]:
-            yield f"  path: {' > '.join(concern.path)}"
-    if concern.fix and not concern.accepted:
-        yield f"  fix: {concern.fix}"
-    if concern.safe_order and concern.verdict != Verdict.OK:
-        steps = [f"{n}. {_cause_line(x)}" for n, x in enumerate(concern.safe_order, 1)]
-        yield from (f"    {x}" for x in _first(steps, limit * _BRIEF_PER_FULL))
+            yield "path", " > ".join(concern.path)
+    order = ("order", concern.safe_order)
+    if concern.fix and not concern.accepted and order not in said:
+        yield "fix", concern.fix
+    if concern.safe_order:
+        said.add(order)
 
 
-def _cause_lines(causes: Sequence[Cause]) -> list[str]:
+def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
+    """Merge the causes that are one line of a script that several queue managers run."""
     qmgrs: dict[Cause, list[str]] = {}
     for x in causes:
         qmgrs.setdefault(x.origin, []).append(x.qmgr)
-    return [_cause_line(x._replace(qmgr=listed(names))) for x, names in qmgrs.items()]
+    return [x._replace(qmgr=listed(names)) for x, names in qmgrs.items()]
+
+
+def _cause_lines(causes: Sequence[Cause]) -> list[str]:
+    return [_cause_line(x) for x in distinct_causes(causes)]
 
 
 def _cause_line(cause: Cause) -> str:
     qmgr = "" if cause.qmgr in cause.file else f"on {cause.qmgr}"
-    return f"{' '.join(filter(None, (cause.location, qmgr)))}: {cause.command}"
+    place = " ".join(filter(None, (cause.location, qmgr)))
+    return ": ".join(filter(None, (place, cause.difference or cause.written)))
 
 
-def _first(lines: Sequence[str], limit: int) -> list[str]:
+def first_lines(lines: Sequence[str], limit: int) -> list[str]:
+    """Return the first few lines, and one that counts the rest."""
     more = [f"and {len(lines) - limit:,} more; use --limit or --json to see them"]
     return [*lines[:limit], *more] if len(lines) > limit + 1 else [*lines]
 
 
-def _totals(review: Review) -> str:
+def totals(review: Review) -> str:
+    """Return the counts that end a report."""
     changed = sum(x.is_changed for x in review.flows)
     among = "" if review.is_exhaustive else " in those flows"
     return (

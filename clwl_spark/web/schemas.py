@@ -66,7 +66,7 @@ _TRACE: _Shape = {
 _SIDES = _all(float, "before after")
 _LINE: _Shape = {"file": str, "line": int}
 _COUNTS = _all(int, "recorded_messages undelivered_messages flows log_entries")
-_COMMAND = _LINE | {"qmgr": str, "command": str, "removed": bool}
+_COMMAND = _LINE | _all(str, "qmgr command written difference") | {"removed": bool}
 _FINDINGS = [
     {
         "kind": {*Kind},
@@ -75,7 +75,7 @@ _FINDINGS = [
         **_all(str, "text fix qmgr object confirm"),
         "counts": _COUNTS,
         **_all([_COMMAND], "causes safe_order"),
-        **_all([str], "senders path"),
+        **_all([str], "senders path accept"),
         "messages": int,
         "flows": [_PUT],
     }

@@ -63,6 +63,8 @@ class Blame:
                 *self._at_fault(ending),
                 *next(filter(None, map(self._read_at, differing)), ()),
             ]
+            # A weight moves messages to an ending, but does not cause it.
+            found = [x for x in found if x.interpreted != ["CLWLWGHT"] or not x.is_altered]
         else:
             differing = (x for x in pairs.values() if choices(x[0]) != choices(x[1]))
             found = [y for x in differing for y in self._read_at(x)]

@@ -127,12 +127,35 @@ class Edit:
 
         if self.statements:
             found = max(reversed(self.statements), key=relevance).cause
-            return found if self.is_scripted else found._replace(command=self._described())
-        file, line, _ = evidence_in({c.SOURCE: self.sides[-1].source}, "")[0]
-        return Cause(self.qmgr, self._described(), file, line, self.new is None)
+            if self.is_scripted:
+                return found
+        else:
+            file, line, _ = evidence_in({c.SOURCE: self.sides[-1].source}, "")[0]
+            found = Cause(self.qmgr, "", file, line, self.new is None)
+        return found._replace(command=self._described(), difference=self._in_words())
+
+    @property
+    def _label(self) -> str:
+        word = self.sides[-1].subtype if self.kind == "queue" else self.kind.upper()
+        return commands.parameter(word, self.name) if self.name else word
+
+    def _in_words(self) -> str:
+        old, new = self.old, self.new
+        if self.kind == "suspension":
+            clusters = ", ".join(sorted(new.clusters)) if new else "no cluster"
+            return f"the queue manager is now suspended from {clusters}"
+        if self.kind == CHLAUTH or (self.kind == "qmgr" and not self.is_altered):
+            return self._described()
+        if new is None:
+            return f"{self._label} is no longer {'listed' if self.is_status else 'defined'}"
+        if old and self.is_altered:
+            now, was = (" ".join(map(x.text, self.keywords)) for x in (new, old))
+            return f"{self._label} has {now} instead of {was}"
+        values = " ".join(new.text(x) for x in self.interpreted if x in new.values)
+        return f"{self._label} is new" + (f", with {values}" if values else "")
 
     def _described(self) -> str:
-        old, new, last = self.old, self.new, self.sides[-1]
+        old, new, label = self.old, self.new, self._label
         if self.kind == "suspension":
             was, now = ((x or State()).clusters for x in (old, new))
             suspended = map(commands.suspend, sorted(now - was))
@@ -141,8 +164,6 @@ class Edit:
             values = (x for x in self.keywords if x not in ("CHLAUTH", *RULE_CONDITIONS))
             state = " ".join(map(new.text, values)) if new else "is removed"
             return f"CHLAUTH rule {self.name} {state}".strip()
-        word = last.subtype if self.kind == "queue" else self.kind.upper()
-        label = commands.parameter(word, self.name) if self.name else word
         if self.kind == "qmgr" and not (old and new):
             return "the queue manager is new" if new else "the queue manager is no longer defined"
         if new is None:
@@ -169,7 +190,8 @@ class AuthorityEdit(Edit):
             return self.statements[-1].cause
         who = commands.parameter(self.record.entity_type, self.record.entity)
         was, now = (x.get("AUTHLIST") if x else "NONE" for x in (self.old, self.new))
-        return Cause(self.qmgr, f"{who} has {now} for {self.name}, was {was}")
+        text = f"{who} has {now} for {self.name}, was {was}"
+        return Cause(self.qmgr, text, difference=text)
 
 
 def edits_between(

@@ -135,11 +135,16 @@ class Review:
     allow_unknown: bool = False
 
     @property
+    def worst(self) -> Finding | None:
+        """The finding that the verdict states, unless the verdict is `ok`."""
+        verdict = worst_verdict(self.concerns)
+        return next((x for x in self.concerns if x.verdict == verdict != Verdict.OK), None)
+
+    @property
     def assessment(self) -> Assessment:
         """The verdict and its sentence."""
-        problems = [x for x in self.concerns if x.verdict != Verdict.OK]
-        if problems:
-            worst = next(x for x in problems if x.verdict == worst_verdict(problems))
+        if worst := self.worst:
+            problems = [x for x in self.concerns if x.verdict != Verdict.OK]
             more = f" (1 of {len(problems):,} problems)" if problems[1:] else ""
             return Assessment(worst.verdict, f"{worst.summary}{more}.")
         text = "no messages stop arriving"

@@ -164,7 +164,7 @@ class Statement:
         text = " ".join(without_passwords(self.text).split())
         text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]} ..."
         qmgr = "" if self.qmgr == UNNAMED else self.qmgr
-        return Cause(qmgr, text, self.file, self.line, self.is_removed)
+        return Cause(qmgr, text, self.file, self.line, self.is_removed, written=text)
 
 
 def is_mqsc_file(name: str) -> bool:

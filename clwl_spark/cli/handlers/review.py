@@ -1,5 +1,6 @@
 """`clwl review`: is a change safe?"""
 
+import os
 import sys
 from contextlib import suppress
 from dataclasses import replace
@@ -9,14 +10,10 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work, settings_of
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.present.output_files import write_whole
-from clwl_spark.present.review import (
-    refusal_junit,
-    refusal_markdown,
-    review_junit,
-    review_lines,
-    review_markdown,
-)
+from clwl_spark.present.review import refusal_junit, review_junit, review_lines
+from clwl_spark.present.review_comment import refusal_markdown, review_markdown
 from clwl_spark.services.review import FOOTPRINT, ReviewOptions, review
+from clwl_spark.storage.git_links import SourceLinks
 from clwl_spark.storage.secrets import without_secrets
 
 
@@ -52,7 +49,8 @@ def _run(common: Common, options: ReviewWords) -> int:
         if as_json:
             work.screen.document(result.to_json())
         elif options.format == "markdown":
-            work.screen.write(review_markdown(result, options.limit))
+            links = SourceLinks(os.environ, options.base)
+            work.screen.write(review_markdown(result, options.limit, links))
         elif options.format == "junit":
             work.screen.write(review_junit(result))
         else:

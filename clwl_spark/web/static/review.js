@@ -15,7 +15,7 @@ const COLUMNS = ["verdict", "kind", "text", "fix", "messages"].map((x) => column
 /** The last review. A script can hold passwords, so it is kept out of the URL and of storage. */
 let last = null;
 
-const commandLine = (x) => h("li", {}, h("code", {}, x.command), h("span.muted", {}, x.qmgr && ` on ${x.qmgr}`, x.line > 0 && `, line ${x.line}`));
+const commandLine = (x) => h("li", {}, x.difference || h("code", {}, x.command), h("span.muted", {}, x.qmgr && ` on ${x.qmgr}`, x.line > 0 && `, line ${x.line}`));
 
 function card(finding, at, linksTo) {
   const tone = finding.verdict !== "ok" ? finding.verdict : { repaired: "ok", shifted: "idle", not_checked: "unknown" }[finding.kind] ?? "warn";

@@ -59,6 +59,11 @@ def found(review):
     return {(x["kind"], x["verdict"]) for x in review.findings}
 
 
+def rendered(markdown):
+    html = MarkdownIt().enable("table").render(markdown).replace("<br>", "<br/>")
+    return ET.fromstring(f"<div>{html}</div>")  # noqa: S314
+
+
 def git(*words):
     identity = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
     done = subprocess.run(["git", *identity, *words], check=True, capture_output=True, text=True)
@@ -231,7 +236,7 @@ def test_snapshots_of_a_lake():
 
 
 def test_names_stay_text_and_secrets_stay_out(capsys):
-    hostile = "``` <img src=x> [a](http://b) @all ]]> \x1b[2J"
+    hostile = "``` <img src=x> | [a](http://b) *b* \\| www.c.org @all ]]> \x1b[2J"
     extra = f"DEFINE SUB(S) TOPICSTR('{hostile}') DEST(TYPO)\nDEFINE AUTHINFO(A) LDAPPWD('hush')"
     write("change", SRV=extra)
     outputs = {}
@@ -241,9 +246,38 @@ def test_names_stay_text_and_secrets_stay_out(capsys):
         assert ("@all" in text, "\x1b" in text, "hush" in text) == (True, False, False)
     assert json.loads(outputs["json"])["verdict"] == "harm"
     assert "<img src=x>" in ET.fromstring(outputs["junit"]).find(".//failure").text  # noqa: S314
-    page = ET.fromstring(f"<p>{MarkdownIt().render(outputs['markdown'])}</p>")  # noqa: S314
-    assert {x.tag for x in page.iter()} == {"p", "h3", "h4", "pre", "code"}
+    page = rendered(outputs["markdown"])
+    assert {x.tag for x in page.iter()}.isdisjoint({"img", "em"})
+    assert {x.get("href") for x in page.iter("a")} <= {f"change/SRV.mqsc#L{x}" for x in (1, 2)}
+    assert "2085" in "".join(page.find(".//tbody/tr/td[4]").itertext())
     assert {x.tag for x in page.iter() if "@all" in (x.text or "")} == {"code"}
+
+
+def test_a_comment_links_to_the_commits_and_quotes_only_written_lines(capsys, monkeypatch):
+    base = commit()
+    write("mq", SRV=FILES["SRV"].replace("DEFINE QLOCAL(OLD)\n", "").replace("T(ORDERS.V1", "T(V2"))
+    head = commit()
+    monkeypatch.setenv("GITHUB_SERVER_URL", "https://git.example")
+    monkeypatch.setenv("GITHUB_REPOSITORY", "a/b")
+    assert cli.main(["review", "mq", "--base", "HEAD^", "--format", "markdown"]) == 1
+    text = capsys.readouterr().out
+    page = rendered(text)
+    assert {x.get("href") for x in page.find("table").iter("a")} == {
+        f"https://git.example/a/b/blob/{x}/mq/SRV.mqsc#L{y}" for x, y in ((base, 5), (head, 3))
+    }
+    quoted = {x.text for x in page.iter("code") if x.text.startswith(("DEF", "ALTER", "DELETE"))}
+    assert quoted == {"DEFINE QLOCAL(OLD)", "DEFINE QALIAS(ORDERS) TARGET(V2)"}
+    assert cli.main(["review", "mq", "--base", "HEAD^"]) == 1
+    for output in (text, " ".join(capsys.readouterr().out.split())):
+        assert [output.count(x) for x in ("2082", "2085", "ALTER", "DELETE")] == [1, 1, 0, 0]
+
+
+def test_the_example_is_a_sender_that_runs_applications():
+    estate = Estate()
+    estate.define("Z1S2", "CHANNEL", "CLIENTS", CHLTYPE="SVRCONN")
+    write(estate.write("in"), more=f"{OF_HOST}DEFINE QLOCAL(Q) CLUSTER(Z1)\n")
+    (finding,) = cw.review("in", script=write("s", Z1S1="ALTER QLOCAL(Q) CLUSTER(' ')")).findings
+    assert finding["flows"][0]["qmgr"] == "Z1S2"
 
 
 @pytest.mark.parametrize(
