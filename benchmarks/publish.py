@@ -42,6 +42,7 @@ PROGRAMS: Final = {
     "worker_memory": "transformation.py",
     "growth": "growth.py",
     "explorer": "explorer.py",
+    "review": "review.py",
 }
 """The published keys of the benchmarks' output, and the program that prints each."""
 _CASE: Final = {
@@ -239,6 +240,7 @@ TABLES: Final[Mapping[str, tuple[str, Callable[[Sequence[Row]], Sequence[Row]]]]
     "worker_memory": ("worker_memory", _worker_memory),
     "growth": ("growth", list),
     "explorer": ("explorer", list),
+    "review": ("review", list),
 }
 """For each marked block, its part of the figures and the function that builds its rows."""
 

@@ -1,6 +1,8 @@
-"""Compare `clwl review` with `explain` and `ingest`: `python benchmarks/review.py`.
+"""Measure `clwl review`: `python benchmarks/review.py`.
 
-It prints one JSON document. The ratios are of CPU time. `--quick` only checks that this works.
+It compares long scripts with a script of one command, and reviews with `explain` and `ingest`.
+It prints one JSON document. The ratios are of CPU time. `--scripts` measures only the scripts, and
+`--quick` only checks that this works.
 """
 
 import json
@@ -11,17 +13,27 @@ import tempfile
 from pathlib import Path
 from random import Random
 
-from processes import timed_process
+from processes import TREE, Run, timed_process
 
 ROOT = Path(__file__).parents[1]
-QMGRS, REPEATS = (8, 1) if "--quick" in sys.argv else (300, 3)
+IS_QUICK = "--quick" in sys.argv
+QMGRS, REPEATS = (8, 1) if IS_QUICK else (300, 3)
+GOALS = {1: None, 10: 2} if IS_QUICK else {1: None, 100: 2, 1000: 5}
+"""The commands of a script, and how many times as long as one command it may take."""
+ESTATES = runpy.run_path(str(ROOT / "tests" / "support" / "estates.py"))
+
+
+def timed(*words: object, exit_code: int = 0) -> tuple[float, Run]:
+    """Run a command, and return its CPU seconds and its run."""
+    start = sum(os.times()[2:4])
+    run = timed_process(["-m", "clwl_spark", *map(str, words), "--json"], exit_code=exit_code)
+    return round(sum(os.times()[2:4]) - start, 2), run
 
 
 def clwl(*words: object, exit_code: int = 0) -> tuple[float, int]:
     """Run a command, and return its CPU seconds and its peak memory in MiB."""
-    start = sum(os.times()[2:4])
-    run = timed_process(["-m", "clwl_spark", *map(str, words), "--json"], exit_code=exit_code)
-    return round(sum(os.times()[2:4]) - start, 2), round(run.python_mib or 0)
+    seconds, run = timed(*words, exit_code=exit_code)
+    return seconds, round(run.python_mib or 0)
 
 
 def compared(review: tuple[float, int], baseline: tuple[float, int], goal: float) -> dict:
@@ -44,13 +56,12 @@ def sample(folder: Path) -> dict:
 
 def large(folder: Path) -> dict:
     """Compare reviews of one-line changes with one ingest of the estate."""
-    estates = runpy.run_path(str(ROOT / "tests" / "support" / "estates.py"))
-    estate = estates["Estate"](QMGRS, padding=50)
+    estate = ESTATES["Estate"](QMGRS, padding=50)
     before = estate.write(folder / "before")
     ingest = clwl("ingest", before, "--snapshot", "large", "--lake", folder / "large")
     alias, weight = (estate.change(x, Random(0)) for x in ("alias_mistyped", "weight"))
     after = estate.changed(alias).write(folder / "after")
-    script = estates["write_scripts"](folder / "change", weight)
+    script = ESTATES["write_scripts"](folder / "change", weight)
     reviews = {
         "two folders": clwl("review", before, after, exit_code=1),
         "a script": clwl("review", before, "--script", script),
@@ -58,8 +69,38 @@ def large(folder: Path) -> dict:
     return {f"{x}, against ingest": compared(y, ingest, 1.5) for x, y in reviews.items()}
 
 
+def scripts(folder: Path) -> list[dict]:
+    """Compare releases of different lengths. The longer ones end with an unsafe step."""
+    estate = ESTATES["Estate"](QMGRS, padding=50)
+    before, rows, times = estate.write(folder / "estate"), [], []
+    for count, goal in GOALS.items():
+        release = estate.release(count - 2 if goal else count, Random(0))
+        script = ESTATES["write_scripts"](folder / f"release{count}", release)
+        if goal:
+            with max(script.iterdir()).open("a") as last:
+                last.write("DELETE QLOCAL(DLQ)\nDEFINE QLOCAL(DLQ) MAXDEPTH(100000)\n")
+        words = ("review", before, "--script", script, "--accept", "WORK.*")
+        seconds, run = timed(*words, exit_code=int(bool(goal)))
+        kinds = [x["kind"] for x in run.output["findings"] if x["verdict"] != "ok"]
+        if kinds != (["order"] if goal else []):
+            sys.exit(f"the review of {count} commands found {kinds}")
+        times.append(seconds)
+        rows.append(
+            {
+                "Commands": f"{count:,}",
+                "Flows compared": f"{run.output['flows_compared']:,}",
+                "CPU time": f"{seconds:.1f} s",
+                "Compared": f"{seconds / times[0]:.2f} times one command" if goal else "",
+                "Goal": f"{goal} times" if goal else "",
+                "Memory": f"{max(run.memory.get(TREE, 0), run.python_mib or 0) / 1024:.2f} GiB",
+            }
+        )
+    return rows
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as scratch:
-        print(
-            json.dumps({"qmgrs": QMGRS, **sample(Path(scratch)), **large(Path(scratch))}, indent=2)
-        )
+        figures = {"qmgrs": QMGRS, "review": scripts(Path(scratch))}
+        if "--scripts" not in sys.argv:
+            figures |= sample(Path(scratch)) | large(Path(scratch))
+        print(json.dumps(figures, indent=2))

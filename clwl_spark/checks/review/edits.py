@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
+import pyarrow.compute as pc
+
 from clwl_spark.checks.findings import Cause, evidence_in
 from clwl_spark.checks.review.statements import Key, Statement
 from clwl_spark.mq import commands
@@ -255,7 +257,10 @@ def record_key(row: Row) -> AuthorityKey:
 def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
     states: dict[Key, State] = defaultdict(State)
     for table, (kind, column) in _TABLES.items() if qmgrs else ():
-        rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs)).to_pylist()
+        own_rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs))
+        if table != "cluster_channels":  # Any of them can show a repository or a suspension.
+            own_rows = own_rows.filter(among(pc.field(column), names))
+        rows = own_rows.to_pylist()
         first: dict[str, dict[str, str]] = defaultdict(dict)
         # A definition goes before the owner's own view, and that before the views of others.
         for row in sorted(
