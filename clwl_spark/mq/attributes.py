@@ -12,6 +12,7 @@ from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.mq.syntax import LONGEST_MESSAGE
 
 Value = bool | int | str
 Words = Mapping[str, Value | None]
@@ -49,7 +50,7 @@ class Attribute:
     Attributes:
         column: its column in the lake.
         keyword: its MQSC keyword; '' if the value is derived from something else.
-        values: the values that MQ accepts.
+        values: the values that the column can hold. `syntax` has those that commands can set.
         default: the value that null is equal to when rows are compared.
         role: how clwl uses it.
         comment: the column's description.
@@ -551,7 +552,7 @@ def _can_stop(keywords: str, danger: str, **details: Any) -> dict[str, Declarati
     return _each(keywords, Declaration(Risk.CAN_STOP, danger, **details))
 
 
-_LONGEST: Final = str(100 << 20)
+_LONGEST: Final = str(LONGEST_MESSAGE)
 _OF_ANY_OBJECT: Final = _harmless("DESCR OTELPCTL OTELTRAC")
 _PERSISTENCE: Final = _can_stop(
     "DEFPSIST",

@@ -11,7 +11,7 @@ import textwrap
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.passwords import MASK, without_passwords
 from clwl_spark.mq.quoting import named, spelled
 
 LINE_LENGTH: Final = 72
@@ -30,6 +30,8 @@ _BLANKS_COUNT: Final = ("TOPICSTR", "SELECTOR", "USERDATA")
 _RISKS: Final = {
     r"DEF(INE)? .*\bREPLACE\b": "REPLACE resets every attribute that the command omits",
     r"CLEAR Q|DELETE .*\bPURGE\b": "this discards the messages on the queue",
+    r"DELETE (QLOCAL|QL)\b": "MQ rejects this while the queue is open or has messages, and "
+    "messages on their way to it become undeliverable",
     r"DELETE Q": "messages already on their way to this queue become undeliverable",
     r"DELETE (CHANNEL|CHL)\b": "messages that wait for this channel can be stranded",
     r"DELETE SUB\b": "the subscriber stops receiving publications, and unread ones can be lost",
@@ -40,6 +42,8 @@ _RISKS: Final = {
     r"RESET CLUSTER\b": "messages that wait for the removed queue manager can be stranded",
     r"REFRESH CLUSTER\b": "puts can fail until the cluster cache is rebuilt",
     r"(STOP|SUSPEND) .*\bMODE\((FORCE|TERMINATE)\)": "a forced stop can leave a batch in doubt",
+    r"ALT(ER)? .*\bUSAGE\(.*\bFORCE\b": "empty the queue first, because messages on a transmission "
+    "queue have another format",
     r"ALT(ER)? .*\bFORCE\b": "applications that have the queue open must open it again",
     r"ALT(ER)? .*\bSTRMQOS\(BESTEF\)": "copies for the streaming queue can be lost",
 }
@@ -114,9 +118,8 @@ def start_channel(channel: str) -> str:
 
 
 def stop_channel(channel: str, *, to: str = "", status: str = "STOPPED") -> str:
-    """Build a STOP CHANNEL command, optionally for the instance to one queue manager."""
-    # With QMNAME, the default status is INACTIVE.
-    stated = status if to or status != "STOPPED" else None
+    """Build a STOP CHANNEL command. MQ can make one partner's instance only INACTIVE."""
+    stated = None if to or status == "STOPPED" else status
     return command("STOP", "CHANNEL", channel, QMNAME=to or None, STATUS=stated)
 
 
@@ -161,7 +164,7 @@ def script(commands: Iterable[str]) -> str:
         if risk := warning(text):
             lines.append(comment(f"Warning: {risk}."))
         masked = without_passwords(text)
-        if "(***)" in masked:
+        if masked != text or f"({MASK})" in text:
             lines.append(comment("A secret was left out. Replace *** with its value."))
         lines.append(wrapped(masked))
     return "\n".join(lines)

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import PlanKind, QueueType
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.planned_put import PlannedPut, listed, object_text
 from clwl_spark.snapshots.snapshot import Row
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
@@ -87,7 +88,9 @@ def _obstacles(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[tupl
         )
     share = f"advertise an alias for it on a gateway, or join its host to a cluster of {qmgr}"
     if common := clusters & put.index.clusters(queue[c.QMGR]):
-        share = f"{commands.alter(queue[c.QTYPE], name, CLUSTER=min(common))} on the host"
+        has_list = Network(put.index).attribute(queue[c.QMGR], "queue", name, "CLUSNL")
+        shared = {"CLUSTER": min(common), "CLUSNL": "" if has_list else None}
+        share = f"{commands.alter(queue[c.QTYPE], name, **shared)} on the host"
     if not cluster:
         yield "it is not shared in a cluster", share
     if cluster not in clusters:

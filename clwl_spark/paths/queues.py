@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import default_of
+from clwl_spark.mq.syntax import LONGEST_MESSAGE
 from clwl_spark.mq.vocabulary import FailedStep, QueueType, Reason, StreamQuality, Usage
 from clwl_spark.paths.model import Ending, Row, refused, unknown
 from clwl_spark.paths.network import Network, per_network
@@ -84,6 +85,8 @@ def rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | N
             owner = f"{subject} on {qmgr}" if subject else qmgr
             text = f"{owner} has {limit}, and the message needs {length:,} bytes"
             fix = f"{commands.alter(kind, subject, MAXMSGL=length)} on {qmgr}"
+            if length > LONGEST_MESSAGE:
+                fix = f"split the message: MQ allows at most {LONGEST_MESSAGE:,} bytes"
             return refused(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
     depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
     if not (limit := exceeded(network, queue, c.MAXDEPTH, depth + 1)):

@@ -13,6 +13,7 @@ from clwl_spark.checks.findings import rank
 from clwl_spark.checks.review.acceptance import ACCEPT_FILE, Acceptance, patterns_in
 from clwl_spark.checks.review.combined import combined
 from clwl_spark.checks.review.judge import Change, Criteria, review_change
+from clwl_spark.checks.review.rejections import with_rejections
 from clwl_spark.checks.review.repository import Tree, environments, is_foreign
 from clwl_spark.checks.review.result import BackOut, Review
 from clwl_spark.checks.review.scripts import ScriptRun, Scripts, UnknownTargetError, run_scripts
@@ -295,6 +296,7 @@ def _between(before: _Side, after: _Side) -> Change:
     else:
         current = with_current_views(before.network.snapshot, current)
     concerns = unreadable_changes(before.rejects, after.rejects, changed)
+    concerns = with_rejections(concerns, before.network, after.network, changed)
     notes = _notes(before.rejects, after.files)
     if before.files and after.files:
         concerns += hidden_removals(before.files.part, after.files.part)

@@ -1,13 +1,13 @@
 """Build the MQSC that turns one snapshot's definitions into another's."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from clwl_spark.mq import commands
+from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Role
-from clwl_spark.mq.quoting import cook_list
+from clwl_spark.mq.quoting import cook, cook_list
 from clwl_spark.mq.read.channel_rules import rule_command
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.snapshots.definitions import (
@@ -23,13 +23,8 @@ from clwl_spark.tables import columns as c
 DEFINING_TABLES: Final = (*OBJECT_TABLES, "definitions", "authorities")
 """The tables that `change_scripts` reads."""
 
-_SHARING: Final = dict.fromkeys(("CLUSTER", "CLUSNL", "REPOS", "REPOSNL"), "' '")
-_FIXED: Final = {
-    "queue": {"QSGDISP"},
-    "topic": {"TOPICSTR"},
-    "sub": {"TOPICSTR", "TOPICOBJ", "WSCHEMA", "SELECTOR", "SUBSCOPE", "DESTCLAS"},
-}
-"""Attributes that ALTER cannot change."""
+_SHARING: Final = {x: "' '" for pair in syntax.EXCLUSIVE for x in pair}
+_Key = tuple[str, str]
 _AUTHORITY: Final = (c.PROFILE, c.OBJTYPE, c.ENTITY_TYPE, c.ENTITY)
 
 
@@ -40,14 +35,17 @@ class ChangeScript:
     Attributes:
         commands: one-line commands, in the order in which to run them.
         limits: a sentence for each thing that the commands do not restore.
+        notes: other things that whoever runs them must know.
     """
 
     commands: list[str] = field(default_factory=list)
     limits: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
     def text(self) -> str:
         """Return the script for runmqsc, with its limits and warnings as comments."""
-        return commands.script([*(f"* {x}" for x in self.limits), *self.commands]) + "\n"
+        comments = (f"* {x}" for x in (*self.limits, *self.notes))
+        return commands.script([*comments, *self.commands]) + "\n"
 
 
 def change_scripts(current: Tables, wanted: Tables) -> dict[str, ChangeScript]:
@@ -89,8 +87,12 @@ def _script(current: QmgrDefinitions, wanted: QmgrDefinitions) -> ChangeScript:
     )
     created = set()
     for key, definition in new.items():
+        # Two topic objects cannot have the same topic string, not even for a moment.
+        for rival in _rivals(definition, old) if definition.kind == "topic" else ():
+            script.commands.append(old.pop(rival).command("DELETE", {}))
         if _change(script, old.get(key), definition):
-            created.add(definition.name)
+            created.add((definition.kind.upper(), definition.name))
+        old[key] = definition
     script.commands[:0] = [
         x.command("DEFINE", x.values, "REPLACE")
         for x in wanted.objects
@@ -111,33 +113,52 @@ def _script(current: QmgrDefinitions, wanted: QmgrDefinitions) -> ChangeScript:
     return script
 
 
+def _rivals(topic: ObjectDefinition, objects: Mapping[_Key, ObjectDefinition]) -> list[_Key]:
+    """Return the other topic objects that have a topic's string."""
+    string = topic.row.get(c.TOPICSTR)
+    same = (x for x, y in objects.items() if x[0] == "topic" and y.row.get(c.TOPICSTR) == string)
+    return [x for x in same if string and x[1] != topic.name]
+
+
 def _change(script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition) -> bool:
     """Add the commands for one object, and return whether they create it."""
     if old is None and _is_supplied(new):
         old = ObjectDefinition(new.kind, new.subtype, new.name)
     changed = _changed(old, new) if old else set()
-    if old and old.subtype == new.subtype and changed.isdisjoint(_FIXED.get(new.kind, ())):
-        _alter(script, new, changed | (set(old.secrets) - set(new.secrets)))
+    fixed = {x for x, rule in syntax.parameters("DEFINE", new.kind).items() if rule.is_fixed}
+    if old and old.subtype == new.subtype and changed.isdisjoint(fixed):
+        if "CLROUTE" in changed and cook(str(old.values.get("CLUSTER", ""))):
+            # MQ changes CLROUTE only while the topic is in no cluster.
+            script.commands.append(new.command("ALTER", {"CLUSTER": "' '"}))
+            changed.add("CLUSTER")
+        _alter(script, new, changed, set(old.secrets) - set(new.secrets))
         script.limits += (_secret(new, x) for x in new.secrets if x not in old.secrets)
         return False
     script.commands += [old.command("DELETE", {})] if old else []
     script.commands.append(new.command("DEFINE", new.values))
     script.limits += (_secret(new, x) for x in new.secrets)
     if new.subtype == "QLOCAL":
-        script.limits.append(f"{_label(new)} is created empty: no messages are restored.")
+        script.notes.append(f"{_label(new)} is created empty: no messages are restored.")
     if not new.is_whole:
         script.limits.append(f"{_label(new)} gets defaults for attributes that were not captured.")
     return True
 
 
-def _alter(script: ChangeScript, new: ObjectDefinition, changed: set[str]) -> None:
-    known = _defaults(new) | new.values
+def _alter(script: ChangeScript, new: ObjectDefinition, changed: set[str], unset: set[str]) -> None:
+    """Add the commands that set an object's changed attributes and clear its `unset` secrets."""
+    is_blank = new.is_whole and new.kind != "qmgr"
+    known = dict.fromkeys(unset if is_blank else (), "' '") | _defaults(new) | new.values
+    changed = changed | unset
     unknown = changed - known.keys()
-    if unknown and new.can_replace:
+    attributes = {x: known[x] for x in sorted(changed - unknown)}
+    forced = syntax.needs_force(new.kind, attributes)
+    replaces = unknown and new.can_replace
+    # REPLACE has no FORCE, so the attributes that need it are altered first.
+    if attributes and (forced or not replaces):
+        script.commands.append(new.command("ALTER", attributes, *["FORCE"] * bool(forced)))
+    if replaces:
         script.commands.append(new.command("DEFINE", new.values, "REPLACE"))
         return
-    if attributes := {x: known[x] for x in sorted(changed - unknown)}:
-        script.commands.append(new.command("ALTER", attributes))
     if not new.is_whole or new.kind == "qmgr":
         unknown = changed - new.values.keys() - _SHARING.keys()
     for keyword in sorted(unknown):
@@ -167,19 +188,21 @@ def _defaults(definition: ObjectDefinition) -> dict[str, str | bool]:
 
 
 def _authorities(
-    current: QmgrDefinitions, wanted: QmgrDefinitions, created: Collection[str]
+    current: QmgrDefinitions, wanted: QmgrDefinitions, created: Collection[_Key]
 ) -> Iterator[str]:
     """Yield the changes of authority records. Deleting an object deletes its records too."""
+    emptied = {x for x in created if x[0] in ("QUEUE", "TOPIC")}
     old, new = (
         {tuple(row[x] for x in _AUTHORITY): row for row in side.authorities}
         for side in (current, wanted)
     )
+    old = {x: row for x, row in old.items() if (row[c.OBJTYPE], row[c.PROFILE]) not in emptied}
     yield from (authority_command("DELETE", row) for key, row in old.items() if key not in new)
     for key, row in new.items():
         had, has = (set(cook_list(x.get(c.AUTHORITIES) or "")) for x in (old.get(key, {}), row))
         if had - has:
             yield authority_command("SET", row, AUTHRMV=sorted(had - has))
-        if has - had or key not in old or row[c.PROFILE] in created:
+        if has - had or key not in old or (row[c.OBJTYPE], row[c.PROFILE]) in created:
             yield authority_command("SET", row, AUTHADD=sorted(has) or "NONE")
 
 

@@ -7,11 +7,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from clwl_spark.mq import commands
+from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Text
 from clwl_spark.mq.quoting import cook, cook_list, spelled
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.snapshots.spelling import Omission, key_of, left_out_of
@@ -133,6 +132,7 @@ class QmgrDefinitions:
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
             stored = {}
         kept = json.loads(stored.get(c.ATTRIBUTES) or "{}")
+        kept = {x: kept[x] for x in kept if x not in syntax.read_only(kind, subtype)}
         known = {x: value for x, value in kept.items() if value is not None}
         secrets, is_whole = tuple(sorted(kept.keys() - known)), bool(stored.get(c.WHOLE))
         self.objects.append(ObjectDefinition(kind, subtype, name, known, secrets, is_whole, row))
@@ -149,7 +149,7 @@ class QmgrDefinitions:
             return
         subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or objects.subtypes[0]
         definition = self._add(kind, subtype, name, row)
-        keywords = DEFINED.get((kind, subtype)) or DEFINED[kind, ""]
+        keywords = syntax.keywords(kind, "DEFINE ALTER", subtype)
         for column, attribute in ATTRIBUTES[table].items():
             keyword, value = attribute.keyword, row.get(column)
             if keyword == "CLSTATE" and value:
@@ -157,7 +157,8 @@ class QmgrDefinitions:
             if value is None or keyword in _NOT_SETTABLE:
                 continue
             if keyword in keywords:
-                definition.values[keyword] = value_text(attribute, value)
+                if value != "" or keyword not in definition.values:  # MCAST(DISABLED) is kept.
+                    definition.values[keyword] = value_text(attribute, value)
             elif value != attribute.default:
                 self._leave_out(table, rows, column, f"a {subtype} has no {keyword}")
         self._share(definition, "CLUSTER", "CLUSNL", {x.get(c.CLUSTER) or "" for x in rows} - {""})

@@ -14,6 +14,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.read.channel_rules import rule_command
 from clwl_spark.mq.read.other_attributes import INCOMPLETE
 from clwl_spark.mq.read.records import BESIDE, PARTIAL, UNIFORM
+from clwl_spark.mq.read.strict import rejection
 from clwl_spark.snapshots.definitions import (
     ObjectDefinition,
     QmgrDefinitions,
@@ -85,4 +86,7 @@ def _lines(definition: ObjectDefinition) -> Iterator[str]:
     yield from (f"* {x}('********') is a secret, and was left out" for x in definition.secrets)
     verb = "ALTER" if definition.kind == "qmgr" else "DEFINE"
     flags = ["REPLACE"] if definition.can_replace else []
-    yield commands.wrapped(definition.command(verb, definition.values, *flags))
+    text = definition.command(verb, definition.values, *flags)
+    if why := rejection(text):
+        yield commands.comment(f"Correct this command before you run it: {why}.")
+    yield commands.wrapped(text)

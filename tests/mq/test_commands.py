@@ -46,7 +46,7 @@ def test_a_definition_parses_back(name, cluster, string):
 def test_every_kind_of_command_parses_back(name, other):
     built = {
         commands.start_channel(name): f"START CHANNEL={name}",
-        commands.stop_channel(name, to=other): f"STOP CHANNEL={name} QMNAME={other} STATUS=STOPPED",
+        commands.stop_channel(name, to=other): f"STOP CHANNEL={name} QMNAME={other}",
         commands.suspend(name): f"SUSPEND QMGR CLUSTER={name}",
         commands.resume(name): f"RESUME QMGR CLUSTER={name}",
         commands.command(
@@ -62,8 +62,8 @@ def test_every_kind_of_command_parses_back(name, other):
         assert as_mq_reads(commands.script([text])) == [
             x.partition("=")[::2] for x in meant.split()
         ]
-    change = understood(commands.stop_channel(name, to=other))
-    assert (change.channel, change.to, change.status) == (name, other, "STOPPED")
+    change = understood(commands.stop_channel(name[:20], to=other))
+    assert (change.channel, change.to, change.status) == (name[:20], other, "INACTIVE")
 
 
 @pytest.mark.parametrize(

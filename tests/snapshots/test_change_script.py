@@ -107,6 +107,7 @@ def test_a_partly_captured_channel_never_has_its_tls_reset():
 
 def test_what_cannot_be_restored_is_named():
     deleted = rows_of(START, "DELETE CHANNEL(OUT)", "DELETE QLOCAL(Q)")
-    queue, channel = change_scripts(deleted, rows_of(START))["QM1"].limits
+    script = change_scripts(deleted, rows_of(START))["QM1"]
+    (queue,), (channel,) = script.notes, script.limits
     assert ("QLOCAL(Q)" in queue, "PASSWORD" in channel) == (True, True)
     assert change_scripts(deleted, {})["QM1"].commands == []

@@ -20,9 +20,11 @@ from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
 from clwl_spark.paths.changes.differences import changed_rows
 from clwl_spark.paths.model import Row
+from clwl_spark.paths.network import Network
 from clwl_spark.snapshots.definitions import value_text
 from clwl_spark.snapshots.snapshot import Snapshot, among
 from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
 
 Values = dict[str, str | bool]
@@ -277,6 +279,22 @@ def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, S
             if row.get(c.SUSPENDED):
                 _share(states[qmgr, "suspension", ""], "CLUSTER", row[c.CLUSTER])
     return {**states}
+
+
+def state_of(network: Network, key: Key) -> State | None:
+    """Return one object's definition, or None if there is no such object."""
+    qmgr, kind, name = key
+    tables = ((x, y) for x, y in _TABLES.items() if y[0] in ("", kind))
+    state, is_found = State(), False
+    for table, (_, column) in tables:
+        rows = network.rows(TABLES[table], qmgr, column, name or qmgr)
+        for row in (x for x in rows if x.get(c.KIND, kind) == kind):
+            _add(state, table, row)
+            is_found = True
+    if kind == "qmgr":
+        for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
+            _share(state, "REPOS", row[c.CLUSTER])
+    return state if is_found or state.clusters else None
 
 
 def _add(state: State, table: str, row: Row) -> None:

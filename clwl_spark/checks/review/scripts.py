@@ -2,47 +2,35 @@
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import PurePath
-from typing import Final
 
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.edits import Edit, edits_between
+from clwl_spark.checks.review.rejections import EXISTS, MISSING, SAME_RULE, Interpreter
 from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.statements import (
     UNNAMED,
-    Key,
     Statement,
+    rejected,
     rejected_line,
     statements_in,
     unreadable,
 )
 from clwl_spark.errors import InputError, did_you_mean
-from clwl_spark.mq.attributes import OBJECT_TABLES
-from clwl_spark.mq.read.mqsc import Command
+from clwl_spark.mq.read.channel_rules import rule_name
 from clwl_spark.mq.read.naming import Section
 from clwl_spark.mq.read.records import DisplayObject, Reject, Script
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.state import gather
 from clwl_spark.mq.read.texts import FileReading, observer_of
+from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.changes.changed_tables import apply_readings
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.project import Entry
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.tables import QUEUE_STATUS, QUEUES, TABLES
-from clwl_spark.tables import columns as c
-
-_REQUIRED: Final = {
-    "SDR": ("CONNAME", "XMITQ"),
-    "SVR": ("XMITQ",),
-    "RQSTR": ("CONNAME",),
-    "CLUSSDR": ("CONNAME",),
-}
-_TYPE_FIRST: Final = re.compile(r"[^)]*\)[\s,]*CHLTYPE\b", re.IGNORECASE)
-_EXISTS: Final = "it already exists, and the command has no REPLACE"
-_MISSING: Final = "it does not exist"
 
 
 class UnknownTargetError(InputError):
@@ -136,7 +124,7 @@ def run_statements(
     result: Snapshot | None = None,
 ) -> ScriptRun:
     """Run commands in order. `result` is the snapshot after them, if the caller has it."""
-    objects = _Objects(network)
+    objects = Interpreter(network)
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
     snapshot, refused = (
@@ -147,7 +135,7 @@ def run_statements(
     concerns = [*_rejections(snapshot, failures, ran), *objects.warnings]
     for x in statements:
         reject = reasons.pop((x.file, x.line), None)
-        if why := reject.reason if reject else x.problem:
+        if x not in failures and (why := reject.reason if reject else x.problem):
             concerns.append(unreadable(x, why))
     concerns += (unreadable(rejected_line(x), x.reason) for x in reasons.values())
     return ScriptRun(snapshot, ran, concerns)
@@ -201,115 +189,27 @@ def _check_qmgrs(statements: Sequence[Statement], known: Collection[str]) -> Non
             raise UnknownTargetError(x.file, x.qmgr, did_you_mean(x.qmgr, known))
 
 
-@dataclass
-class _Objects:
-    """Tracks which objects exist while scripts run. Ingest is more lenient than MQ about that."""
-
-    network: Network
-    types: dict[Key, str | None] = field(default_factory=dict)
-    emptied: set[Key] = field(default_factory=set)
-    local_queues: dict[Key, Mapping[str, str]] = field(default_factory=dict)
-    warnings: list[Finding] = field(default_factory=list)
-
-    def run(self, statement: Statement) -> str:
-        """Return why MQ would reject a command. If it would not, record the command's effect."""
-        command, key = statement.command, statement.key
-        if statement.action.startswith(("CLEAR Q", "MOVE Q")):
-            self.emptied.add(key)
-        if not statement.qmgr or key[2].startswith("SYSTEM.") or statement.problem:
-            return ""
-        if not command or command.kind == "qmgr" or not statement.is_stored:
-            return ""
-        subtype = command.subtype or command.attributes.get("CHLTYPE", "")
-        if why := self._conflict(statement, command, subtype):
-            return why
-        if subtype == "QLOCAL":
-            queue = self._local_queue_after(key, command)
-            if queue.get("USAGE") == "XMITQ" and (queue.get("CLUSTER") or queue.get("CLUSNL")):
-                return "a transmission queue cannot be shared in a cluster"
-            self.local_queues[key] = queue
-        if (
-            command.kind == "channel"
-            and command.verb != "DELETE"
-            and not _TYPE_FIRST.match(statement.text)
-        ):
-            why = "except on z/OS, CHLTYPE must come directly after the channel's name"
-            self.warnings.append(unreadable(statement, why))
-        self._warn_if_in_use(statement, command)
-        if command.verb != "ALTER":
-            self.types[key] = subtype if command.verb == "DEFINE" else None
-        return ""
-
-    def _local_queue_after(self, key: Key, command: Command) -> Mapping[str, str]:
-        """Return the attributes that a command states, with the usage and cluster that it keeps."""
-        if command.verb != "ALTER":
-            return command.attributes
-        row = self.network.row(QUEUES, key[0], c.QUEUE, command.name)
-        stored = {"USAGE": row.get(c.USAGE) or "", "CLUSTER": row.get(c.CLUSTER) or ""}
-        # A row does not show whether its cluster comes from a namelist.
-        cleared = {"CLUSTER": ""} if "CLUSNL" in command.attributes else {}
-        return {**self.local_queues.get(key, stored), **cleared, **command.attributes}
-
-    def _type(self, key: Key) -> str | None:
-        """Return an object's type, which can be blank, or None if there is no such object."""
-        qmgr, kind, name = key
-        if key in self.types:
-            return self.types[key]
-        for table, x in OBJECT_TABLES.items():
-            if x.kind == kind and (row := self.network.row(TABLES[table], qmgr, x.name, name)):
-                return str(row.get(c.QTYPE) or row.get(c.CHLTYPE) or x.subtypes[0])
-        stored = self.network.rows(TABLES["definitions"], qmgr, c.OBJECT, name)
-        return next((x[c.SUBTYPE] or "" for x in stored if x[c.KIND] == kind), None)
-
-    def _conflict(self, statement: Statement, command: Command, subtype: str) -> str:
-        existing, network = self._type(statement.key), self.network
-        if existing and subtype and existing != subtype:
-            return f"it is a {existing}, not a {subtype}"
-        if command.verb == "DEFINE":
-            missing = [x for x in _REQUIRED.get(subtype, ()) if x not in statement.keywords]
-            if command.kind == "sub" and not statement.keywords & {"TOPICSTR", "TOPICOBJ"}:
-                missing = ["TOPICSTR or TOPICOBJ"]
-            if missing and "LIKE" not in statement.keywords:
-                return f"it needs {' and '.join(missing)}"
-            return _EXISTS if existing is not None and not command.replace else ""
-        if existing is None:
-            is_complete = network.has_all_queues if command.kind == "queue" else network.is_scripted
-            if is_complete(statement.qmgr) or statement.key in self.types:
-                return _MISSING
-            if command.verb == "DELETE":
-                why = f"the definitions of {statement.qmgr} are incomplete, and lack {command.name}"
-                self.warnings.append(unreadable(statement, why))
-        needs_type = (command.verb, command.kind, subtype) == ("ALTER", "channel", "")
-        return "ALTER CHANNEL needs CHLTYPE" if needs_type else ""
-
-    def _warn_if_in_use(self, statement: Statement, command: Command) -> None:
-        """Warn of a DELETE that the captured status would block. It may be different by then."""
-        if (command.verb, command.subtype) == ("DELETE", "QLOCAL"):
-            status = self.network.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, command.name)
-            is_emptied = "PURGE" in statement.keywords or statement.key in self.emptied
-            columns = (c.IPPROCS, c.OPPROCS, *(() if is_emptied else (c.CURDEPTH,)))
-            if shown := " ".join(f"{x.upper()}({status[x]})" for x in columns if status.get(x)):
-                text = f"MQ rejects the DELETE of {command.name} while it still has {shown}"
-                self.warnings.append(concern(Kind.REJECTED, Verdict.OK, text, [statement.cause]))
-
-
 def _rejections(
     snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
 ) -> Iterator[Finding]:
     """Report rejected commands. They are harmless if the result is what the script asks for."""
-    repeated = [x for x, why in failures.items() if why == _EXISTS]
-    forced, _ = applied(
-        snapshot, (replace(x, text=f"{x.text.rstrip('; ')} REPLACE") for x in repeated)
-    )
+    repeated = {x: y for x, why in failures.items() if (y := _replacing(x, why))}
+    forced, _ = applied(snapshot, repeated.values())
     differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}
     defined = {x.key for x in ran if x.command and x.command.verb == "DEFINE"}
     for x, why in failures.items():
-        is_redundant = why == _MISSING and x.action.startswith("DEL") and x.key in defined
-        is_redundant |= why == _EXISTS and not differing.get(x.key, set()) & x.keywords
-        if why in (_MISSING, _EXISTS) and re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", x.text):
-            continue
-        text = f"MQ would reject {x.action}({x.key[2]}) on {x.qmgr}: {why}"
-        yield concern(Kind.REJECTED, Verdict.OK if is_redundant else Verdict.HARM, text, [x.cause])
+        is_redundant = why == MISSING and x.action.startswith("DEL") and x.key in defined
+        is_redundant |= why == EXISTS and not differing.get(x.key, set()) & x.keywords
+        if why == SAME_RULE and x.rule:
+            is_redundant = (x.qmgr, CHLAUTH, rule_name(x.rule)) not in differing
+        if why != MISSING or not re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", x.text):
+            yield rejected(x, why, Verdict.OK if is_redundant else Verdict.HARM)
+
+
+def _replacing(statement: Statement, why: str) -> Statement | None:
+    """Return a command that failed because its object exists, in the form that replaces it."""
+    option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
+    return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
 
 
 def resets(edits: Iterable[Edit]) -> Iterator[Finding]:

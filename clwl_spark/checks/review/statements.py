@@ -9,10 +9,10 @@ from typing import Final
 
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.result import Kind, concern
+from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.authorities import commanded, is_authority_command
 from clwl_spark.mq.read.channel_rules import commanded_rule, is_rule_command
-from clwl_spark.mq.read.keywords import EVERY_KEYWORD
 from clwl_spark.mq.read.mqsc import Command, attributes_behind, command_words, is_mqs_command, parse
 from clwl_spark.mq.read.needless import OPERATING
 from clwl_spark.mq.read.records import (
@@ -27,7 +27,8 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.sections import read_sections
-from clwl_spark.mq.read.words import ENDS, OBJECTS, VERBS
+from clwl_spark.mq.read.strict import ParsedCommand, parsed, rejection
+from clwl_spark.mq.read.words import ABBREVIATIONS, ENDS, OBJECTS
 from clwl_spark.paths.verdicts import Verdict
 
 UNNAMED: Final = "%"
@@ -40,15 +41,6 @@ _MQSC_SUFFIXES: Final = (".mqsc", ".mqs", ".tst")
 _WITHOUT_EFFECT: Final = frozenset({"DIS", "DISPLAY", "PING", "PIN", *ENDS})
 _NAME: Final = re.compile(r"\(\s*(?:'([^']*)'|([^\s)]*))")
 _VARIABLE: Final = re.compile(r"\$\{|\$\(|\$[A-Za-z_]|\{\{|\{%")
-_SYNONYMS: Final = (
-    "ARC=ARCHIVE REC=RECOVER REF=REFRESH RES=RESOLVE STA=START"
-    " CHI=CHINIT CHL=CHANNEL LSTR=LISTENER NL=NAMELIST PRO=PROCESS"
-)
-_ABBREVIATIONS: Final = {
-    **VERBS,
-    **dict(x.split("=") for x in _SYNONYMS.split()),
-    **{word: subtype for word, (_, subtype) in OBJECTS.items() if subtype},
-}
 _SHOWN: Final = 200
 
 
@@ -79,6 +71,16 @@ class Statement:
             return parse(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
         return None
 
+    @property
+    def parsed(self) -> ParsedCommand | None:
+        """Its parts, if it is well-formed, for any verb and type of object."""
+        return parsed(self.text)
+
+    @cached_property
+    def rejection(self) -> str:
+        """Why any queue manager would reject it; blank if no rule says so."""
+        return rejection(self.text) if self.qmgr and not self.is_cut else ""
+
     @cached_property
     def action(self) -> str:
         """Its verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
@@ -88,7 +90,7 @@ class Statement:
     def words(self) -> tuple[str, str]:
         """Its verb and its object type, without abbreviations."""
         verb, _, word = self.action.partition(" ")
-        return _ABBREVIATIONS.get(verb, verb), _ABBREVIATIONS.get(word, word)
+        return ABBREVIATIONS.get(verb, verb), ABBREVIATIONS.get(word, word)
 
     @property
     def parameters(self) -> dict[str, str]:
@@ -121,7 +123,7 @@ class Statement:
         if command := self.command:
             is_membership = command.verb in ("SUSPEND", "RESUME")
             return self.qmgr, "suspension" if is_membership else command.kind, command.name
-        word, found = self.words[1], _NAME.search(self.text)
+        word, found = self.words[1], _NAME.search(without_passwords(self.text))
         name = (found[1] or (found[2] or "").upper()) if found else ""
         return self.qmgr, OBJECTS.get(word, (word,))[0], name
 
@@ -151,10 +153,11 @@ class Statement:
             return "it follows END, or its queue manager is not known"
         if self.is_cut:
             return "the command is incomplete"
+        if self.parsed and self.parsed.unknown and not self.rejection:
+            return f"clwl does not know the attribute {', '.join(sorted(self.parsed.unknown))}"
         if not self.command:
-            return ""
-        if unknown := self.command.others - EVERY_KEYWORD:
-            return f"clwl does not know the attribute {', '.join(sorted(unknown))}"
+            is_checked = syntax.parameters(self.words[0], self.words[1].lower())
+            return "it is not a valid MQSC command" if is_checked and not self.parsed else ""
         values = (y for y in self.command.attributes.values() if not y.startswith("$SYS"))
         return "it contains a template variable" if any(map(_VARIABLE.search, values)) else ""
 
@@ -198,6 +201,13 @@ def unreadable(statement: Statement, reason: str) -> Finding:
     """Report a changed line whose effect is not known."""
     text = f"{statement.cause.location} could not be read: {reason}"
     return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
+
+
+def rejected(statement: Statement, reason: str, verdict: Verdict = Verdict.HARM) -> Finding:
+    """Report a command that MQ would not carry out."""
+    name = statement.parsed.name if statement.parsed else ""
+    text = f"MQ would reject {statement.action}{f'({name})' if name else ''} on {statement.qmgr}"
+    return concern(Kind.REJECTED, verdict, f"{text}: {reason}", [statement.cause])
 
 
 def rejected_line(reject: Reject) -> Statement:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from clwl_spark.mq import syntax
 from clwl_spark.mq.quoting import cook, cook_list
 from clwl_spark.mq.read.mqsc import attributes_behind, check_complete
 from clwl_spark.mq.read.records import (
@@ -23,12 +24,9 @@ ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
 _COMMAND: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
 _KEEPS_RECORDS: Final = re.compile(r"\bAUTHREC\s*\(\s*NO\s*\)", re.IGNORECASE)
 _CLASS: Final = "@class"
-_WORDS: Final = frozenset(
-    ["ALTUSR", "CONNECT", "CRT", "CTRL", "CTRLX", "PUB", "RESUME", "SUB", "SYSTEM"]
-).union(expanded_authorities("QUEUE", ["ALL"]), ["ALL", "ALLADM", "ALLMQI", "NONE"])
-_OBJECT_TYPES: Final = frozenset(
-    ["AUTHINFO", "CHANNEL", "CLNTCONN", "COMMINFO", "LISTENER", "NAMELIST", "PROCESS", "QMGR"]
-).union(["QUEUE", "RQMNAME", "SERVICE", "TOPIC"])
+_PARAMETERS: Final = syntax.parameters("SET", "authrec")
+_WORDS: Final = frozenset(_PARAMETERS["AUTHADD"].words)
+_OBJECT_TYPES: Final = frozenset(_PARAMETERS["OBJTYPE"].words)
 
 
 def is_authority_command(text: str) -> bool:

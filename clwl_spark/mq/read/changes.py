@@ -24,11 +24,10 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.rows import no_namelist
 from clwl_spark.mq.read.words import BASE_TOPIC, DEFAULT_OBJECTS
+from clwl_spark.mq.syntax import TYPES
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
 
-_CHANNEL_TYPES: Final = frozenset(
-    {"AMQP", "CLNTCONN", "CLUSRCVR", "CLUSSDR", "MQTT", "RCVR", "RQSTR", "SDR", "SVR", "SVRCONN"}
-)
+_CHANNEL_TYPES: Final = TYPES["channel"]
 _INSERT: Final = re.compile(r"\+[A-Z][A-Z0-9_]*\+")
 _DESCRIPTION: Final = re.compile(r"\bDESCR\s*\(\s*'(?:[^']|'')*'\s*\)", re.IGNORECASE)
 

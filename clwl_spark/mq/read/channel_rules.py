@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from clwl_spark.mq import commands
+from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.quoting import cook, cook_list, spelled
 from clwl_spark.mq.read import other_attributes
 from clwl_spark.mq.read.captures import DUMP
@@ -26,13 +26,10 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, RULE_TYPES
 
 _COMMAND: Final = re.compile(r"\s*SET\s+(?=CHLAUTH\s*\()", re.IGNORECASE)
-_ACTIONS: Final = ("ADD", "REPLACE", "REMOVE", "REMOVEALL")
+_PARAMETERS: Final = syntax.parameters("SET", CHLAUTH)
+_ACTIONS: Final = _PARAMETERS["ACTION"].words
 _LISTS: Final = {"BLOCKADDR": "ADDRLIST", "BLOCKUSER": "USERLIST"}
-_WORDS: Final = {
-    "USERSRC": ("MAP", "NOACCESS", "CHANNEL"),
-    "WARN": ("NO", "YES"),
-    "CHCKCLNT": ("ASQMGR", "REQUIRED", "REQDADM"),
-}
+_WORDS: Final = {x: _PARAMETERS[x].words for x in ("USERSRC", "WARN", "CHCKCLNT")}
 """The values of these keywords, with the default first."""
 _NOT_KEPT: Final = frozenset({"ACTION", "ALTDATE", "ALTTIME", "CMDSCOPE", "TYPE"})
 

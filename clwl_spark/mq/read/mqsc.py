@@ -13,7 +13,7 @@ from typing import NamedTuple, cast
 from lark import Lark, Token, Transformer
 from lark.exceptions import UnexpectedInput
 
-from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.passwords import is_secret, without_passwords
 from clwl_spark.mq.quoting import QUOTED, cook
 from clwl_spark.mq.read import other_attributes
 from clwl_spark.mq.read.keywords import DEFINED, EVERY_KEYWORD, OTHER_OBJECTS
@@ -21,6 +21,7 @@ from clwl_spark.mq.read.records import Attributes, PieceRefusedError, Script
 from clwl_spark.mq.read.unknown_attributes import misspelling_of
 from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, trigger_of
 from clwl_spark.mq.read.words import ATTRIBUTES, EVERY_OBJECT, OBJECTS, OTHER_VERBS, SYNONYMS, VERBS
+from clwl_spark.mq.syntax import SECRETS
 
 # Possessive quantifiers: an unclosed quote or parenthesis must fail at once, not by backtracking.
 _INNER = rf"\((?:[^'()]++|{QUOTED})*+\)"
@@ -92,7 +93,11 @@ class _ToCommand(Transformer[Token, Command]):
             attributes | (trigger_of(raw) if subtype in ("QLOCAL", "QMODEL") else {}),
             replace="REPLACE" in raw,
             others=frozenset(raw.keys() - used),
-            bare=frozenset(x for x in raw if not raw[x] and (x in used or x not in EVERY_KEYWORD)),
+            bare=frozenset(
+                x
+                for x in raw
+                if not raw[x] and (x in used or x in SECRETS or x not in EVERY_KEYWORD)
+            ),
             kept=other_attributes.of_command(kind, subtype or attributes.get("CHLTYPE", ""), raw),
         )
 
@@ -164,11 +169,20 @@ def attributes_behind(text: str) -> Attributes:
     """
     head = _HEAD.match(text)
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
-    matches = list(_ATTRIBUTE.finditer(rest.strip()))
-    if "".join(x[0] for x in matches) != rest.strip():
-        reason = f"not a valid MQSC command near '{without_passwords(rest.strip())[-30:]}'"
+    pairs = parameters_of(rest)
+    if pairs is None or any(value is None and is_secret(x) for x, value in pairs):
+        reason = f"not a valid MQSC command near '{without_passwords(text.strip())[-30:]}'"
         raise PieceRefusedError(reason)
-    return {x[1].upper(): (x[2] or "()")[1:-1] for x in matches}
+    return {keyword: value or "" for keyword, value in pairs}
+
+
+def parameters_of(text: str) -> list[tuple[str, str | None]] | None:
+    """Split a command into keywords and values as they are written; None if it is malformed."""
+    text = text.strip().removesuffix(";")
+    matches = [*_ATTRIBUTE.finditer(text)]
+    if sum(len(x[0]) for x in matches) != len(text):
+        return None
+    return [(x[1].upper(), x[2] and x[2][1:-1]) for x in matches]
 
 
 def defined_name(text: str) -> tuple[str, str] | None:
@@ -199,8 +213,9 @@ def parse(text: str, *, lenient: bool = False) -> Command:
         command = _like_an_earlier_one(text) or _PARSER.parse(text)
     except UnexpectedInput as error:
         place = getattr(error, "pos_in_stream", None)
-        start = len(without_passwords(text[:place])) if isinstance(place, int) else -30
-        near = without_passwords(text)[start:][:30]
+        masked = without_passwords(text)
+        start = len(without_passwords(text[:place])) if isinstance(place, int) else len(masked)
+        near = masked[start:][:30] or masked[-30:]
         reason = f"not a valid MQSC command near '{near}'"
         raise PieceRefusedError(reason) from error
     if not isinstance(command, Command) or (command.kind != "qmgr" and not command.name):
@@ -209,8 +224,16 @@ def parse(text: str, *, lenient: bool = False) -> Command:
             "QLOCAL(ORDERS)"
         )
         raise PieceRefusedError(reason)
+    if _hides_a_secret(command):
+        raise PieceRefusedError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
     _refuse_unknown(command, lenient=lenient)
     return command
+
+
+def _hides_a_secret(command: Command) -> bool:
+    """Return whether a secret is outside its own parentheses, where it would be read as a name."""
+    nested = (x for x in command.attributes.values() if "(" in x)
+    return any(map(is_secret, command.bare)) or any(without_passwords(x) != x for x in nested)
 
 
 def _like_an_earlier_one(text: str) -> Command | None:

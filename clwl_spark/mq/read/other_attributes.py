@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from functools import cache, lru_cache
 from typing import Final
 
+from clwl_spark.mq import syntax
 from clwl_spark.mq.attributes import KEYWORDS, TABLE_OF
-from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.passwords import is_secret, without_passwords
 from clwl_spark.mq.read.records import Attributes, Definition, Row
 
 TABLE: Final = "definitions"
@@ -26,24 +27,13 @@ _OMITTED: Final = "***"
 _FLAGS: Final = ("SHARE", "HARDENBO")
 _JSON: Final[dict[str, bool | None]] = {_OMITTED: None, "(on)": True, "(off)": False}
 _FROM_JSON: Final[dict[object, str]] = {value: text for text, value in _JSON.items()}
-_LISTS: Final = frozenset(
-    {"COMPHDR", "COMPMSG", "MSGDATA", "MSGEXIT", "NAMES", "PROTOCOL", "RCVDATA", "RCVEXIT"}
-    | {"SENDDATA", "SENDEXIT", "SUITEB"}
-)
 _NEVER_KEPT: Final = (
     "ALTDATE ALTTIME AUTHREC CHANNEL CHLTYPE CLUSTER CMDSCOPE CRDATE CRTIME FORCE IGNSTATE LIKE"
     " LISTENER NAMELIST NOFORCE NOREPLACE NOTRIGGER QTYPE QUEUE REPLACE REPOS SUB TARGQ TOPIC TYPE"
 )
 """Names, options of the command, and attributes that are stored in another form."""
-_READ_ONLY: Final = {
-    "qmgr": "ADVCAP AMQPCAP CMDLEVEL COMMANDQ CPILEVEL DISTL MAXPRTY PLATFORM QMNAME SPLCAP SYNCPT"
-    " VERSION XRCAP",
-    "queue": "CLUSDATE CLUSQMGR CLUSQT CLUSTIME CURDEPTH IPPROCS OPPROCS PSID QMID TPIPE",
-    "channel": "RESETSEQ",
-    "topic": "CLUSDATE CLUSQMGR CLUSTIME QMID",
-    "sub": "DISTYPE DURABLE SELTYPE SUBID",
-    "namelist": "NAMCOUNT",
-}
+_MORE_THAN_ITS_COLUMN: Final = {"MCAST": "DISABLED"}
+"""Values that are kept because their column does not distinguish them from the default."""
 _PLAIN: Final = re.compile(r"-?[A-Z0-9._/%]+")
 _ONLY_WITH_ALL: Final = frozenset({"ALTDATE", "ALTTIME"})
 """With DESCR or USERDATA, these show that a DISPLAY asked for ALL, even if it is not echoed."""
@@ -54,7 +44,8 @@ _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, 
 def _not_kept(kind: str, subtype: str) -> frozenset[str]:
     columns = KEYWORDS.get(TABLE_OF.get((kind, subtype), ""), {}).values()
     dynamic = [] if subtype == "QMODEL" else ["DEFTYPE"]
-    return frozenset([*_NEVER_KEPT.split(), *_READ_ONLY.get(kind, "").split(), *columns, *dynamic])
+    skipped = {*_NEVER_KEPT.split(), *syntax.read_only(kind, subtype), *columns, *dynamic}
+    return frozenset(skipped - _MORE_THAN_ITS_COLUMN.keys())
 
 
 def of_command(kind: str, subtype: str, parameters: Mapping[str, str]) -> Attributes:
@@ -71,24 +62,20 @@ def of_display(kind: str, subtype: str, shown: Attributes) -> Attributes:
 
 @lru_cache(maxsize=4096)
 def _quoted(keyword: str, value: str) -> str:
-    items = (x.strip() or " " for x in (value.split(",") if keyword in _LISTS else [value]))
+    items = (x.strip() or " " for x in (value.split(",") if keyword in syntax.LISTS else [value]))
     return ",".join(x if _PLAIN.fullmatch(x) else "'" + x.replace("'", "''") + "'" for x in items)
 
 
-def _kept(keyword: str, text: str) -> tuple[str, str]:
-    key, is_flag, is_secret = _keyword(keyword)
-    if is_flag:  # The REST API has SHARE(NO) for NOSHARE.
-        return key, _FROM_JSON[keyword in _FLAGS and "NO" not in text.upper()]
-    return key, _OMITTED if is_secret and text.strip("' ") else text.strip() or "' '"
-
-
 @lru_cache(maxsize=4096)
-def _keyword(keyword: str) -> tuple[str, bool, bool]:
-    """Return a keyword's key, whether it is a flag, and whether its value is a secret."""
-    if keyword.removeprefix("NO") in _FLAGS:
-        return PREFIX + keyword.removeprefix("NO"), True, False
-    is_known_secret = _OMITTED in without_passwords(f"{keyword}(x)")
-    return PREFIX + keyword, False, is_known_secret or bool(re.search("PWD|PASS|SECRET", keyword))
+def _kept(keyword: str, text: str) -> tuple[str, str]:
+    if keyword.removeprefix("NO") in _FLAGS:  # The REST API has SHARE(NO) for NOSHARE.
+        is_on = keyword in _FLAGS and "NO" not in text.upper()
+        return PREFIX + keyword.removeprefix("NO"), _FROM_JSON[is_on]
+    parameter = f"{keyword}({text})"
+    is_hidden = text.strip("' ") and (
+        is_secret(keyword) or without_passwords(parameter) != parameter
+    )
+    return PREFIX + keyword, _OMITTED if is_hidden else text.strip() or "' '"
 
 
 def interpreted(attributes: Attributes) -> Attributes:
@@ -123,7 +110,9 @@ def _serialised(
     kept = {
         x[1:]: _JSON.get(text, text)
         for x, text in zip(keys, texts, strict=True)
-        if x[0] == PREFIX and x[1:] not in skipped
+        if x[0] == PREFIX
+        and x[1:] not in skipped
+        and _MORE_THAN_ITS_COLUMN.get(x[1:]) in (None, text.upper())
     }
     fewest = _FEWEST_OF_ALL.get(subtype) or _FEWEST_OF_ALL.get(kind, 3)
     is_described = "DESCR" in kept or "USERDATA" in kept

@@ -62,6 +62,7 @@ class Reject:
     def __post_init__(self) -> None:
         """It is printed, and kept in the lake: no password of the text comes along."""
         object.__setattr__(self, "text", without_passwords(self.text))
+        object.__setattr__(self, "reason", without_passwords(self.reason))
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,14 +4,16 @@ Formats are told apart by what a line is, not by a file's name, so a text may ho
 """
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from clwl_spark.mq.passwords import MASK, ends_in_secret
 from clwl_spark.mq.read import zos
 from clwl_spark.mq.read.captures import DUMP, KINDS, SCRIPT, dump_capture
 from clwl_spark.mq.read.display import AMQ_KINDS, read_block
 from clwl_spark.mq.read.joining import join, notes_of
+from clwl_spark.mq.read.mqsc import is_mqs_command
 from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import (
     NOTHING_FOUND,
@@ -100,12 +102,29 @@ def scan(text: str) -> Iterator[Event]:
     if events is None and (scalars := unfolded(text)):
         lines, numbers = scalars
         events = [replace(x, line=numbers[x.line - 1]) for x in _lines(lines)]
-    for event in _lines(_significant(text)) if events is None else events:
+    for event in _without_split_secrets(_lines(_significant(text)) if events is None else events):
         if isinstance(event, EmbeddedOutput):
             inner = _lines(event.text.split("\n"))
             yield from (replace(part, line=event.line) for part in inner)
         else:
             yield event
+
+
+def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
+    """Mask stray text that continues a secret, as when a line lacks its continuation character."""
+    previous, is_open = "", False
+    for event in events:
+        is_stray = isinstance(event, OtherLine | BrokenPiece) or (
+            isinstance(event, Script) and not is_mqs_command(event.text)
+        )
+        text = getattr(event, "text", "")
+        if is_stray and (is_open or ends_in_secret(previous)):
+            is_open = ")" not in text
+            yield OtherLine(event.line, MASK)
+        else:
+            is_open = False
+            yield event
+        previous = text
 
 
 def _why_binary(text: str) -> str:

@@ -46,6 +46,17 @@ OBJECTS: Final = {
 }
 """Object keyword -> (kind, subtype) of the definitions that give rows or that rows refer to."""
 
+_SHORT_FORMS: Final = (
+    "ARC=ARCHIVE DIS=DISPLAY REC=RECOVER REF=REFRESH RES=RESOLVE STA=START"
+    " CHI=CHINIT CHL=CHANNEL LSTR=LISTENER NL=NAMELIST PRO=PROCESS"
+)
+ABBREVIATIONS: Final = {
+    **VERBS,
+    **dict(x.split("=") for x in _SHORT_FORMS.split()),
+    **{word: subtype for word, (_, subtype) in OBJECTS.items() if subtype},
+}
+"""A verb or object keyword -> its full form."""
+
 EVERY_OBJECT: Final = OTHER_OBJECTS | OBJECTS.keys() | DISPLAYED_OBJECTS
 """Object keyword of any command."""
 

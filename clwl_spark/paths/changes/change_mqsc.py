@@ -415,7 +415,7 @@ def _set_receiver(
     for other in sorted(known.receiving.get((owner, change.channel), frozenset()).union(senders)):
         body = f"{own}\nRQMNAME({other or ' '}) STATUS({change.status})"
         written.shown[owner][change.channel, "CLUSRCVR", other] = _status(body)
-    status = change.status if change.status == "RUNNING" else _RETRYING
+    status = _RETRYING if change.status == "STOPPED" else change.status
     for sender in senders:
         if _tier(known, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
             written.show(sender, change.channel, owner, status)

@@ -14,12 +14,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.quoting import cook
 from clwl_spark.mq.read.keywords import DEFINED
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, parse
 from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import PieceRefusedError
+from clwl_spark.mq.read.strict import rejection
 from clwl_spark.mq.read.words import OBJECTS, VERBS
 from clwl_spark.text.cleaning import clean
 
@@ -41,10 +43,9 @@ _MEMBERSHIP: Final = re.compile(
     rf"(SUSPEND|RESUME)\s+QMGR\s*\(\s*({_NAME})\s*\)\s*(.*)$", re.IGNORECASE | re.DOTALL
 )
 _STOPPED_AS: Final = re.compile(r"STATUS\s*\(\s*(\w+)\s*\)", re.IGNORECASE)
+_ONE_PARTNER: Final = re.compile(r"\b(?:QMNAME|CONNAME)\s*\(", re.IGNORECASE)
 _TO: Final = re.compile(rf"QMNAME\s*\(\s*({_NAME})\s*\)", re.IGNORECASE)
-_CHANNEL_WORDS: Final = frozenset(
-    {"STATUS", "QMNAME", "MODE", "CONNAME", "CHLDISP", "CMDSCOPE", "IGNSTATE"}
-)
+_CHANNEL_WORDS: Final = syntax.keywords("channel", "START STOP")
 _HEADS: Final = (
     *(f"{verb} {word}" for verb in ("ALTER", "DEFINE", "DELETE") for word in sorted(OBJECTS)),
     "SUSPEND QMGR",
@@ -171,7 +172,9 @@ def _mqsc_command(words: str, text: str, on: str) -> DefinitionChange | OtherCom
             )
         command = parse(text)
     except PieceRefusedError as error:
-        raise UnknownChangeError(f"'{words}': {error}{_nearest_attribute(text)}") from error
+        raise UnknownChangeError(
+            f"'{words}': {error}{_nearest_attribute(without_passwords(text))}"
+        ) from error
     has_cluster = command.attributes.get("CLUSTER") or command.attributes.get("CLUSNL")
     if command.verb in ("SUSPEND", "RESUME") and not has_cluster:
         raise UnknownChangeError(
@@ -206,14 +209,14 @@ def _channel_state(words: str, match: re.Match[str], on: str) -> ChannelState:
     if unknown:
         near = _near(min(unknown), sorted(_CHANNEL_WORDS))
         raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {min(unknown)}{near}")
+    if verb == "STOP" and (why := rejection(match[0])):
+        raise UnknownChangeError(f"'{words}': {why}")
     status = "RUNNING"
     if verb == "STOP":
-        status_match = _STOPPED_AS.search(rest)
-        status = status_match[1].upper() if status_match else "STOPPED"
-        if status not in ("STOPPED", "INACTIVE"):
-            raise UnknownChangeError(
-                f"'{words}': invalid STATUS({status}); use STOPPED or INACTIVE"
-            )
+        stated = _STOPPED_AS.search(rest)
+        status = (
+            stated[1].upper() if stated else "INACTIVE" if _ONE_PARTNER.search(rest) else "STOPPED"
+        )
     to = _TO.search(rest)
     place = "" if on == EVERYWHERE else on
     return ChannelState(words, cook(match[2]), status, place, cook(to[1]) if to else "")

@@ -94,7 +94,7 @@ def commit():
         ("SRV", "DELETE QLOCAL(ORDERS)", "rejected harm"),
         ("SRV", "DEFINE QLOCAL(OLD) PUT(DISABLED)", "rejected harm"),
         ("SRV", "DEFINE QLOCAL(OLD)\nDELETE QLOCAL(NEW)\nDEFINE QLOCAL(NEW)", "rejected ok"),
-        ("SRV", "ALTER QLOCAL(OLD) PUT(DISABLD)", "unreadable unknown"),
+        ("SRV", "ALTER QLOCAL(OLD) PUT(DISABLD)", "rejected harm"),
         ("SRV", "ALTR QLOCAL(OLD) PUT(DISABLED)", "unreadable unknown"),
         ("SRV", "ALTER QLOCAL(OLD) DESCR('x')\n  PUT(DISABLED)", "unreadable unknown"),
         ("SRV", "DELETE QLOCAL OLD", "unreadable unknown"),

@@ -132,9 +132,9 @@ def test_a_change_finds_what_those_before_it_define_and_delete():
             "STOP CHANNEL(ANY) QMNAME(QM1) ON QM1",
             {
                 "QM1": [
-                    ("ANY", "CLUSRCVR", other, "STOPPED", "") for other in (" ", "GONE", "QM2")
+                    ("ANY", "CLUSRCVR", other, "INACTIVE", "") for other in (" ", "GONE", "QM2")
                 ],
-                "QM2": [("ANY", "CLUSSDR", "QM1", "RETRYING", "")],
+                "QM2": [("ANY", "CLUSSDR", "QM1", "INACTIVE", "")],
             },
         ),
         (

@@ -38,7 +38,7 @@ def test_a_definition_is_a_command_and_a_place(words, text, on):
         ("STOP CHANNEL(TO.QM2)", "TO.QM2", "STOPPED", "", ""),
         ("stop chl ( to.qm2 ) on qm1;", "TO.QM2", "STOPPED", "QM1", ""),
         ("STOP CHANNEL('To.Qm2') ON 'qm1'", "To.Qm2", "STOPPED", "qm1", ""),
-        ("STOP CHANNEL(ANY) QMNAME(QM2) ON QM1", "ANY", "STOPPED", "QM1", "QM2"),
+        ("STOP CHANNEL(ANY) QMNAME(QM2) ON QM1", "ANY", "INACTIVE", "QM1", "QM2"),
         ("STOP CHANNEL(C) MODE(FORCE) STATUS(INACTIVE) ON QM1", "C", "INACTIVE", "QM1", ""),
         ("STOP CHANNEL(C) status(stopped)", "C", "STOPPED", "", ""),
         ("START CHANNEL(C) ON *", "C", "RUNNING", "", ""),
@@ -74,7 +74,8 @@ def test_a_queue_manager_ends(words, qmgr):
         ("make it faster", "Use an MQSC command and its queue manager"),
         ("ALTER CHANNEL(C) CLWLWEIGHT(80)", "did you mean CLWLWGHT"),
         ("ALTER QLOCAL(Q) CLWLRNK(8)", "did you mean CLWLRANK"),
-        ("STOP CHANNEL(C) STATUS(RUNNING)", r"STATUS\(RUNNING\); use STOPPED or INACTIVE"),
+        ("STOP CHANNEL(C) STATUS(RUNNING)", "STOPPED or INACTIVE"),
+        ("STOP CHANNEL(C) QMNAME(QM2) STATUS(STOPPED)", "must be INACTIVE"),
         (
             "STOP CHANNEL(C) STATS(STOPPED)",
             "STOP CHANNEL has no parameter STATS; did you mean STATUS",

@@ -1,0 +1,193 @@
+"""Check one command against the rules of `syntax`, as MQ does. Ingest is more lenient.
+
+Only a known rule rejects a command. An unknown keyword may be from a newer release, and a template
+variable may stand for any value.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from clwl_spark.mq import syntax
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.quoting import QUOTED, cook
+from clwl_spark.mq.read.keywords import EVERY_KEYWORD
+from clwl_spark.mq.read.mqsc import command_words, parameters_of
+from clwl_spark.mq.read.words import ABBREVIATIONS, OBJECTS, SYNONYMS
+from clwl_spark.mq.vocabulary import SCTQ
+
+_KNOWN: Final = EVERY_KEYWORD | syntax.KEYWORDS
+_VARIABLE: Final = re.compile(r"\$[{(A-Za-z_]|\{[{%]|\+\w+\+|<[\w.-]+>|([%@#])\w+\1|&\w")
+_NAME: Final = re.compile(r"[A-Za-z0-9._/%]*")
+_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
+_NUMBER: Final = re.compile(r"\+?[0-9]{1,20}")
+_DEFINING: Final = ("DEFINE", "ALTER", "SET")
+_NEVER_CLUSTERED: Final = re.compile(
+    r"SYSTEM\.(CHANNEL\.(INITQ|SYNCQ)|CLUSTER\.(COMMAND|REPOSITORY)\.QUEUE|COMMAND\.INPUT"
+    r"|QSG\.(CHANNEL\.SYNCQ|TRANSMIT\.QUEUE))"
+)
+
+
+class ParsedCommand(NamedTuple):
+    """A command of any verb and object type.
+
+    Attributes:
+        verb: in full.
+        word: its object type in full, such as QLOCAL.
+        kind: its key in the table, such as queue.
+        name: the object's name; blank if it has none.
+        given: each keyword with its value as written, in order. A flag has None.
+    """
+
+    verb: str
+    word: str
+    kind: str
+    name: str
+    given: tuple[tuple[str, str | None], ...]
+
+    @property
+    def values(self) -> dict[str, str]:
+        """Its values without quotes, by keyword. That of a flag is blank."""
+        return {SYNONYMS.get(x, x): cook(y or "") for x, y in self.given}
+
+    @property
+    def subtype(self) -> str:
+        """The type of its queue, channel, listener or CHLAUTH rule, if it states one."""
+        stated = self.values.get(syntax.TYPE_KEYWORDS.get(self.kind, ""), "").upper()
+        return self.word if self.kind == "queue" else stated
+
+    @property
+    def unknown(self) -> set[str]:
+        """The keywords that no command has, if the table has this command."""
+        is_declared = syntax.parameters(self.verb, self.kind)
+        return {x for x, _ in self.given if x not in _KNOWN} if is_declared else set()
+
+
+@lru_cache(maxsize=4096)
+def parsed(text: str) -> ParsedCommand | None:
+    """Split a one-line command. Return None if it is not MQSC, or is malformed."""
+    verb, word = command_words(text)
+    pairs = parameters_of(text) if verb else None
+    at = next((i for i, x in enumerate(pairs or ()) if x[0] == word), None)
+    if not pairs or at is None:
+        return None
+    full, given = ABBREVIATIONS.get(word, word), (*pairs[1:at], *pairs[at + 1 :])
+    kind = OBJECTS.get(word, (full.lower(),))[0]
+    return ParsedCommand(ABBREVIATIONS.get(verb, verb), full, kind, cook(pairs[at][1] or ""), given)
+
+
+def rejection(text: str) -> str:
+    """Return why every queue manager would reject a command, or "" if no rule says so."""
+    command = parsed(text)
+    if command is None or not syntax.parameters(command.verb, command.kind):
+        return ""
+    checks = (_misplaced, _invalid, _missing, _contradictions)
+    return without_passwords(next((why for check in checks for why in check(command)), ""))
+
+
+def _misplaced(command: ParsedCommand) -> Iterator[str]:
+    verb, kind, subtype = command.verb, command.kind, command.subtype
+    allowed = syntax.parameters(verb, kind, subtype)
+    seen = set()
+    for keyword in (x for x, _ in command.given if x in _KNOWN):
+        if keyword in allowed:
+            same = keyword.removeprefix("NO") if allowed[keyword].is_flag else keyword
+            if (same := SYNONYMS.get(same, same)) in seen:
+                yield f"{same} is specified twice"
+            seen.add(same)
+        elif other := syntax.parameters(verb, kind).get(keyword):
+            yield f"{keyword} is not valid for {subtype}, only for {other.on.replace(' ', ', ')}"
+        else:
+            yield f"{verb} {command.word} does not take {keyword}"
+
+
+def _invalid(command: ParsedCommand) -> Iterator[str]:
+    if (rule := syntax.NAMES.get(command.kind)) and not _VARIABLE.search(command.name):
+        is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
+        yield from () if is_generic else _invalid_value("the name", rule, command.name)
+    allowed = syntax.parameters(command.verb, command.kind, command.subtype)
+    for keyword, text in command.given:
+        if (rule := allowed.get(keyword)) is None or _VARIABLE.search(text or ""):
+            continue
+        if rule.is_flag or text is None:
+            if rule.is_flag != (text is None):
+                yield f"{keyword} takes no value" if rule.is_flag else f"{keyword} needs a value"
+            continue
+        items = _ITEM.findall(text)
+        if len(items) > 1 and "'" in text and not (rule.is_list or "(" in text.partition("'")[0]):
+            yield f"{keyword} takes one value; check its quotes"
+        for item in items if rule.is_list else [text]:
+            yield from _invalid_value(keyword, rule, cook(item))
+
+
+def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[str]:
+    if rule.words or rule.numbers:
+        is_in_range = _NUMBER.fullmatch(value) and int(value) in rule.numbers
+        if not (is_in_range or value.upper() in rule.words or (rule.is_list and not value)):
+            span = [f"from {rule.numbers[0]} to {rule.numbers[-1]}"] if rule.numbers else []
+            *others, last = [*span, *rule.words]
+            yield f"{what} must be {', '.join(others)}{' or ' if others else ''}{last}"
+    elif 0 < rule.length < len(value):
+        yield f"{what} is longer than {rule.length} characters"
+    elif rule.is_name and not _NAME.fullmatch(value):
+        yield f"{what} can have only letters, digits and ./_%"
+
+
+def _missing(command: ParsedCommand) -> Iterator[str]:
+    verb, kind, values = command.verb, command.kind, command.values
+    typed = syntax.TYPE_KEYWORDS.get(kind)
+    if typed and verb in _DEFINING and typed not in values:
+        yield f"{verb} {command.word} needs {typed}"
+    # MQ's own objects have blanks where others need a value, and dumps can leave those out.
+    is_exempt = verb == "ALTER" or "LIKE" in values or command.name.startswith("SYSTEM.")
+    is_exempt |= kind in ("topic", "sub") and "REPLACE" in values  # It keeps its topic string.
+    if is_exempt or values.get("ACTION") == "REMOVEALL":
+        return
+    needed = [
+        [keyword]
+        for keyword, x in syntax.parameters(verb, kind, command.subtype).items()
+        if {syntax.ALL_TYPES, command.subtype} & {*x.required_on.split()}
+    ]
+    if (verb, kind) == ("DEFINE", "sub"):
+        needed += [["TOPICSTR", "TOPICOBJ"], *[["DEST"]] * (values.get("DESTCLAS") != "MANAGED")]
+    elif kind == "authrec":
+        needed += [["PRINCIPAL", "GROUP"], *[["PROFILE"]] * (values.get("OBJTYPE") != "QMGR")]
+    elif kind == "chlauth" and command.subtype.endswith("MAP"):
+        is_mapped = values.get("USERSRC", "MAP") == "MAP" and values.get("ACTION") != "REMOVE"
+        needed += [["MCAUSER"]] * is_mapped
+    elif verb in ("SUSPEND", "RESUME"):
+        needed.append(["CLUSTER", "CLUSNL", "FACILITY", "LOG"])
+    elif (verb, kind) == ("RESET", "cluster"):
+        needed.append(["QMNAME", "QMID"])
+    if lacking := [" or ".join(x) for x in needed if values.keys().isdisjoint(x)]:
+        yield f"it needs {' and '.join(lacking)}"
+
+
+def _contradictions(command: ParsedCommand) -> Iterator[str]:
+    values = command.values
+    if values.get("STATUS") == "STOPPED" and (values.get("QMNAME") or values.get("CONNAME")):
+        yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"
+    if command.subtype == "BLOCKADDR" and command.name != "*":
+        yield "the profile of a BLOCKADDR rule must be '*'"
+    if command.kind == "cluster" and values.get("QMNAME") and values.get("QMID"):
+        yield "QMNAME and QMID cannot both be specified"
+    yield from conflicts(command.name, values)
+
+
+def conflicts(name: str, values: Mapping[str, str]) -> Iterator[str]:
+    """Yield the reasons why an object cannot have these attributes together."""
+    for pair in syntax.EXCLUSIVE:
+        if all(map(values.get, pair)):
+            yield f"an object cannot have both {' and '.join(pair)}; set one of them to ' '"
+    is_clustered = values.get("CLUSTER") or values.get("CLUSNL")
+    if is_clustered and values.get("USAGE") == "XMITQ":
+        yield "a transmission queue cannot be shared in a cluster"
+    if is_clustered and _NEVER_CLUSTERED.fullmatch(name):
+        yield f"{name} cannot be shared in a cluster"
+    if values.get("CLCHNAME") and values.get("USAGE") == "NORMAL":
+        yield "CLCHNAME needs USAGE(XMITQ)"
+    if values.get("STREAMQ") and values.get("USAGE") == "XMITQ":
+        yield "a transmission queue cannot have a STREAMQ"
+    if values.get("DEFXMITQ") == SCTQ:
+        yield f"DEFXMITQ cannot be {SCTQ}"
