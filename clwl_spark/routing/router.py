@@ -1,9 +1,9 @@
 """Route a user's DataFrame, batch or stream, without a lake."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial, reduce
-from typing import Final
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -15,18 +15,25 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.request import REQUEST, Request
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, Duplicates, RejectError
+from clwl_spark.paths.lookahead import with_later_hops
 from clwl_spark.paths.model import ANY_QUEUE, Row
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import Ladder, plan_id
 from clwl_spark.routing.hops.arrivals import arrivals
-from clwl_spark.routing.hops.followed import OPTIONS, HopReader, PathsOf, paths_by_snapshot
+from clwl_spark.routing.hops.followed import (
+    CARRIED,
+    OPTIONS,
+    Followed,
+    HopReader,
+    PathsOf,
+    paths_by_snapshot,
+)
 from clwl_spark.routing.hops.legs import BINDING
 from clwl_spark.routing.hops.tickets import no_trail, unpacked
 from clwl_spark.routing.intake.blocks import (
     BIND_CODES,
     INSTANCE_NAME,
-    KIND,
     OF_TEMPLATE,
     OPTIONAL_KEYS,
     TEMPLATE,
@@ -35,15 +42,14 @@ from clwl_spark.routing.intake.blocks import (
 from clwl_spark.routing.intake.by_spark import distinct_requests, for_blocks, routable_requests
 from clwl_spark.routing.intake.user_frames import PASSED, UserFrame
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output.block_results import KIND_MEMORY
-from clwl_spark.routing.output.unpack import DATA, GROUP, group_results, results_schema
+from clwl_spark.routing.output.unpack import GROUP, group_results, results_schema
 from clwl_spark.routing.plans.held_plans import HeldPlans, requests_ahead
 from clwl_spark.routing.plans.plan_maker import by_plan_id, requests_in
 from clwl_spark.routing.plans.templates import ignores_name
 from clwl_spark.routing.state.answers import possible_answers
 from clwl_spark.routing.state.history import MEMORY
 from clwl_spark.routing.state.message_exit import load_message_exit
-from clwl_spark.routing.state.state_frames import StateFrame, state_rows
+from clwl_spark.routing.state.state_frames import HopState, StateFrame
 from clwl_spark.routing.transform import BucketOptions, Unpack, binding_rules, routed_blocks
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import Pin, apart
@@ -77,14 +83,24 @@ class Snapshots:
     Attributes:
         source: has their rows.
         pins: their names and start times, in order.
+        is_complete: they include all snapshots that a routing state has seen, as in a lake.
         plans: a `HeldPlans` for each set of rules.
         endings: the rows of `hop_endings` that hops refer to, by key.
     """
 
     source: TableSource
     pins: tuple[Pin, ...]
+    is_complete: bool = False
     plans: Memo = field(default_factory=Memo)
     endings: dict[tuple[int, int], Row] = field(default_factory=dict)
+
+
+class RoutedHop(NamedTuple):
+    """One hop of a batch: what follows from it, its outcomes with `error`, and its messages."""
+
+    found: Followed
+    outcomes: DataFrame
+    messages: DataFrame
 
 
 @dataclass(frozen=True)
@@ -121,55 +137,98 @@ class Router:
         """
         rejects = self.options.duplicates == Duplicates.REJECT
         amend = partial(_mark_duplicates, earlier) if rejects else None
+        messages, passed = given.messages, given.passed
+        options = [x for x in OPTIONS if hops and x in given.columns]
+        messages, carried = _with_options(messages, options, passed)
+        route = partial(self._routed_blocks, messages, given.columns, carried, 1, state, amend)
+        unpack = _unpack(messages, carried)
+        if not (hops or state.is_returned):
+            return given.result(_ungrouped(route(unpack)), OUTCOMES)
+        rows = _rows_and_state(route(), unpack, 1, state)
         if not hops:
-            rows = self._route_hop(given, given.passed, 1, state, amend)
             return given.result(rows, OUTCOMES)
-        parts, messages, paths_of = [], given.messages, self._paths_of()
-        options = [x for x in OPTIONS if x in given.columns]
-        for hop in range(1, hops + 1):
-            messages, passed = _with_options(messages, options, given.passed)
-            rows = self._route_hop(
-                replace(given, messages=messages), passed, hop, state, amend, is_reread=True
-            )
-            reader = HopReader(self.plans(hop).tables, paths_of, hop, is_last=hop == hops)
-            routed = _options_restored(rows.where(F.col(c.ERROR).isNull()))
-            limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
-            found = reader.followed(routed, limits, [*given.passed, c.ERROR])
-            self._keep_endings(found.endings)
-            unrouted = _unrouted_hops(rows.where(F.col(c.ERROR).isNotNull()), hop)
+        paths_of = self.paths_of()
+        reader = HopReader(self.plans().tables, paths_of, is_last=hops == 1)
+        first = self._followed(reader, rows, options, passed)
+        later = self.later_hops(first, hops, state, paths_of, passed)
+        parts = []
+        for hop, (found, outcomes, _) in enumerate([RoutedHop(first, rows, messages), *later], 1):
+            unrouted = _unrouted_hops(outcomes.where(F.col(c.ERROR).isNotNull()), hop)
             parts += [given.result(x, HOPS) for x in (found.rows, unrouted)]
-            if hop == hops or not found.continues:
-                break
-            messages = checkpoint(arrivals(found.rows, state.batch_id, given.passed))
-            amend = None
+            self._keep_endings(found.endings)
         return reduce(DataFrame.union, parts)
 
-    def _route_hop(
+    def later_hops(
         self,
-        given: UserFrame,
+        found: Followed,
+        hops: int,
+        state: HopState,
+        paths_of: PathsOf,
+        passed: Sequence[str] = (),
+    ) -> Iterator[RoutedHop]:
+        """Route the messages that continue after their first hop, and update `state`.
+
+        Args:
+            found: the first hop.
+            hops: the last hop to route.
+            state: of the later hops.
+            paths_of: the snapshots.
+            passed: other columns to keep.
+        """
+        options = found.options
+        for hop in range(2, hops + 1):
+            if not found.continues:
+                return
+            arrived = checkpoint(arrivals(found.rows, state.last_arrival(hop), passed))
+            messages, carried = _with_options(arrived, options, passed)
+            guess = paths_of if hop < hops else None
+            blocks = self._routed_blocks(messages, options, carried, hop, state, paths_of=guess)
+            rows = _rows_and_state(blocks, _unpack(messages, carried), hop, state)
+            reader = HopReader(self.plans(hop).tables, paths_of, hop, is_last=hop == hops)
+            found = self._followed(reader, rows, options, passed)
+            yield RoutedHop(found, rows, arrived)
+
+    def _followed(
+        self, reader: HopReader, rows: DataFrame, options: Sequence[str], passed: Sequence[str]
+    ) -> Followed:
+        routed = _options_restored(rows.where(F.col(c.ERROR).isNull()))
+        limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
+        found = reader.followed(routed, limits, [*passed, c.ERROR])
+        return replace(found, options=[x for x in CARRIED if x in options])
+
+    def _routed_blocks(  # noqa: PLR0913, PLR0917
+        self,
+        messages: DataFrame,
+        columns: Collection[str],
         passed: Sequence[str],
         hop: int,
-        state: StateFrame,
-        amend: _Amend | None,
-        *,
-        is_reread: bool = False,
+        state: HopState,
+        amend: _Amend | None = None,
+        unpack: Unpack | None = None,
+        paths_of: PathsOf | None = None,
     ) -> DataFrame:
-        messages, spark = given.messages, given.messages.sparkSession
+        """Plan and route one hop. With `paths_of`, the following hops are planned too."""
+        spark = messages.sparkSession
         counted = to_arrow(routable_requests(messages, self.pins).groupBy(*REQUEST).count())
         requests = _by_id(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
-        facts = self.plans(hop).facts(requests, self.pins, has_state=state.is_used)
+        names, ahead = {x.snapshot_id for x in requests.values()}, {}
+        # An exit must see only the puts that are really made.
+        if paths_of and len(names) == 1 and not self.options.exit_function:
+            ahead = _by_id(with_later_hops(paths_of(names.pop()).network, [*requests.values()]))
+        facts = self.plans(hop).facts(
+            requests,
+            self.pins,
+            has_state=state.is_used,
+            is_complete=self.snapshots.is_complete,
+            ahead=ahead,
+        )
         buckets = 1 + (pc.sum(counted["count"]).as_py() or 0) // _MESSAGES_PER_TASK
         if buckets > self.options.state_partitions:
             buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
         rows = for_blocks(messages, self.pins, None, self._carried(passed), amend)
-        rows = rows.drop(*(OPTIONAL_KEYS.keys() - given.columns))
+        rows = rows.drop(*(OPTIONAL_KEYS.keys() - columns))
         known = _with_memories(frame_from_arrow(spark, facts), state.memories(hop))
-        options, unpack = self._bucket_options(self.pins, buckets), _unpack(messages, passed)
-        if not (is_reread or state.is_returned):
-            return _ungrouped(routed_blocks(rows, known, options, unpack))
-        blocks = checkpoint(routed_blocks(rows, known, options), on_disk=True)
-        state.update(hop, state_rows(blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)))
-        return _ungrouped(blocks.mapInArrow(*unpack))
+        return routed_blocks(rows, known, self._bucket_options(self.pins, buckets), unpack)
 
     def route_stream(
         self,
@@ -243,7 +302,7 @@ class Router:
     ) -> DataFrame:
         """Join a stream's outcomes with the expected ending of every route that was planned."""
         spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.pins]
-        reader = HopReader(self.plans().tables, self._paths_of(), expected=names)
+        reader = HopReader(self.plans().tables, self.paths_of(), expected=names)
         answers = possible_answers(facts, names).filter(pc.field(c.OBJECT_NAME) != ANY_QUEUE)
         possible = _options_restored(_completed(frame_from_arrow(spark, answers), OUTCOMES.schema))
         limits = reader.length_limits(possible) if c.MSG_LENGTH in given.columns else []
@@ -275,7 +334,8 @@ class Router:
             }
         )
 
-    def _paths_of(self) -> PathsOf:
+    def paths_of(self) -> PathsOf:
+        """Return a function that opens the snapshots, with these rules."""
         return paths_by_snapshot(self.snapshots.source, self.plans().ladder)
 
     def _keep_endings(self, rows: Sequence[Row]) -> None:
@@ -298,6 +358,13 @@ def _by_id(requests: Iterable[Request]) -> dict[int, Request]:
 def _unpack(messages: DataFrame, passed: Sequence[str]) -> Unpack:
     fields = [StructField(x, messages.schema[x].dataType) for x in passed]
     return partial(group_results, [*passed]), results_schema(fields)
+
+
+def _rows_and_state(blocks: DataFrame, unpack: Unpack, hop: int, state: HopState) -> DataFrame:
+    """Route now, update the state, and return outcomes that can be read several times."""
+    blocks = checkpoint(blocks, on_disk=True)
+    state.update(hop, blocks)
+    return _ungrouped(blocks.mapInArrow(*unpack))
 
 
 def _ungrouped(results: DataFrame) -> DataFrame:

@@ -6,19 +6,20 @@ from typing import Any, Final
 
 import structlog
 
+from clwl_spark.pipeline.hops.following import HOP_TABLES
 from clwl_spark.pipeline.maintenance import restate as restating
 from clwl_spark.pipeline.maintenance.restate import Restatement
 from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.unchecked import require_checked
-from clwl_spark.tables import DATA_CHANGES, HOP_BATCHES, HOP_ENDINGS, HOPS, MESSAGES
+from clwl_spark.tables import DATA_CHANGES, MESSAGES
 from clwl_spark.tables.moments import moment_at, moment_text
 from clwl_spark.time_options import Moment, moment_of
 from clwl_spark.traffic.late_puts import renumber_late
 
 FOOTPRINT: Final = Footprint(
-    writes=(*BESIDE_OUTCOMES, HOPS.name, HOP_BATCHES.name, HOP_ENDINGS.name, DATA_CHANGES.name),
+    writes=(*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES), DATA_CHANGES.name),
     routes=True,
     needs=MESSAGES.name,
 )

@@ -20,7 +20,8 @@ from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
     count_dispositions,
 )
-from clwl_spark.pipeline.hops.journeys import follow_messages, hop_figures
+from clwl_spark.pipeline.hops.following import HOP_TABLES, HopFollower
+from clwl_spark.pipeline.hops.journeys import hop_figures
 from clwl_spark.pipeline.ledger.one_runner import exclusively
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause
@@ -32,15 +33,7 @@ from clwl_spark.services.unchecked import require_checked
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import (
-    HOP_BATCHES,
-    HOP_ENDINGS,
-    HOPS,
-    MESSAGES,
-    OUTCOMES,
-    ROUTE_PLANS,
-    SNAPSHOTS,
-)
+from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_PLANS, SNAPSHOTS
 from clwl_spark.tables.moments import moment_text
 
 FIRST_HOP_ONLY: Final = Assessment(
@@ -120,7 +113,7 @@ def footprint(hops: int | None = None, *, follows: bool = False) -> Footprint:
     return Footprint(
         writes=(
             *run.BESIDE_OUTCOMES,
-            *((HOPS.name, HOP_BATCHES.name, HOP_ENDINGS.name) if hops else ()),
+            *(x.name for x in HOP_TABLES if hops),
         ),
         routes=True,
         is_much=follows,
@@ -136,7 +129,7 @@ def route(context: Context, hops: int | None = None) -> RouteResult:
     finish_restatement(lake, options, context.progress)
     summary = run.route(lake, options, context.progress)
     if hops:
-        _follow_hops(context, hops)
+        _follow_hops(HopFollower(lake, options, context.progress), hops)
     structlog.get_logger().info("routed", **summary.to_json())
     figures = hop_figures(lake) if hops else None
     ends = _dispositions(context) if hops else None
@@ -175,8 +168,9 @@ def follow(
     _check(hops)
     unchecked = require_checked(context)
     lake, options, progress = context.lake, route_options(context.settings), context.progress
+    follower = HopFollower(lake, options, progress)
     if hops:
-        _follow_hops(context, hops)
+        _follow_hops(follower, hops)
     poll = context.settings.poll.total_seconds()
 
     def prepare() -> None:
@@ -189,7 +183,7 @@ def follow(
     for summary in run.follow(lake, options, poll, stop, progress, prepare):
         with queries_released(lake.spark), releasing():
             if hops:
-                _follow_hops(context, hops, is_repeated=True)
+                _follow_hops(follower, hops, math.inf)  # waits for a restatement to end
             structlog.get_logger().info("routed", **summary.to_json())
             reported = quarantined(context, reported)
             if summary.out_of_order or time.monotonic() - checked >= _STALE_CHECK_SECONDS:
@@ -197,12 +191,10 @@ def follow(
         yield RouteResult(summary, reported, stale=stale)
 
 
-def _follow_hops(context: Context, hops: int, *, is_repeated: bool = False) -> None:
-    lake, options = context.lake, route_options(context.settings)
-    # A continuous run waits for a restatement, however long that takes.
-    with exclusively(lake, math.inf if is_repeated else 0.0):
-        finish_restatement(lake, options, context.progress)
-        follow_messages(lake, options, hops, context.progress, is_repeated=is_repeated)
+def _follow_hops(follower: HopFollower, hops: int, patience: float = 0.0) -> None:
+    with exclusively(follower.lake, patience):
+        finish_restatement(follower.lake, follower.options, follower.progress)
+        follower.follow(hops)
 
 
 def _stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:

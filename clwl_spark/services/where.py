@@ -47,7 +47,7 @@ class WhereResult:
 def where(context: Context, options: WhereOptions) -> WhereResult:
     """Return how far each message with that identifier has come, and the evidence for it."""
     lake = context.lake
-    found = where_is(lake, options.query(), semantics_of(lake).edition)
+    found = where_is(lake, options.query(), semantics_of(lake).edition, context.ladder())
     if lake.exists(SNAPSHOTS.name):
         snapshot_catalog(lake).note_skipped(until=options.query().at)
     return WhereResult([*with_dispositions(lake, context.ladder(), found)])

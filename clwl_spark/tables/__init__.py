@@ -17,7 +17,14 @@ from clwl_spark.tables.administration import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables.declare import Column, Table
-from clwl_spark.tables.journeys import HOP_BATCHES, HOP_ENDINGS, HOPS, XMITQ_LINKS
+from clwl_spark.tables.journeys import (
+    HOP_BATCHES,
+    HOP_ENDINGS,
+    HOP_SAVED_STATES,
+    HOP_STATES,
+    HOPS,
+    XMITQ_LINKS,
+)
 from clwl_spark.tables.loading import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
@@ -88,6 +95,8 @@ __all__ = [
     "HOPS",
     "HOP_BATCHES",
     "HOP_ENDINGS",
+    "HOP_SAVED_STATES",
+    "HOP_STATES",
     "INGESTED_FILES",
     "INGEST_REJECTS",
     "LISTENERS",
@@ -194,6 +203,8 @@ TABLES: Final[dict[str, Table]] = {
         SWITCHED_MESSAGES,
         HOPS,
         HOP_BATCHES,
+        HOP_STATES,
+        HOP_SAVED_STATES,
         HOP_ENDINGS,
         XMITQ_LINKS,
         TOPIC_COSTS,

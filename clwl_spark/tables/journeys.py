@@ -10,6 +10,7 @@ from typing import Final
 
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
+from clwl_spark.tables.runs import OLDEST_PUT_TIME, SAVED_STATES, STALE_FROM
 
 HOP: Final = "hop"
 AT_QMGR: Final = "at_qmgr"
@@ -22,6 +23,10 @@ HOP_LIMIT: Final = "hop_limit"
 OUTCOMES_ID: Final = "outcomes_id"
 OUTCOMES_FROM: Final = "outcomes_from"
 OUTCOMES_VERSION: Final = "outcomes_version"
+RUNS_AFTER: Final = "runs_after"
+RUNS_UPTO: Final = "runs_upto"
+REPLACES: Final = "replaces"
+IS_CUT_OFF: Final = "is_cut_off"
 FIRST_PLAN_ID: Final = "first_plan_id"
 ENDING_ID: Final = "ending_id"
 DECIDING_RULE: Final = "deciding_rule"
@@ -117,7 +122,7 @@ HOPS: Final = Table(
             "manager that sent it",
         ),
         text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
-        Column(c.PLAN_ID, "bigint", "Plan in route_plans, or route_plans_hop<n> for hop n"),
+        Column(c.PLAN_ID, "bigint", "Plan of the put; route_plans has those of hop 1"),
         Column(c.REASON, "int", "MQ reason code (MQRC) of the put; 0 = success"),
         text(c.DEST_QMGR, "Next queue manager; null = the put failed"),
         text(c.DEST_OBJECT, "Destination object"),
@@ -156,27 +161,72 @@ HOPS: Final = Table(
         ),
     ),
 )
+_FORMAT_4: Final = "null since lake format 5"
 HOP_BATCHES: Final = Table(
     "hop_batches",
     "One row per hop and batch of outcomes that was followed to the next hop",
     (
         key(HOP, "Hop that the outcomes belong to", "int"),
-        key(BATCH_ID, "Batch number within the hop, from 0", "bigint"),
-        text(QUERY_ID, "ID of the query that numbers this hop's batches"),
+        key(BATCH_ID, "Batch number, from 0", "bigint"),
+        text(QUERY_ID, "ID of the sequence that the batch belongs to"),
         Column(
-            OUTCOMES_ID,
-            "string",
-            "Delta table ID of the hop's outcomes; null = recorded only in a checkpoint",
+            OUTCOMES_ID, "string", f"Delta table ID of the outcomes; {_FORMAT_4}", optional=True
+        ),
+        Column(OUTCOMES_FROM, "bigint", f"Their version before; {_FORMAT_4}", optional=True),
+        Column(OUTCOMES_VERSION, "bigint", f"Their version after; {_FORMAT_4}", optional=True),
+        Column(HOP_LIMIT, "int", "Value of --hops; null = unknown", optional=True),
+        Column(
+            RUNS_AFTER,
+            "bigint",
+            "Last batch_id in runs whose outcomes were followed before; null = none",
             optional=True,
         ),
         Column(
-            OUTCOMES_FROM, "bigint", "Outcomes version before the batch; -1 = none", optional=True
+            RUNS_UPTO,
+            "bigint",
+            "Last batch_id in runs whose outcomes it followed; null = an earlier release",
+            optional=True,
         ),
         Column(
-            OUTCOMES_VERSION, "bigint", "Outcomes version that the batch read up to", optional=True
+            OLDEST_PUT_TIME,
+            "timestamp",
+            "None of its puts is earlier; null = unknown",
+            optional=True,
         ),
-        Column(HOP_LIMIT, "int", "Value of --hops; null = unknown", optional=True),
+        Column(
+            REPLACES,
+            "boolean",
+            "True if it replaced the hops of all puts from oldest_put_time on",
+            optional=True,
+        ),
+        Column(
+            IS_CUT_OFF, "boolean", "True if some paths were cut off after this hop", optional=True
+        ),
+        Column(
+            STALE_FROM,
+            "timestamp",
+            "Earliest put_time that reached this hop after a newer one; null = none",
+            optional=True,
+        ),
     ),
+)
+HOP_STATES: Final = Table(
+    "hop_states",
+    "One row per later hop and queue manager: its routing state after the last batch of hops. "
+    "The only row of hop 1 has no state, and names the last finished batch",
+    (
+        key(HOP, "Hop number", "int"),
+        key(c.QMGR, "Queue manager that owns the state; blank for hop 1"),
+        Column(BATCH_ID, "bigint", "Batch that produced this state (hop_batches)"),
+        Column("payload", "binary", "The state, as in router_memory"),
+    ),
+    skipped_by=(HOP,),
+)
+HOP_SAVED_STATES: Final = Table(
+    "hop_saved_states",
+    "One row per later hop, queue manager and UTC day: its routing state after that day's puts",
+    (Column(HOP, "int", "Hop number"), *SAVED_STATES.columns),
+    skipped_by=SAVED_STATES.skipped_by,
 )
 XMITQ_LINKS: Final = Table(
     "xmitq_links",

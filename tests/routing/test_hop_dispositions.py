@@ -118,7 +118,7 @@ def test_each_message_and_copy_ends_as_its_flow(lake):
 @pytest.mark.parametrize("is_large", [False, True])
 def test_a_cut_off_is_unknown_until_more_hops_are_followed(lake, is_large, monkeypatch):
     if is_large:
-        monkeypatch.setattr(following, "rows_at_hand", lambda _: None)
+        monkeypatch.setattr(following, "ONE_TASK_ROWS", 0)
     opened, tables = lake
     opened.route(hops=1)
     assert count_dispositions(tables, Ladder()).totals["unknown"] == 9

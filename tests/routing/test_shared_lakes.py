@@ -13,7 +13,6 @@ from clwl_spark.delta.commits import unwritable
 from clwl_spark.delta.retention import TRANSACTION_RETENTION
 from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
 from clwl_spark.pipeline.engines import spark as spark_engine
-from clwl_spark.pipeline.hops.following import HopFollower
 from clwl_spark.pipeline.hops.journeys import follow_messages
 from clwl_spark.pipeline.ledger.losses import losses
 from clwl_spark.pipeline.maintenance.verify import verify
@@ -226,8 +225,7 @@ def test_hops_are_followed_once_after_a_restore_and_after_expiry(shared):
 
 
 @pytest.mark.spark
-def test_a_stream_follows_restored_outcomes_once(shared, monkeypatch):
-    monkeypatch.setattr(HopFollower, "run", HopFollower.follow_stream)
+def test_spark_follows_restored_outcomes_once(shared):
     followed(shared)
     delete_and_restore(shared, "outcomes")
     assert followed(shared) == [x for x in range(12) if x % 4]

@@ -10,7 +10,6 @@ from pyspark.errors import PySparkException
 from clwl_spark.delta.catalogs import refuse_forgotten
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.pipeline.hops import following
 from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.tables import MESSAGES
 
@@ -57,15 +56,6 @@ def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spar
         lake.create([MESSAGES])
     with pytest.raises(LakeStateError, match=r"mq\.messages_hop2 cannot .* for table messages, "):
         lake_at(lake, 2).create([MESSAGES])
-
-
-def test_the_checkpoint_of_another_lake_s_hops_is_refused_with_its_remedy(spark, monkeypatch):
-    said = "[STREAM_FAILED] with exception: [DIFFERENT_DELTA_TABLE_READ_BY_STREAMING_SOURCE] The"
-    monkeypatch.setattr(Lake, "stream", Mock())
-    monkeypatch.setattr(following, "run_batches", Mock(side_effect=PySparkException(said)))
-    lake = Lake(spark, "main.mq", in_catalog=True, checkpoints="/shared")
-    with pytest.raises(LakeStateError, match=r"/shared/hops-1 .* its own checkpoint folder"):
-        following.HopFollower(lake, lake, 1, is_last=True).follow_stream()
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():

@@ -1,247 +1,336 @@
-"""A hop's new outcomes become rows of `hops`, and messages of the next hop; exactly once.
+"""Follow a lake's outcomes over their later hops with the transformation, exactly once.
 
-In folders of this machine, table `hop_batches` says which outcomes were followed
-(`routing.hops.hop_batches`). Elsewhere it is the checkpoint of a stream of Spark's over the
-outcomes, and the table says whose. All tables of a batch are appended with the batch as
-transaction.
+There is one way to change hops that are stored: route them again from the start of a day, and
+replace that period in one commit. It serves restatements, a higher --hops, and lost commits.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from functools import reduce
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import partial, reduce
+from typing import Any, Final
 
 import pyarrow as pa
-from pyspark.errors import PySparkException
+import pyarrow.compute as pc
+import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.history import commits_after
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.offsets import Offsets
-from clwl_spark.delta.periods import Period
+from clwl_spark.delta.protocol import NO_TRANSACTION
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.hops.hop_batches import (
-    HopBatch,
-    claim,
-    from_checkpoint,
-    has_more,
-    last_batch,
-    newest_claim,
-    next_batch,
-    not_followed,
-    not_written,
-    other_checkpoint,
-    outcomes_of,
-    write_again,
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.pipeline.faults import faults_named
+from clwl_spark.pipeline.hops.hop_batches import HopBatch, HopLog, HopNote, claim, written_upto
+from clwl_spark.pipeline.hops.hop_states import (
+    BatchState,
+    StateHistory,
+    current_states,
+    finished_batch,
+    write_states,
 )
 from clwl_spark.pipeline.hops.lakes import lake_at
+from clwl_spark.pipeline.hops.migration import take_over_hops
 from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
 from clwl_spark.pipeline.ledger.one_runner import one_runner
-from clwl_spark.pipeline.ledger.run_record import UNKNOWN
+from clwl_spark.pipeline.ledger.runs import DONE
+from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.output.staged_files import append_staged
-from clwl_spark.pipeline.state.saved_states import chains, last_before
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.arrivals import arrivals
-from clwl_spark.routing.hops.followed import Followed, HopReader, PathsOf, paths_by_snapshot
+from clwl_spark.pipeline.state.saved_states import Chain, chains, earliest_after, last_before
+from clwl_spark.routing.hops.followed import Followed, HopReader, check_hops
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.router import RoutedHop, Router, Snapshots
+from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.frames import rows_at_hand
-from clwl_spark.spark.materialize import (
-    FEW,
-    inline,
-    releasing,
-    select_at_hand,
-)
-from clwl_spark.spark.streams import run_batches
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.spark.small_queries import ONE_TASK_ROWS, in_one_task
 from clwl_spark.tables import (
     HOP_BATCHES,
     HOP_ENDINGS,
+    HOP_SAVED_STATES,
+    HOP_STATES,
     HOPS,
-    MESSAGES,
     OUTCOMES,
-    Table,
+    REJECTED_MESSAGES,
+    RUNS,
+    SNAPSHOT_RESETS,
+    SNAPSHOTS,
+    XMITQ_LINKS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import ENDING_ID
-from clwl_spark.tables.moments import FIRST
+from clwl_spark.tables import journeys as j
+from clwl_spark.tables.moments import DAY, FIRST, LAST, micros
+from clwl_spark.tables.runs import OLDEST_PUT_TIME, RESTATES
+
+HOP_TABLES: Final = (HOPS, HOP_ENDINGS, HOP_BATCHES, HOP_STATES, HOP_SAVED_STATES)
+_OUTCOMES: Final = "outcomes"
+_RUN_COLUMNS: Final = (c.RUN_ID, j.BATCH_ID, c.STATUS, _OUTCOMES, OLDEST_PUT_TIME, RESTATES)
 
 
-def replace_hops(followers: Sequence["HopFollower"], period: Period) -> None:
-    """Replace a period of `hops` in one commit, so that readers never see half of a path."""
-    lake = followers[0].lake
-    with queries_released(lake.spark), releasing():
-        hops = (x.period_rows(period).rows.select(*HOPS.names) for x in followers)
-        lake.replace_period(HOPS.name, reduce(DataFrame.union, hops), period)
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class HopFollower:
-    """What follows one hop's outcomes.
+    """Follows the outcomes of a lake. It keeps its plans while the snapshots stay the same.
 
     Attributes:
-        lake: of the first hop; has the tables of hops.
-        here: of this hop.
-        hop: its number.
-        is_last: whether ways are cut off after it.
-        hop_limit: the value of --hops, which a restatement uses again.
-        paths_of: the snapshots, with the lake's rules; None = without a workload exit.
+        lake: whose first hops are routed.
+        options: how they were routed. The semantics are the lake's.
+        progress: is told (stage, done, of).
     """
 
     lake: Lake
-    here: Lake
-    hop: int
-    is_last: bool
-    hop_limit: int | None = None
-    paths_of: PathsOf | None = None
+    options: RouteOptions
+    progress: OnProgress = ignore_progress
+    _known: tuple[pa.Table, Snapshots] | None = field(default=None, repr=False)
 
-    def run(self) -> None:
-        """Follow the outcomes that are new.
+    def follow(self, most_hops: int, again_from: int = LAST) -> None:
+        """Follow the new outcomes, and paths that an earlier run cut off at a lower limit.
+
+        Args:
+            most_hops: 1 to 64.
+            again_from: also replace the hops of all puts from this time on, in microseconds.
 
         Raises:
-            LakeStateError: the outcomes, or the checkpoint, do not belong to the lake, or another
-                run is faster.
+            LakeStateError: the tables of hops do not match, or another run is writing them.
+            MissingSnapshotError: messages continue, and no snapshot is valid any more.
+            UsageError: the number of hops is out of range.
         """
-        with one_runner(self.here), queries_released(self.lake.spark):
-            if self.lake.backend.shows_files:
-                self._follow_commits()
-            else:
-                self.follow_stream()
-
-    def _follow_commits(self) -> None:
-        """Go on with a batch that was killed; then take what has come since."""
-        after = newest_claim(self.lake)
-        last = self._finished(last_batch(self.lake, self.hop))
-        batch = next_batch(self.here, self.hop, last)
-        if has_more(self.here, batch):
-            claim(self.lake, replace(batch, hop_limit=self.hop_limit), after)
-            self._follow(batch)
-            self.lake.backend.compact_small_files(HOP_BATCHES.name)
-
-    def _finished(self, last: HopBatch | None) -> HopBatch | None:
-        """Write any rows that are missing from the batches so far, and return the last batch."""
-        if last is not None and last.upto is None:
-            return self._taken_over(last)
-        for batch in not_written(self.lake, self.hop, last):
-            self._follow(batch)
-        return last
-
-    def _taken_over(self, last: HopBatch) -> HopBatch:
-        """The newest batch of an earlier version's stream, from now on one of the table's alone."""
-        last, done = from_checkpoint(self.lake, last)
-        if not done:
-            self._follow(last)
-        write_again(self.lake, last)
-        return last
-
-    def _follow(self, batch: HopBatch) -> None:
-        outcomes = outcomes_of(self.lake, self.here, batch)
-        if outcomes is not None:
-            self._write(outcomes, batch)
-        elif batch.upto is not None and batch.upto.version != UNKNOWN:
-            self.lake.add_files(HOPS.name, [], batch.once(HOPS.name))  # marks the batch as done
-
-    def replace_arrivals(self, period: Period) -> None:
-        """Replace the next hop's messages in a period whose outcomes were restated."""
-        self.run()  # moves past the restatement's commit
-        after = lake_at(self.lake, self.hop + 1)
-        with queries_released(self.lake.spark), releasing():
-            found = self.period_rows(period)
-            going = arrivals(found.rows, 0)
-            if not after.exists(MESSAGES.name) and not found.continues:
+        check_hops(most_hops)
+        lake = self.lake
+        with faults_named(lake):
+            lake.create([*HOP_TABLES, XMITQ_LINKS])
+            if not lake.exists(RUNS.name):
                 return
-            after.create([MESSAGES])
-            # The numbers continue from the messages that stay, and are below any later batch's.
-            is_kept = F.unix_micros(c.PUT_TIME) < F.lit(period.since).cast("bigint")
-            ((last,),) = after.read(MESSAGES.name).where(is_kept).agg(F.max(c.PUT_SEQ)).collect()
-            numbers = [last or 0]
-            if period.since is not None:  # those messages may have expired
-                states = (x[last_before(x, period.since)] for x in chains(after).values())
-                numbers += (x.put_seq for x in states if x.span.newest > FIRST)
-            going = going.withColumn(c.PUT_SEQ, F.col(c.PUT_SEQ) + max(numbers))
-            after.replace_period(MESSAGES.name, going, period)
+            with one_runner(lake):
+                self._catch_up(most_hops)
+                log = HopLog.of(lake)
+                if again_from == LAST and (batch := self._new_batch(log, most_hops)):
+                    self._route(batch)
+                    log = HopLog.of(lake)
+                if (since := min(again_from, log.cut_off_from(most_hops))) < LAST:
+                    self._route_again(log, since, most_hops)
+        self.progress("hops", most_hops, most_hops)
 
-    def period_rows(self, period: Period) -> Followed:
-        """Return the followed outcomes of a period."""
-        return self._followed(self.here.read_period(OUTCOMES.name, period))
+    def _catch_up(self, most_hops: int) -> None:
+        """Migrate an older lake, finish a batch that was killed, and restore what tables lost."""
+        lake, log = self.lake, HopLog.of(self.lake)
+        if (last := log.last) is None:
+            if log.depth:
+                self._migrate(log, most_hops)
+            elif not lake.read(HOPS.name).isEmpty():
+                raise _unlogged(lake)
+            return
+        finished, written = finished_batch(lake), written_upto(lake, last)
+        if finished > last.batch_id:
+            raise _unlogged(lake)
+        if written == NO_TRANSACTION:  # Spark does not show transactions, and they can expire.
+            is_lost = lake.backend.shows_transactions and not lake.count(HOPS.name)
+            written = -1 if is_lost else finished
+        lacking = log.after(min(finished, written))
+        if lacking == [last] and finished < last.batch_id:
+            self._route(last)
+        elif lacking:
+            since = FIRST if min(finished, written) < 0 else min(x.oldest for x in lacking)
+            self._route_again(log, since, most_hops)
 
-    def follow_stream(self) -> None:
-        """Follow what Spark's stream over the outcomes hands out.
+    def _migrate(self, log: HopLog, most_hops: int) -> None:
+        lake, earlier = self.lake, take_over_hops(self.lake)
+        batch_id, query_id = log.next_ids(lake)
+        batch = HopBatch(batch_id, query_id, log.limit, None, earlier.runs_upto)
+        if (since := earlier.unfinished_from) < LAST:
+            write_states(lake, batch_id - 1, earlier.states)
+            stale = (x.stale_from for x in earlier.notes)
+            since = min(since, earlier.cut_off_from, *stale)
+            self._route_again(log, since, most_hops, earlier.runs_upto)
+            return
+        write_states(lake, batch_id, earlier.states)
+        lake.backend.mark(HOPS.name, batch.once(HOPS.name))
+        oldest = FIRST if earlier.cut_off_from == LAST else earlier.cut_off_from
+        claim(lake, replace(batch, oldest=oldest), earlier.notes)
 
-        Raises:
-            LakeStateError: the checkpoint is that of other outcomes.
-        """
-        try:
-            run_batches(self.here.stream(OUTCOMES.name), self._take, self._checkpoint)
-        except PySparkException as error:
-            if "DIFFERENT_DELTA_TABLE" not in str(error):
-                raise
-            raise LakeStateError(
-                f"the Spark checkpoint {self._checkpoint} was created for another table, not for "
-                f"{self.here.name_of(OUTCOMES.name)} of lake {self.lake.root}. Give each new or "
-                "recreated lake its own checkpoint folder with --set checkpoints=URI"
-            ) from error
+    def _new_batch(self, log: HopLog, most_hops: int) -> HopBatch | None:
+        """Return the batch of the outcomes that are not followed yet, if there are any."""
+        after = None if log.last is None else log.last.runs_upto
+        runs = self._runs()
+        if not (new := _new_runs(runs, after, _last_done(runs))).num_rows:
+            return None
+        ids = log.next_ids(self.lake)
+        return HopBatch(*ids, most_hops, after, _last_done(runs), _oldest(new))
 
-    @property
-    def _checkpoint(self) -> str:
-        return f"{self.lake.checkpoint_root}/hops-{self.hop}"
+    def _route_again(
+        self, log: HopLog, since: int, most_hops: int, runs_after: int | None = None
+    ) -> None:
+        """Replace the hops from a time on, and from earlier if any are known to be incomplete."""
+        lake, runs, limit = self.lake, self._runs(), max(most_hops, log.limit)
+        after = runs_after if log.last is None else log.last.runs_upto
+        pending = _oldest(_new_runs(runs, after, _last_done(runs)))
+        late = (micros(x.since) for x in log.late_arrivals())
+        since = min(since, pending, log.cut_off_from(limit), *late)
+        start = _clean_start(lake, [*StateHistory(lake).chains.values()], since)
+        ids = log.next_ids(lake)
+        self._route(HopBatch(*ids, limit, None, _last_done(runs), start, replaces=True))
 
-    def _take(self, outcomes: DataFrame, batch_id: int) -> None:
-        """Write a batch of the stream.
+    def _runs(self) -> pa.Table:
+        return self.lake.in_memory(RUNS.name, names=_RUN_COLUMNS)
 
-        Raises:
-            LakeStateError: another checkpoint has followed a batch of this number.
-        """
-        batch = HopBatch(self.hop, batch_id, Offsets(self._checkpoint, self.lake.spark).query_id())
-        batch = replace(batch, hop_limit=self.hop_limit)
-        newest = last_batch(self.lake, self.hop)
-        if newest is None or newest.batch_id < batch_id:
-            self.lake.append(
-                HOP_BATCHES.name, self.lake.arrow_rows(HOP_BATCHES.name, [batch.cells])
-            )
-        elif newest != batch:
-            raise other_checkpoint(self.lake, self.hop, newest.batch_id)
-        if batch_id and self._may_repeat(batch_id):
-            outcomes = not_followed(self.lake, outcomes, self.hop)
-        self._write(outcomes, batch)
+    def _outcomes(self, batch: HopBatch) -> tuple[DataFrame, int]:
+        """Return a batch's outcomes, and a number that they do not exceed."""
+        runs, run_id = self._runs(), F.col(c.RUN_ID)
+        rows = self.lake.read_period(OUTCOMES.name, batch.period)
+        if batch.runs_after is not None:
+            own = _new_runs(runs, batch.runs_after, batch.runs_upto)
+            return rows.where(run_id.isin(own[c.RUN_ID].to_pylist())), _total(own)
+        if later := runs.filter(pc.field(j.BATCH_ID) > batch.runs_upto)[c.RUN_ID].to_pylist():
+            rows = rows.where(run_id.isNull() | ~run_id.isin(later))
+        return rows, _total(runs)
 
-    def _may_repeat(self, batch_id: int) -> bool:
-        """Whether a batch of the stream may have old outcomes, which a RESTORE adds again."""
-        offsets = Offsets(self._checkpoint, self.lake.spark)
-        before, upto = offsets.whole_end(batch_id - 1), offsets.whole_end(batch_id)
-        if before is None or upto is None:
-            return True
-        commits = commits_after(self.here, OUTCOMES.name, before[1], upto[1])
-        return commits is None or any(x.hides_rows for x in commits)
+    def _router(self) -> Router:
+        lake, heads = self.lake, self.lake.in_memory(SNAPSHOTS.name)
+        if self._known is None or not self._known[0].equals(heads):
+            self._known = heads, Snapshots(lake, snapshot_catalog(lake).pins, is_complete=True)
+        return Router(self._known[1], self.options, semantics_of(lake))
 
-    def _write(self, outcomes: DataFrame, batch: HopBatch) -> None:
-        """Write the batch's tables; each write is done once, however often it is tried."""
-        with releasing():
-            few = rows_at_hand(outcomes)
-            most = few.num_rows if few is not None and few.num_rows <= FEW else None
-            found = self._followed(outcomes)
-            rows = found.rows if most is None else inline(found.rows)
+    def _route(self, batch: HopBatch) -> None:
+        """Route all hops of a batch, and then write it."""
+        lake, router, limit = self.lake, self._router(), batch.hop_limit
+        start = StateHistory(lake).before(batch.oldest) if batch.replaces else current_states(lake)
+        state, paths_of = BatchState(lake, batch, start), router.paths_of()
+        # Whether a snapshot resets a queue manager's history is the same for every hop.
+        plans, resets = router.plans(2).tables, lake.in_memory(SNAPSHOT_RESETS.name)
+        plans.tables[SNAPSHOT_RESETS.name] = resets
+        outcomes, most = self._outcomes(batch)
+        with ExitStack() as stack:
+            stack.enter_context(queries_released(lake.spark))
+            stack.enter_context(releasing())
+            stack.enter_context(in_one_task(lake.spark, when=most <= ONE_TASK_ROWS))
+            self.progress("hops", 0, limit)
+            first = follow_stored(lake, HopReader(lake, paths_of, is_last=limit == 1), outcomes)
+            if first.continues and limit > 1 and not router.pins:
+                raise _no_snapshot(lake)
+            later = []
+            for one in router.later_hops(first, limit, state, paths_of):
+                later.append(one)
+                self.progress("hops", len(later), limit)
+            found = [first, *(x.found for x in later)]
+            notes = [
+                HopNote(hop == limit and x.continues, state.stale_from.get(hop, LAST))
+                for hop, x in enumerate(found, 1)
+            ]
+            claim(lake, batch, notes)
+            new_resets = plans.in_memory(SNAPSHOT_RESETS.name).slice(resets.num_rows)
+            writes: dict[str, Callable[[], None]] = {
+                HOP_ENDINGS.name: partial(_write_endings, lake, found),
+                HOP_SAVED_STATES.name: state.write_saved,
+                SNAPSHOT_RESETS.name: partial(lake.append, SNAPSHOT_RESETS.name, new_resets),
+                REJECTED_MESSAGES.name: partial(_write_rejected, lake, batch, later, state),
+            }
+            lake.side_by_side(lambda x: writes[x](), writes)
+            _write_hops(lake, batch, found, most)
+            state.finish()
+        lake.backend.compact_small_files(HOP_BATCHES.name)
 
-            def append(lake: Lake, table: Table, new: DataFrame) -> None:
-                if few is None:
-                    append_staged(lake, table, new, batch.once(table.name))
-                else:
-                    lake.append(table.name, new, batch.once(table.name), most)
 
-            if found.continues:  # The last hop leaves no tables.
-                after = lake_at(self.lake, self.hop + 1)
-                after.create([MESSAGES])
-                append(after, MESSAGES, arrivals(rows, batch.batch_id))
-            append(self.lake, HOPS, select_at_hand(rows, HOPS.names))
+def _last_done(runs: pa.Table) -> int:
+    return max(runs.filter(pc.field(c.STATUS) == DONE)[j.BATCH_ID].to_pylist(), default=-1)
 
-    def _followed(self, outcomes: DataFrame) -> Followed:
-        """Follow outcomes, and store their endings before any row of `hops` refers to them."""
-        lake, table = self.lake, HOP_ENDINGS.name
-        paths_of = self.paths_of or paths_by_snapshot(lake, Ladder(semantics_of(lake)))
-        found = follow_stored(
-            self.here, HopReader(self.here, paths_of, self.hop, self.is_last), outcomes
+
+def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
+    """Return the runs in a range that added outcomes. Hops are restated with their first hops."""
+    own = runs.filter((pc.field(j.BATCH_ID) <= upto) & (pc.field(_OUTCOMES) > 0))
+    if after is None:
+        return own
+    return own.filter((pc.field(j.BATCH_ID) > after) & pc.field(RESTATES).is_null())
+
+
+def _oldest(runs: pa.Table) -> int:
+    times = (FIRST if x is None else micros(x) for x in runs[OLDEST_PUT_TIME].to_pylist())
+    return min(times, default=LAST)
+
+
+def _total(runs: pa.Table) -> int:
+    return pc.sum(runs[_OUTCOMES]).as_py() or 0
+
+
+def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
+    """Return the last midnight up to a time at which every hop has a saved state; FIRST = none.
+
+    No queue manager may have routed an earlier put after a later one across that midnight.
+    """
+    first = chains(lake)
+    oldest = horizon(lake, first)
+
+    def earliest(chains: Sequence[Chain], day: int) -> int:
+        return min((earliest_after(x, last_before(x, day)) for x in chains), default=LAST)
+
+    lowest = FIRST
+    if oldest is not None:
+        lowest = micros(oldest) // DAY * DAY
+        if lowest <= earliest([*first.values()], lowest) < micros(oldest):
+            lowest += DAY  # part of that day was deleted, and its hops must stay
+    day = max(time // DAY * DAY, lowest)
+    while day > lowest and (time := earliest([*first.values(), *later], day)) < day:
+        day = max(time // DAY * DAY, lowest)
+    if oldest is not None and earliest(later, day) == FIRST:
+        why = (
+            "later hops have no saved routing state from before the lake's horizon, so their round "
+            "robin starts again there. Shares are not affected"
         )
-        stored = {*lake.in_memory(table, names=[ENDING_ID])[ENDING_ID].to_pylist()}
-        if new := [x for x in found.endings if x[ENDING_ID] not in stored]:
-            lake.create([HOP_ENDINGS])
-            lake.merge(table, pa.Table.from_pylist(new, lake.arrow_schema(table)))
-        return found
+        structlog.get_logger().warning("no saved state", why=why)
+    return day
+
+
+def _write_endings(lake: Lake, found: Sequence[Followed]) -> None:
+    table = HOP_ENDINGS.name
+    stored = {*lake.in_memory(table, names=[j.ENDING_ID])[j.ENDING_ID].to_pylist()}
+    rows: dict[Any, Any] = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in found for x in y.endings}
+    if new := [x for (ending_id, _), x in rows.items() if ending_id not in stored]:
+        lake.merge(table, pa.Table.from_pylist(new, lake.arrow_schema(table)))
+
+
+def _write_rejected(
+    lake: Lake, batch: HopBatch, later: Sequence[RoutedHop], state: BatchState
+) -> None:
+    """Write the messages that no valid snapshot covers at a later hop."""
+    table, key = REJECTED_MESSAGES.name, [c.QMGR, c.PUT_SEQ]
+    for hop in range(2, HopLog.of(lake).depth + 1):
+        here = lake_at(lake, hop)
+        if batch.replaces and here.exists(table):
+            here.delete_period(table, batch.period)
+        if hop in state.rejecting:
+            _, outcomes, messages = later[hop - 2]
+            errors = outcomes.where(F.col(c.ERROR).isNotNull()).select(*key, c.ERROR)
+            rows = messages.join(errors, key).withColumn(c.REJECTED_AT, F.lit(datetime.now(UTC)))
+            here.create([REJECTED_MESSAGES])
+            once = None if batch.replaces else batch.once(table)
+            here.append(table, rows.select(*REJECTED_MESSAGES.names), once)
+
+
+def _write_hops(lake: Lake, batch: HopBatch, found: Sequence[Followed], most: int) -> None:
+    """Write all hops in one commit, so that readers never see half of a path."""
+    rows = reduce(DataFrame.union, (x.rows.select(*HOPS.names) for x in found))
+    once = batch.once(HOPS.name)
+    if batch.replaces:
+        lake.replace_period(HOPS.name, rows, batch.period, once)
+    elif most <= ONE_TASK_ROWS:
+        lake.append(HOPS.name, rows, once, most * len(found))
+    else:
+        append_staged(lake, HOPS, rows, once)
+    if not lake.has_transaction(HOPS.name, once):  # there were no rows
+        lake.backend.mark(HOPS.name, once)
+
+
+def _unlogged(lake: Lake) -> LakeStateError:
+    return LakeStateError(
+        f"the tables that `clwl route --hops` writes in lake {lake.root} do not match: "
+        f"{HOPS.name} has results that are missing from its progress log, {HOP_BATCHES.name}. "
+        "Restore both from the same backup, or start again in a new lake"
+    )
+
+
+def _no_snapshot(lake: Lake) -> MissingSnapshotError:
+    return MissingSnapshotError(
+        "cannot follow the messages to their next queue manager (hop 2), because "
+        f"{lake.root} has no valid snapshot of the cluster's configuration. Run `clwl "
+        "validate` to see which checks fail, fix the snapshot, then run `clwl route` again"
+    )

@@ -1,5 +1,6 @@
 """Follow outcomes that a lake stores. Their messages' options are in another table."""
 
+from dataclasses import replace
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -17,24 +18,24 @@ _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
 _OWN_ID: Final = "own_id"
 
 
-def follow_stored(here: Lake, reader: HopReader, outcomes: DataFrame) -> Followed:
-    """Follow outcomes of the hop `here`. Most messages have no options, and are not joined."""
+def follow_stored(lake: Lake, reader: HopReader, outcomes: DataFrame) -> Followed:
+    """Follow first-hop outcomes. Most messages have no options, and are not joined."""
     types = {x.name: x.type for x in MESSAGES.columns}
     plain = outcomes.withColumns({x: F.lit(None).cast(types[x]) for x in OPTIONS})
-    if not here.exists(MESSAGES.name):
-        return reader.followed(plain)
+    if not lake.exists(MESSAGES.name):
+        return replace(reader.followed(plain), options=())
     (least,) = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME))).collect()
     since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
-    messages = here.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
+    messages = lake.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
     is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
     is_wanted |= ~F.col(c.PERSISTENT)
     ((has_any, longest),) = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH)).collect()
     limits = [x for x in reader.length_limits(outcomes) if x < longest] if longest else []
     if not has_any and not limits:
-        return reader.followed(plain)
+        return replace(reader.followed(plain), options=())
     is_long = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
-    # Only first puts can share a put_seq, and their message IDs differ.
-    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail()) if reader.hop == 1 else no_trail()
+    # Messages can share a put_seq, but then their message IDs differ.
+    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
     options = (
         messages.where(is_wanted | is_long)
         .groupBy(c.QMGR, c.PUT_SEQ, own_id.alias(_OWN_ID))

@@ -10,8 +10,9 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.pipeline.hops.hop_batches import followed_hops
-from clwl_spark.pipeline.hops.lakes import hop_of, lake_at, later_hops
+from clwl_spark.pipeline.hops.hop_batches import HopLog
+from clwl_spark.pipeline.hops.hop_states import finished_batch
+from clwl_spark.pipeline.hops.lakes import later_hops
 from clwl_spark.pipeline.intake.backlog import count_backlog
 from clwl_spark.pipeline.intake.new_messages import with_new_keys
 from clwl_spark.pipeline.ledger.changes import forget, record, recorded
@@ -21,7 +22,7 @@ from clwl_spark.pipeline.maintenance.restate import all_stale_causes
 from clwl_spark.settings import duration, moment
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import HOP
+from clwl_spark.tables.journeys import CUT_OFF, ENDS, HOP
 from clwl_spark.tables.moments import DAY, micros, moment_at
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
 
@@ -35,6 +36,7 @@ _EXPIRED_BY: Final = {
     "rejected_messages": c.PUT_TIME,
     "hops": c.PUT_TIME,
     "saved_states": NEXT_PUT_TIME,
+    "hop_saved_states": NEXT_PUT_TIME,
 }
 
 
@@ -95,15 +97,12 @@ def _before(lake: Lake, table: str, before: datetime) -> DataFrame:
 
 def _refuse_unsettled(lake: Lake, before: datetime) -> None:
     """Every put moves the round robin, so none may expire before it has been routed correctly."""
-    depth, limit = followed_hops(lake)
-    lakes = [lake_at(lake, x + 1) for x in range(max(depth, 1))]
-    command = f"route --hops {limit}" if depth else "route"
+    log = HopLog.of(lake)
+    command = f"route --hops {log.limit}" if log.depth else "route"
     stale = [x for x in all_stale_causes(lake) if x.since < before]
-    if any(map(is_running, lakes)) or recorded(lake, ChangeKind.RESTATING):
+    if is_running(lake) or recorded(lake, ChangeKind.RESTATING):
         why = "a routing run has not finished"
-    elif any(_has_unrouted(x, before) for x in lakes) or any(
-        _has_unfollowed(lake, x, before) for x in lakes[:depth]
-    ):
+    elif _has_unrouted(lake, before) or (log.depth and _has_unfollowed(lake, log, before)):
         why = "some of those messages are not routed yet"
     elif stale:
         why, command = f"their outcomes are stale ({stale[0].reason})", "restate"
@@ -123,6 +122,11 @@ def _has_unrouted(lake: Lake, before: datetime) -> bool:
     return not waiting.isEmpty()
 
 
-def _has_unfollowed(lake: Lake, here: Lake, before: datetime) -> bool:
-    followed = _before(lake, HOPS.name, before).where(F.col(HOP) == hop_of(here))
-    return followed.count() < _count_before(here, OUTCOMES.name, before)
+def _has_unfollowed(lake: Lake, log: HopLog, before: datetime) -> bool:
+    if any(x.oldest < micros(before) for x in log.after(finished_batch(lake))):
+        return True
+    hops = _before(lake, HOPS.name, before)
+    is_cut_off = (F.col(HOP) < log.limit) & F.col(ENDS).isin([x.value for x in CUT_OFF])
+    if not hops.where(is_cut_off).isEmpty():
+        return True
+    return hops.where(F.col(HOP) == 1).count() < _count_before(lake, OUTCOMES.name, before)

@@ -5,26 +5,23 @@ from typing import Any, Final
 
 from clwl_spark.delta.history import brings_rows
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.upkeep import Permission
 from clwl_spark.delta.versions import versions_of
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.pipeline.hops.hop_batches import followed_until, last_batch
-from clwl_spark.pipeline.hops.lakes import hop_of
 from clwl_spark.pipeline.ledger.runs import RUNNING, after, still_taken
 from clwl_spark.pipeline.ledger.source_offsets import taken_before
 from clwl_spark.pipeline.maintenance.followers import BEFORE_ALL, Follower
 from clwl_spark.pipeline.run import WRITTEN
-from clwl_spark.tables import HOP_BATCHES, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 
 ROUTERS_OWN: Final = ("buckets-", "route-", "transform-", "plan-")
 """Checkpoints of routing's own streams; `routed_until` says how far it has come."""
 OF_HOPS: Final = "hops-"
-"""Checkpoints of streams that followed outcomes, until `hop_batches` said how far that is."""
+"""Checkpoints with which earlier releases followed outcomes. Nothing reads them any more."""
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
 _RUNS: Final = "a routing run is in progress or was killed (RUNNING in table runs)"
-_AFTERWARDS: Final = "run clwl route (with --hops, if the lake has hops), then retry"
+_AFTERWARDS: Final = "run clwl route, then retry"
 
 
 def is_running(lake: Lake) -> bool:
@@ -47,11 +44,8 @@ def permission(lake: Lake, table: str, streams: Sequence[Follower], *, running: 
     """
     if running:
         return _beside_a_run(table)
-    own = _streams_of(lake, table, streams)
-    until = _followed_until(lake, table)
-    if until is not None:
-        own = [x for x in own if not x.name.startswith(OF_HOPS)]
-    taken = [*_taken(lake, table, own), *([] if until is None else [until])]
+    own = [x for x in _streams_of(lake, table, streams) if not x.name.startswith(OF_HOPS)]
+    taken = _taken(lake, table, own)
     if not taken:
         return Permission()
     return _of_followed(lake, table, taken, [x.reads_from for x in own])
@@ -130,29 +124,4 @@ def _taken(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | No
     taken = [x.version for x in streams if not x.name.startswith(ROUTERS_OWN)]
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
-    if table == OUTCOMES.name and not lake.backend.shows_files and _has_hops(lake):
-        taken.append(_streamed_until(lake))
     return taken
-
-
-def _streamed_until(lake: Lake) -> int | None:
-    """The version of outcomes up to which Spark's stream has followed all; None = not known."""
-    last = last_batch(lake, hop_of(lake))
-    if last is None or (lake.in_catalog and not lake.checkpoints):
-        return None
-    offsets = Offsets(f"{lake.checkpoint_root}/{OF_HOPS}{last.hop}", lake.spark)
-    done = offsets.done() if offsets.query_id() == last.query_id else []
-    end = offsets.whole_end(done[-1]) if done else None
-    return None if end is None else end[1]
-
-
-def _followed_until(lake: Lake, table: str) -> int | None:
-    """The version of outcomes that table `hop_batches` says is followed; None = it says none."""
-    if table != OUTCOMES.name or not lake.backend.shows_files:
-        return None
-    return followed_until(lake, hop_of(lake))
-
-
-def _has_hops(lake: Lake) -> bool:
-    """Whether outcomes were followed to other queue managers."""
-    return not lake.read_or_empty(HOP_BATCHES.name).isEmpty()

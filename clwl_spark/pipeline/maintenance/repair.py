@@ -21,8 +21,9 @@ from clwl_spark.pipeline.engines.choose import unfit_embedded
 from clwl_spark.pipeline.engines.embedded import EmbeddedEngine, EmbeddedResult
 from clwl_spark.pipeline.engines.facts_cache import FactsCache
 from clwl_spark.pipeline.engines.workers import workers
-from clwl_spark.pipeline.hops.hop_batches import forget_versions
-from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.hops.following import HopFollower
+from clwl_spark.pipeline.hops.hop_batches import followed_hops
+from clwl_spark.pipeline.hops.hop_states import finished_batch, state_faults
 from clwl_spark.pipeline.ledger.losses import (
     BATCH,
     NO_BATCH,
@@ -59,8 +60,10 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.state.history import from_bytes, is_damaged
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import apart
-from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY
+from clwl_spark.tables import BALANCE_HISTORY, HOP_STATES, HOPS, OUTCOMES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.journeys import HOP
+from clwl_spark.tables.moments import FIRST
 
 _COMPARED: Final = ("messages", "outcomes", "rejected", "out_of_order", "by_reason")
 _GONE: Final = (EngineError, DeltaError, OSError, pa.ArrowException)
@@ -87,7 +90,9 @@ class RepairedBatch:
 
 
 def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[RepairedBatch]:
-    """Route again what tables have lost of batches that are done, in order, hop by hop.
+    """Route again what tables have lost of batches that are done, in order.
+
+    If the state of a later hop is lost or damaged, all hops are routed again.
 
     The table `balance_history` is brought in line with the memory, too.
 
@@ -105,22 +110,21 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
         LakeStateError: what a batch was routed from is not there any more, or does not lead to
             what is known of it.
     """
-    repaired = _of_hop(lake, lake, options, on_progress)
-    for here in later_hops(lake):
-        repaired += _of_hop(lake, here, replace(options, is_onward=True), on_progress)
+    repaired = _repair_first_hop(lake, options, on_progress)
+    if any(state_faults(lake)):
+        HopFollower(lake, options, on_progress).follow(followed_hops(lake)[1], FIRST)
+        messages = lake.read(HOPS.name).where(f"{HOP} = 1").count()
+        repaired.append(RepairedBatch(finished_batch(lake), messages, (HOP_STATES.name,)))
     return repaired
 
 
-def _of_hop(
-    first: Lake, lake: Lake, options: RouteOptions, on_progress: OnProgress
+def _repair_first_hop(
+    lake: Lake, options: RouteOptions, on_progress: OnProgress
 ) -> list[RepairedBatch]:
-    """As `repair`, of the lake as one hop sees it; `first` is that of the first hop."""
     lake.create(WRITTEN)
     _refuse_elsewhere(lake)
     with one_runner(lake), workers() as pool:
         lost = losses(lake)
-        if lost.outcomes:
-            forget_versions(first, lake)
         engine = EmbeddedEngine(pool, FactsCache())
         repaired = [_repair(lake, engine, lost, x, options, on_progress) for x in lost.batches]
         for batch_id, qmgrs in damaged_memories(lake).items():
@@ -205,7 +209,7 @@ def _reroute(
     """
     run = _with_outcomes(lake, _with_memory(lake, run_of_batch(lake, batch_id)))
     _refuse_unknown_messages(lake, run)
-    ladder = Ladder(run.semantics, load_exit(options.exit_function), options.is_onward)
+    ladder = Ladder(run.semantics, load_exit(options.exit_function))
     if ladder.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     try:

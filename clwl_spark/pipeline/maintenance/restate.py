@@ -1,8 +1,8 @@
 """Restate: route past messages again, so that the results equal those of a fresh lake.
 
 A restatement is a batch like any other, with a row in `runs`, so any run resumes it after a kill.
-It starts from `saved_states`, and replaces a `Period` of the results. Later hops need one batch
-each, and a row in `data_changes` stays until all of them are done.
+It starts from `saved_states`, and replaces a `Period` of the results. Later hops follow in a batch
+of their own, and a row in `data_changes` stays until that is done.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,17 +12,15 @@ from datetime import datetime
 import pyarrow as pa
 from deltalake.exceptions import DeltaError
 from pyspark.errors import PySparkException
-from pyspark.sql import Window
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.periods import PERIOD_COLUMNS, Period
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.hops.following import HopFollower, replace_hops
-from clwl_spark.pipeline.hops.hop_batches import followed_hops
-from clwl_spark.pipeline.hops.journeys import follow_messages, onward_options, routed_paths
-from clwl_spark.pipeline.hops.lakes import lake_at, later_hops
+from clwl_spark.pipeline.hops.following import HopFollower
+from clwl_spark.pipeline.hops.hop_batches import HopLog, followed_hops
+from clwl_spark.pipeline.hops.journeys import follow_messages
 from clwl_spark.pipeline.intake.backlog import count_backlog
 from clwl_spark.pipeline.ledger.changes import forget, record, recorded
 from clwl_spark.pipeline.ledger.memory_imports import imported_before
@@ -30,7 +28,7 @@ from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
 from clwl_spark.pipeline.ledger.run_settings import as_last_run, as_routed
 from clwl_spark.pipeline.ledger.source_offsets import newest
-from clwl_spark.pipeline.ledger.staleness import StaleCause, late_arrivals, stale_causes
+from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
 from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.run import WRITTEN, resume, route, route_again
 from clwl_spark.pipeline.state.saved_states import (
@@ -41,9 +39,9 @@ from clwl_spark.pipeline.state.saved_states import (
     last_before,
 )
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import DAY, FIRST, SECOND, micros, moment_at, moment_text
+from clwl_spark.tables.moments import DAY, FIRST, micros, moment_at, moment_text
 from clwl_spark.tables.runs import ChangeKind
 
 
@@ -69,7 +67,7 @@ class Restatement:
 def all_stale_causes(lake: Lake) -> list[StaleCause]:
     """Return why the results of any hop are stale, earliest first."""
     first = stale_causes(lake)
-    later = {x for here in later_hops(lake) for x in late_arrivals(here)}
+    later = HopLog.of(lake).late_arrivals()
     return sorted([*first, *(x for x in later if not first or x.since < first[0].since)])
 
 
@@ -77,7 +75,7 @@ def preview(lake: Lake, since: datetime | None = None) -> Restatement:
     """Return what `restate` would route again, and write nothing."""
     lake.expect(MESSAGES.name)
     causes = all_stale_causes(lake)
-    period, _ = _plan(lake, causes, since)
+    period = _plan(lake, causes, since)
     count = 0 if period is None else lake.read_period(MESSAGES.name, period).count()
     return Restatement(causes, period, count, new_messages=count_backlog(lake) or 0)
 
@@ -108,10 +106,10 @@ def restate(
         if depth:
             follow_messages(lake, latest, limit, progress)
         causes = all_stale_causes(lake)
-        period, oldest = _plan(lake, causes, since)
+        period = _plan(lake, causes, since)
         if period is None:
             return Restatement(new_messages=waiting)
-        summary = _restate(lake, as_routed(lake, options, period), period, oldest, upto, progress)
+        summary = _restate(lake, as_routed(lake, options, period), period, upto, progress)
         forget(lake, recorded(lake, ChangeKind.STALE))
     return Restatement(causes, period, summary.messages, summary, waiting)
 
@@ -123,17 +121,13 @@ def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) 
     with exclusively(lake):
         for mark in recorded(lake, ChangeKind.RESTATING):
             resume(lake, options)
-            for here in later_hops(lake):
-                resume(here, onward_options(lake, options))
-            oldest = horizon(lake)
-            _restate_hops(lake, options, Period(_or_none(micros(mark.put_time))), oldest, progress)
+            _restate_hops(lake, options, Period(_or_none(micros(mark.put_time))), progress)
 
 
 def _restate(
     lake: Lake,
     options: RouteOptions,
     period: Period,
-    oldest: datetime | None,
     upto: IntakeMark | None,
     progress: OnProgress,
 ) -> RunSummary:
@@ -143,66 +137,20 @@ def _restate(
         record(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
     summary = route_again(lake, options, period, upto, progress)
     if has_hops:
-        _restate_hops(lake, options, Period(period.start), oldest, progress)
+        _restate_hops(lake, options, period, progress)
     return summary
 
 
-def _restate_hops(
-    lake: Lake, options: RouteOptions, period: Period, oldest: datetime | None, progress: OnProgress
-) -> None:
-    """Restate hop after hop, and then replace the period in `hops` with one commit."""
-    depth, limit = followed_hops(lake)
-    lake.create([HOPS])  # adds the columns that an earlier release lacks
-    followers, paths_of = [], routed_paths(lake, options)
-    for hop in range(1, depth + 1):
-        progress("hops", hop - 1, depth)
-        here = lake_at(lake, hop)
-        if hop > 1:
-            own = _period(here, chains(here), period.start, oldest, is_forced=True)
-            route_again(here, onward_options(lake, options), own, newest(here), ignore_progress)
-            period = Period(own.start)
-        period = _before_backdated(here, period, oldest)
-        followers.append(
-            HopFollower(lake, here, hop, is_last=hop == limit, hop_limit=limit, paths_of=paths_of)
-        )
-        followers[-1].replace_arrivals(period)
-    replace_hops(followers, period)
+def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: OnProgress) -> None:
+    since = FIRST if period.start is None else period.start
+    HopFollower(lake, options, progress).follow(followed_hops(lake)[1], since)
     forget(lake, recorded(lake, ChangeKind.RESTATING))
-    if depth < limit:  # the new paths may be longer than any before
-        follow_messages(lake, options, limit, progress)
 
 
-def _before_backdated(lake: Lake, period: Period, oldest: datetime | None) -> Period:
-    """Move a period's start back until no earlier put was sent after one of the period's.
-
-    Such a put reaches the next hop among the period's messages, so it is numbered with them.
-    """
-    states, start, searched = chains(lake), period.since, None
-    first_day = FIRST if oldest is None else micros(oldest) // DAY * DAY
-    time = F.unix_micros(c.PUT_TIME)
-    sent = F.max(time).over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ))
-    while start is not None and start != searched:
-        searched = start
-        times = [earliest_after(x, last_before(x, start)) for x in states.values()]
-        bound = max(first_day, min([start, *times]))
-        if bound >= start:
-            break
-        rows = lake.read_period(OUTCOMES.name, Period(_or_none(bound)))
-        puts = rows.select(time.alias("put"), sent.alias("sent"))
-        backdated = puts.where(F.col("put") < F.least("sent", F.lit(start)))
-        spans = backdated.groupBy(F.floor(F.col("put") / SECOND)).agg(F.max("sent"), F.min("put"))
-        for last, first in sorted((x[1:] for x in spans.collect()), reverse=True):
-            if last >= start:
-                start = min(start, first)
-    return Period(start)
-
-
-def _plan(
-    lake: Lake, causes: Sequence[StaleCause], since: datetime | None
-) -> tuple[Period | None, datetime | None]:
-    """Return the period to restate, if there is one, and the horizon."""
+def _plan(lake: Lake, causes: Sequence[StaleCause], since: datetime | None) -> Period | None:
+    """Return the period to restate, if there is one."""
     if (since is None and not causes) or not lake.count(RUNS.name):
-        return None, None
+        return None
     states = chains(lake)
     oldest = horizon(lake, states)
     first_day = FIRST if oldest is None else micros(oldest) // DAY * DAY
@@ -211,7 +159,7 @@ def _plan(
         times = [micros(since), *(x for x in times if x >= first_day)]
     if oldest is not None and min(times) < first_day:
         raise _before_horizon(min(times), oldest, causes[0].reason if since is None else "")
-    return _period(lake, states, min(times), oldest, is_forced=since is not None), oldest
+    return _period(lake, states, min(times), oldest, is_forced=since is not None)
 
 
 def _period(
@@ -225,7 +173,7 @@ def _period(
     """Return the shortest period from a time on that starts at a saved state of every sender.
 
     Args:
-        lake: as one hop sees it.
+        lake: the lake.
         states: its `chains`.
         time: in microseconds; None = the beginning.
         oldest: the horizon.

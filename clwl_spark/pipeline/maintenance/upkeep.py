@@ -99,15 +99,15 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
     reports: list[TableUpkeep] = []
-    running = _any_runs(lakes)
+    running = is_running(lake)
     for done, (here, name) in enumerate(tables):
         on_progress("tables", done, len(tables))
         if not dry_run:
-            running = _any_runs(lakes)
+            running = is_running(lake)
         allowed = permission(here, name, followers(here), running=running)
         reports.append(_maintained(here, name, allowed, keep, dry_run=dry_run))
     on_progress("tables", len(tables), len(tables))
-    folders = [] if _any_runs(lakes) else _checkpoints(lakes, reports, keep)
+    folders = [] if is_running(lake) else _checkpoints(lakes, reports, keep)
     freed = sum(x.stat().st_size for y in folders for x in y.rglob("*") if x.is_file())
     if not dry_run:
         for folder in folders:
@@ -119,10 +119,6 @@ def _tables_of(here: Lake, lake: Lake) -> list[str]:
     """The tables that a lake, or a hop, has of its own."""
     own = (x for x in TABLES if here is lake or here.path(x) != lake.path(x))
     return [x for x in own if here.backend.has_table(x)]
-
-
-def _any_runs(lakes: Sequence[Lake]) -> bool:
-    return any(is_running(x) for x in lakes)
 
 
 def _maintained(

@@ -1,7 +1,7 @@
 """Whether a lake's outcomes lead to what its queue managers remember."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
@@ -12,7 +12,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.hops.lakes import hop_of, later_hops
+from clwl_spark.pipeline.hops.hop_states import state_faults
 from clwl_spark.pipeline.ledger.losses import BATCH, losses, surplus_rows
 from clwl_spark.pipeline.ledger.memory_imports import imported_before, imported_semantics
 from clwl_spark.pipeline.ledger.runs import DONE, after, last_restatement, newest_run, run_of_batch
@@ -102,38 +102,33 @@ def verify(
 ) -> Verification:
     """Replay the outcomes, and compare what they lead to with the memory.
 
-    What later hops differ in is told with the number of the hop; the counts are the first one's.
+    The states of later hops are not replayed. They must be intact, and include the last arrival.
 
     Args:
         lake: in folders of this machine.
-        on_progress: hears how many queue managers are replayed, of each hop.
+        on_progress: hears how many queue managers are replayed.
         at_once: outcomes that are in memory together, unless one queue manager has more.
 
     Raises:
         EngineError: the lake is elsewhere, or its tables need Spark.
         LakeStateError: a run is in hand, or tables are not of one moment.
     """
-    verdict = _verify_hop(lake, lake, on_progress, at_once)
-    for here in later_hops(lake):
-        later, hop = (
-            _verify_hop(lake, here, on_progress, at_once),
-            f"hop {hop_of(here)}",
-        )
-        verdict.differences += [replace(x, what=f"{hop}: {x.what}") for x in later.differences]
-        verdict.untold |= {f"{x} ({hop})": why for x, why in later.untold.items()}
+    verdict = _verify_first_hop(lake, on_progress, at_once)
+    verdict.differences += [
+        MemoryMismatch(qmgr, f"hop {hop}: last arrival", found, str(wanted or _NOTHING))
+        for (hop, qmgr), found, wanted in state_faults(lake)
+    ]
     return verdict
 
 
-def _verify_hop(first: Lake, lake: Lake, on_progress: OnProgress, at_once: int) -> Verification:
-    """As `verify`, of the lake as one hop sees it."""
-    command = "clwl route" if lake is first else "clwl route with --hops"
+def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Verification:
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
         return Verification()
     if last[c.STATUS] != DONE:
         raise LakeStateError(
             f"cannot verify lake {lake.root} while a routing run is in progress or was killed. "
-            f"Wait for it, or run {command} to finish it, then retry"
+            "Wait for it, or run clwl route to finish it, then retry"
         )
     verdict = Verification(differences=[*_lost(lake)])
     runs = _runs_since(lake, imported_before(lake))
@@ -143,7 +138,7 @@ def _verify_hop(first: Lake, lake: Lake, on_progress: OnProgress, at_once: int) 
         verdict.untold = dict.fromkeys(sorted(known), _GONE if runs else _NOT_ROUTED)
         _compare_history(lake, verdict, known)
         return verdict
-    starts = _kept_from(lake, horizon(first))
+    starts = _kept_from(lake, horizon(lake))
     saved = states_at(lake, ((x, y.put_seq) for x, y in starts.items()))
     before |= {x: from_bytes(y, x) for x, y in saved.items()}
     application, restated = after(last).once(OUTCOMES.name).application, last_restatement(lake)
@@ -152,9 +147,7 @@ def _verify_hop(first: Lake, lake: Lake, on_progress: OnProgress, at_once: int) 
     replay = _Replay(lake, known, before, *_batches(lake, runs), not imported_before(lake))
     unsaved = (x for x, y in starts.items() if y.put_seq == known[x].highest_put_seq)
     replay.result.untold |= dict.fromkeys(unsaved, _EXPIRED)
-    for qmgrs in _reporting(
-        parts.senders(at_once), f"queue managers of hop {hop_of(lake)}", on_progress
-    ):
+    for qmgrs in _reporting(parts.senders(at_once), "queue managers", on_progress):
         replay.add(qmgrs, parts.of(qmgrs), verdict)
     rebuilt = replay.result
     if any(x["memory_version"] is None for x in runs):

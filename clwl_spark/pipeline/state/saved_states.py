@@ -28,7 +28,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST
 from clwl_spark.tables.runs import AFTER_SEQ, FIRST_PUT_TIME
 
-_POSITION: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
+POSITION_COLUMNS: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
 
 
 class Position(NamedTuple):
@@ -46,13 +46,18 @@ Chain = Sequence[Position]
 
 def chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
     """Return the chain of each sender. `current` defaults to the table `router_memory`."""
-    rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *_POSITION))
-    numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in _POSITION)
+    rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
+    return chains_of(rows, memories_in(current_rows(lake)) if current is None else current)
+
+
+def chains_of(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
+    """Return the chain of each sender, given its saved rows and its current state."""
+    numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in POSITION_COLUMNS)
     saved: dict[str, set[Position]] = defaultdict(set)
     for qmgr, put_seq, *span in zip(rows[c.QMGR].to_pylist(), *numbers, strict=True):
         saved[qmgr].add(Position(put_seq, Span(*span)))
     found: dict[str, Chain] = {}
-    for qmgr, payload in (memories_in(current_rows(lake)) if current is None else current).items():
+    for qmgr, payload in current.items():
         now = Position(*position_of(payload, qmgr))
         found[qmgr] = [ORIGIN] if now.put_seq == NO_PUT_SEQ else _chain(saved[qmgr], now)
     return found

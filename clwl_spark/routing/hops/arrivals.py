@@ -23,12 +23,12 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ
 
-_PER_BATCH: Final = 1 << 40
-"""put_seq of an arrival = batch * this + its place within the batch."""
+PER_BATCH: Final = 1 << 40
+"""A batch numbers its arrivals from its own number times this."""
 
 
-def arrivals(rows: DataFrame, batch_id: int, passed: Sequence[str] = ()) -> DataFrame:
-    """Return the next hop's `messages`, with the `passed` columns, for `Followed.rows`."""
+def arrivals(rows: DataFrame, after: int, passed: Sequence[str] = ()) -> DataFrame:
+    """Return the next hop's `messages` for `Followed.rows`, numbered from `after` + 1."""
     # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
     in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
@@ -40,7 +40,7 @@ def arrivals(rows: DataFrame, batch_id: int, passed: Sequence[str] = ()) -> Data
         **{x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns},
         **{name: F.col(x) for name, x in NEXT_PUT.items()},
         **{x: F.col(x) for x in (c.PUT_TIME, *CARRIED, *passed)},
-        c.PUT_SEQ: F.lit(batch_id * _PER_BATCH).cast("bigint") + F.row_number().over(order),
+        c.PUT_SEQ: F.lit(after).cast("bigint") + F.row_number().over(order),
         c.MESSAGE_ID: ticket(F.col(NEXT_ARRIVAL)),
         c.BIND: F.lit(Bind.AS_Q_DEF.value),
     }

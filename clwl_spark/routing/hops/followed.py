@@ -125,11 +125,13 @@ class Followed:
         rows: the columns of `hops`, `TRAIL`, `NEXT_PUT`, `NEXT_ARRIVAL`, `CARRIED`.
         endings: the rows of `hop_endings` that they refer to.
         continues: some message has a next hop.
+        options: those of `CARRIED` that may have values.
     """
 
     rows: DataFrame
     endings: Sequence[Row]
     continues: bool
+    options: Sequence[str] = CARRIED
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,20 +61,33 @@ class HeldPlans:
         return maker
 
     def facts(
-        self, requests: Mapping[int, Request], pins: Sequence[Pin], *, has_state: bool
+        self,
+        requests: Mapping[int, Request],
+        pins: Sequence[Pin],
+        *,
+        has_state: bool,
+        is_complete: bool = False,
+        ahead: Mapping[int, Request] | None = None,
     ) -> pa.Table:
         """Plan requests, and return their senders' facts.
 
-        With `has_state`, the facts include what a state needs to continue under another topology.
+        Args:
+            requests: by plan ID.
+            pins: the snapshots.
+            has_state: routing continues from a state, or returns one.
+            is_complete: `pins` include all snapshots that this state has seen. Otherwise the facts
+                include what it needs to continue under another topology.
+            ahead: requests that are probably needed next, and are planned in the same pass.
         """
-        maker, senders = self.make(requests, pins), {x.qmgr for x in requests.values()}
+        maker = self.make({**(ahead or {}), **requests}, pins)
+        senders, may_change = {x.qmgr for x in requests.values()}, has_state and not is_complete
         scope = PlanScope(
             [x.snapshot_id for x in pins],
             frozenset(requests),
             self.ladder.semantics.by_factor,
             maker.lines,
             has_history=not has_state,
-            available=self._available_to(senders, pins) if has_state else None,
+            available=self._available_to(senders, pins) if may_change else None,
         )
         with releasing():
             facts: pa.Table = gather_facts(self.tables, scope).facts

@@ -2,13 +2,17 @@
 
 from collections.abc import Iterable, Iterator
 from functools import cached_property, reduce
-from typing import Final
+from typing import Final, Protocol
 
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.routing.hops.arrivals import PER_BATCH
+from clwl_spark.routing.intake.blocks import KIND
+from clwl_spark.routing.output.block_results import KIND_MEMORY
+from clwl_spark.routing.output.unpack import DATA
 from clwl_spark.routing.state.history import FORM, MEMORY, VERSION, from_state
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
@@ -24,8 +28,25 @@ _SCHEMA: Final = f"{HOP} int, {c.QMGR} string, {BATCH_ID} bigint, {_VERSION} int
 """The columns of `router_memory`, and the hop, since each hop has its own history."""
 
 
+class HopState(Protocol):
+    """The routing state of each hop before a batch, which also takes the batch's changes."""
+
+    @property
+    def is_used(self) -> bool:
+        """Whether routing starts from a state, or returns one."""
+
+    def last_arrival(self, hop: int) -> int:
+        """Return the number after which the batch's arrivals at a hop are numbered."""
+
+    def memories(self, hop: int) -> DataFrame | None:
+        """Return (qmgr, memory) of a hop."""
+
+    def update(self, hop: int, blocks: DataFrame) -> None:
+        """Take the new state from the routed blocks of a hop."""
+
+
 class StateFrame:
-    """The state before a batch, and the changes that the batch makes.
+    """A `HopState` that the user stores.
 
     Attributes:
         is_returned: the caller wants the new state.
@@ -55,6 +76,10 @@ class StateFrame:
         last = None if self._before is None else self._before.agg(F.max(BATCH_ID)).collect()[0][0]
         return 0 if last is None else int(last) + 1
 
+    def last_arrival(self, hop: int) -> int:  # noqa: ARG002
+        """Return a number above those of all earlier batches."""
+        return self.batch_id * PER_BATCH
+
     def memories(self, hop: int) -> DataFrame | None:
         """Return (qmgr, memory) of a hop. A null payload is damaged, and must not mean none."""
         if self._before is None:
@@ -62,8 +87,10 @@ class StateFrame:
         memory = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(MEMORY)
         return self._before.where(F.col(HOP) == hop).select(c.QMGR, memory)
 
-    def update(self, hop: int, changed: DataFrame) -> None:
-        """Record the `state_rows` of a hop."""
+    def update(self, hop: int, blocks: DataFrame) -> None:
+        """Take the new state from the routed blocks of a hop."""
+        data = blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)
+        changed = data.mapInArrow(_unpacked, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(hop)))
 
     def after(self) -> DataFrame:
@@ -75,11 +102,6 @@ class StateFrame:
         if self._before is not None:
             rows = self._before.join(changed, _KEY, "left_anti")
         return checkpoint(rows.unionByName(changed))
-
-
-def state_rows(blocks: DataFrame) -> DataFrame:
-    """Unpack the data of KIND_MEMORY blocks into (qmgr, payload)."""
-    return blocks.mapInArrow(_unpacked, f"{c.QMGR} string, {_PAYLOAD} binary")
 
 
 def _unpacked(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -9,21 +9,21 @@ Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from itertools import count, takewhile
-from operator import itemgetter
+from functools import reduce
+from operator import and_, itemgetter
 from typing import Any, Final
 
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.mq.algorithm.request import Request
 from clwl_spark.mq.vocabulary import Edition, PlanKind, Via
 from clwl_spark.paths.causes import causes_of
 from clwl_spark.paths.planned_put import PlannedPut, topic_string
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
-from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.followed import paths_by_snapshot
+from clwl_spark.routing.hops.followed import PathsOf, paths_by_snapshot
+from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.studies.explain.caveats import OBJECT_CHECKS, caveats_of, sender_channels
 from clwl_spark.studies.reallocate.events import ChannelEvent, who_waits_at
@@ -43,6 +43,7 @@ from clwl_spark.studies.where.later import (
     GONE,
     ON_ITS_WAY,
     is_at,
+    later_by_channel,
     later_outcomes,
     rows_in_order,
     set_aside_after,
@@ -56,10 +57,17 @@ from clwl_spark.studies.where.wording import (
     way,
     words,
 )
-from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import (
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOTS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import waiting as w
-from clwl_spark.tables.journeys import HOP
+from clwl_spark.tables.journeys import AT_SEQ, HOP
 from clwl_spark.tables.moments import moment_at, moment_text
 
 Document = dict[str, Any]
@@ -69,7 +77,9 @@ _CHOSE: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
 _PUT: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
-def where_is(lake: Lake, wanted: MessageQuery, edition: Edition) -> list[Document]:
+def where_is(
+    lake: Lake, wanted: MessageQuery, edition: Edition, ladder: Ladder | None = None
+) -> list[Document]:
     """Tell how far messages have come.
 
     Args:
@@ -77,6 +87,7 @@ def where_is(lake: Lake, wanted: MessageQuery, edition: Edition) -> list[Documen
         wanted: the message; several may have its identifier. Table messages is looked into where
             no run knows of any: it says nothing of which of its rows were routed.
         edition: of the lake's SEMANTICS.
+        ladder: the rules of later hops; None = the lake's, without a workload exit.
 
     Returns:
         One document per message, by queue manager and put_seq: its put, `state`, `summary` and
@@ -87,7 +98,8 @@ def where_is(lake: Lake, wanted: MessageQuery, edition: Edition) -> list[Documen
         UnknownEventError: the status is asked, and no snapshot is in force yet.
     """
     routed = _by_message(_outcomes(lake, wanted)).values()
-    documents = [_document(lake, wanted, edition, own) for own in routed]
+    paths_of = paths_by_snapshot(lake, ladder or Ladder(semantics_of(lake)))
+    documents = [_document(_Fates(lake, wanted, edition, paths_of), own) for own in routed]
     documents += _rejected(lake, wanted)
     documents = documents or _not_routed_yet(lake, wanted)
     if not documents:
@@ -138,18 +150,12 @@ def _by_message(rows: Iterable[_Row]) -> dict[_Key, list[_Row]]:
     return by_message
 
 
-def _document(
-    lake: Lake, wanted: MessageQuery, edition: Edition, first: Sequence[_Row]
-) -> Document:
+def _document(fates: "_Fates", first: Sequence[_Row]) -> Document:
     """All of a message's way."""
-    fates = _Fates(lake, wanted, edition)
+    lake, wanted = fates.lake, fates.wanted
     hops = places = [fates.place(1, row) for row in first]
-    for hop, rows in later_outcomes(lake, first[0], wanted.at).items():
-        places = [
-            fates.place(hop, row, has_come=is_at(row, places, GONE))
-            for row in rows
-            if is_at(row, places, ON_ITS_WAY)
-        ]
+    for hop, rows in later_outcomes(lake, first[0]).items():
+        places = [fates.place(hop, row, places) for row in rows if is_at(row, places, ON_ITS_WAY)]
         hops = [*hops, *places]
     hops = [*hops, *set_aside_after(lake, first[0], places)]
     put = first[0]
@@ -227,19 +233,19 @@ class _Fates:
     lake: Lake
     wanted: MessageQuery
     edition: Edition
+    paths_of: PathsOf
     waits: dict[tuple[str, str], WhoWaits] = field(default_factory=dict)
     indexes: dict[str, Snapshot] = field(default_factory=dict)
     sent: list[tuple[PlannedPut, str | None]] = field(default_factory=list)
 
-    def place(self, hop: int, row: _Row, *, has_come: bool = True) -> MessagePlace:
-        """The message on one queue manager."""
-        here = lake_at(self.lake, hop)
-        candidates = here.rows(ROUTE_CANDIDATES.name, c.PLAN_ID, [row[c.PLAN_ID]])
+    def place(self, hop: int, row: _Row, before: Sequence[MessagePlace] = ()) -> MessagePlace:
+        """The message on one queue manager, given its places at the previous hop."""
+        plans, candidates = self._stored_plan(row) if hop == 1 else self._replanned(row, before)
         routes = _routes(candidates, row)
         place = MessagePlace(hop, row, MessageState.ARRIVED, routes, _move_of(row))
-        for plan in here.rows(ROUTE_PLANS.name, c.PLAN_ID, [row[c.PLAN_ID]])[:1]:
+        for plan in plans[:1]:
             place = self._examined(place, plan, candidates)
-        if not has_come:
+        if hop > 1 and not is_at(row, before, GONE):
             return place.ending(MessageState.NOT_YET)
         if row[PUT_AT] is not None and row[PUT_AT] > self.wanted.at:
             return place.ending(MessageState.NOT_PUT_YET)
@@ -248,6 +254,28 @@ class _Fates:
         if row[c.IS_LOCAL]:
             return place
         return self._by_channel(place) if row[c.CHANNEL] else place.ending(MessageState.ON_XMITQ)
+
+    def _stored_plan(self, row: _Row) -> tuple[list[_Row], list[_Row]]:
+        plans, candidates = (
+            self.lake.rows(x.name, c.PLAN_ID, [row[c.PLAN_ID]])
+            for x in (ROUTE_PLANS, ROUTE_CANDIDATES)
+        )
+        return plans, candidates
+
+    def _replanned(
+        self, row: _Row, before: Sequence[MessagePlace]
+    ) -> tuple[list[_Row], list[_Row]]:
+        """Plan a later hop again, if the lake still has its snapshot. Its plan is not stored."""
+        name = row[c.SNAPSHOT_ID]
+        if not self.lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name]):
+            return [], []
+        in_cluster = any(x.row[c.CHANNEL] and x.row[c.DEST_QMGR] == row[c.QMGR] for x in before)
+        names = (row[x] for x in (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR))
+        request = Request(name, *names)._replace(
+            via=(Via.CLUSTER if in_cluster else Via.LOCAL).value
+        )
+        found = self.paths_of(name).plans_of([request])[request]
+        return [found.plan], [*found.candidates]
 
     def _examined(self, place: MessagePlace, plan: _Row, candidates: list[_Row]) -> MessagePlace:
         """Add the cause of a failure, and the caveats of the objects on the route taken."""
@@ -297,26 +325,24 @@ class _Fates:
         came over a channel stands behind them and what came by other numbers of hops, as the
         moments say; of one moment, what had fewer hops is before.
         """
-        row = place.row
-        ranked = from_the_end(self._by_its_channel(place.hop, row), self.wanted.at)
-        is_it = F.lit(True)
-        for name in (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE):
-            is_it = is_it & (F.col(name) == row[name])
-        counts = ranked.agg(F.max(F.when(is_it, F.col(RANK))), F.count("*")).collect()[0]
-        rank, known = int(counts[0]), int(counts[1])
-        for hop in _hops(self.lake) if place.hop > 1 else ():
-            if hop != place.hop:
-                least = row[PUT_AT] + (hop < place.hop)
-                behind = F.count(F.when(F.col(PUT_AT) >= least, 1))
-                counts = self._by_its_channel(hop, row).agg(behind, F.count("*")).collect()[0]
-                rank, known = rank + int(counts[0]), known + int(counts[1])
-        return rank, known
-
-    def _by_its_channel(self, hop: int, row: Mapping[str, Any]) -> DataFrame:
-        """What goes by a message's channel, of one number of hops, and was put by the moment."""
+        row, at = place.row, self.wanted.at
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
-        outcomes = waiting_outcomes(lake_at(self.lake, hop), channel, self.wanted.at)
-        return outcomes.where(F.col(PUT_AT) <= self.wanted.at)
+        first = waiting_outcomes(self.lake, channel, at).where(F.col(PUT_AT) <= at)
+        if place.hop == 1:
+            names = (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE)
+            is_it = reduce(and_, (F.col(x) == row[x] for x in names))
+            ranked = from_the_end(first, at)
+            ((rank, known),) = ranked.agg(F.max(F.when(is_it, F.col(RANK))), F.count("*")).collect()
+            return int(rank), int(known)
+        first = first.select(F.lit(1).alias(HOP), F.col(c.PUT_SEQ).alias(AT_SEQ), PUT_AT)
+        both = first.union(later_by_channel(self.lake, row, at).select(HOP, AT_SEQ, PUT_AT))
+        is_behind = (
+            F.when(F.col(HOP) == place.hop, F.col(AT_SEQ) >= row[c.PUT_SEQ])
+            .when(F.col(HOP) < place.hop, F.col(PUT_AT) > row[PUT_AT])
+            .otherwise(F.col(PUT_AT) >= row[PUT_AT])
+        )
+        ((rank, known),) = both.agg(F.count(F.when(is_behind, 1)), F.count("*")).collect()
+        return int(rank), int(known)
 
 
 def _routes(candidates: Sequence[_Row], row: _Row) -> list[_Row]:
@@ -326,11 +352,6 @@ def _routes(candidates: Sequence[_Row], row: _Row) -> list[_Row]:
     routes = sorted((x for x in candidates if x[c.ELIMINATED_BY] is None), key=itemgetter(*_CHOSE))
     choice = next((x[c.CHOICE] for x in routes if x[c.DEST_QMGR] == row[c.DEST_QMGR]), 0)
     return [{name: x[name] for name in _CHOSE} for x in routes if x[c.CHOICE] == choice]
-
-
-def _hops(lake: Lake) -> Iterator[int]:
-    """The numbers of hops that were routed, from 1."""
-    return takewhile(lambda hop: lake_at(lake, hop).exists(OUTCOMES.name), count(1))
 
 
 def _rejected(lake: Lake, wanted: MessageQuery) -> list[Document]:

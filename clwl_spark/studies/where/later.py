@@ -10,8 +10,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.routing.hops.tickets import unpacked
-from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.reallocate.waiting import ORDER, outcomes_now
+from clwl_spark.studies.reallocate.waiting import MOVED_AT, ORDER, PUT_AT
 from clwl_spark.studies.where.wording import MessagePlace, MessageState
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
@@ -26,22 +25,24 @@ def rows_in_order(frame: DataFrame) -> list[_Row]:
     return [row.asDict() for row in frame.orderBy(c.QMGR, *ORDER).collect()]
 
 
-def later_outcomes(lake: Lake, put: _Row, at: int) -> dict[int, list[_Row]]:
-    """The outcomes of a message's later hops, by hop."""
-    if not lake.exists(HOPS.name):
-        return {}
+def later_outcomes(lake: Lake, put: _Row) -> dict[int, list[_Row]]:
+    """Return a message's later hops as rows of `outcomes_now`, by hop. Events move none of them."""
     same = _is_of(put, {name: F.col(name) for name in _KEY})
-    on = lake.read(HOPS.name).where(same & (F.col(HOP) > 1)).select(HOP, AT_QMGR, AT_SEQ)
-    places: dict[int, set[tuple[str, int]]] = {}
-    for hop, qmgr, number in on.collect():
-        places.setdefault(hop, set()).add((qmgr, number))
-    by_hop = {}
-    for hop, of_hop in sorted(places.items()):
-        here = lake_at(lake, hop)
-        keys = frame_from_rows(lake.spark, sorted(of_hop), f"{c.QMGR} string, {c.PUT_SEQ} long")
-        rows = here.read(OUTCOMES.name).join(F.broadcast(keys), [c.QMGR, c.PUT_SEQ], "left_semi")
-        by_hop[hop] = rows_in_order(outcomes_now(here, rows, at))
+    rows = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
+    rows = rows.withColumns(
+        {c.QMGR: F.col(AT_QMGR), c.PUT_SEQ: F.col(AT_SEQ), PUT_AT: F.unix_micros(c.PUT_TIME)}
+    )
+    by_hop: dict[int, list[_Row]] = {}
+    for row in rows.orderBy(HOP, c.QMGR, c.PUT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
+        by_hop.setdefault(row[HOP], []).append({**row.asDict(), MOVED_AT: None})
     return by_hop
+
+
+def later_by_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
+    """Return the later hops that use the channel of a row, and were put by a time."""
+    is_same = (F.col(AT_QMGR) == row[c.QMGR]) & (F.col(c.CHANNEL) == row[c.CHANNEL])
+    rows = lake.read(HOPS.name).withColumn(PUT_AT, F.unix_micros(c.PUT_TIME))
+    return rows.where(is_same & (F.col(HOP) > 1) & (F.col(PUT_AT) <= at))
 
 
 def _is_of(put: _Row, key: Mapping[str, Column]) -> Column:

@@ -20,10 +20,8 @@ from clwl_spark.cli import main
 from clwl_spark.delta import upkeep as delta_maintenance
 from clwl_spark.delta.compaction import compact
 from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.offsets import Offsets
 from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.pipeline.hops.hop_batches import last_batch
 from clwl_spark.pipeline.maintenance import permissions
 from clwl_spark.pipeline.maintenance.upkeep import maintain, read_keep
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, TABLES
@@ -353,52 +351,21 @@ def test_a_run_in_hand_is_left_alone(lake):
 
 def test_outcomes_that_a_stream_still_has_to_follow_stay(lake):
     append(lake, "outcomes", *outcomes(3))
-    checkpoint_at(lake, "outcomes", 2, "hops-1")
+    checkpoint_at(lake, "outcomes", 2, "theirs")
     found, _ = kept_up(lake)
     assert "it has rows that are not processed yet" in found["outcomes"].note
-    checkpoint_at(lake, "outcomes", 3, "hops-1", batch=1)
+    checkpoint_at(lake, "outcomes", 3, "theirs", batch=1)
     found, _ = kept_up(lake)
     assert found["outcomes"].files_after == 1
-    unfinished = checkpoint_at(lake, "outcomes", 9, "hops-1", batch=2)
+    unfinished = checkpoint_at(lake, "outcomes", 9, "theirs", batch=2)
     (unfinished / "commits" / "2").unlink()
     assert kept_up(lake)[0]["outcomes"].note == ""
 
 
-def test_where_spark_alone_reads_the_checkpoint_tells_how_far_hops_have_come(lake, monkeypatch):
-    """In a catalog, too, outcomes that are followed may be compacted."""
-    lake.create([TABLES["hop_batches"]])
-    append(lake, "hop_batches", {"hop": 1, "batch_id": 0, "query_id": "a"})
-    metadata = checkpoint_at(lake, "outcomes", 2, "hops-1") / "metadata"
-    batch = last_batch(lake, 1)
-    monkeypatch.setattr(permissions, "Offsets", lambda folder, _spark: Offsets(folder))
-    monkeypatch.setattr(permissions, "last_batch", lambda *_: batch)
-    monkeypatch.setattr(permissions, "_has_hops", lambda _lake: True)
-    monkeypatch.setattr(permissions, "brings_rows", lambda _lake, _table, version: version != 2)
-
-    def may(query_id, checkpoints=lake.checkpoint_root):
-        metadata.write_text(json.dumps({"id": query_id}))
-        far = Lake(lake.spark, "main.mq", in_catalog=True, checkpoints=checkpoints)
-        return permissions.permission(far, "outcomes", [], running=False).compact
-
-    assert [may("a"), may("another"), may("a", "")] == [True, False, False]
-
-
-def test_outcomes_that_hops_have_not_followed_yet_stay(lake):
-    lake.create([TABLES["hops"], TABLES["hop_batches"]])
+def test_the_checkpoint_with_which_a_release_followed_hops_holds_nothing_up(lake):
     append(lake, "outcomes", *outcomes(3))
     checkpoint_at(lake, "outcomes", 2, "hops-1")
-    table_id = DeltaTable(lake.path("outcomes")).metadata().id
-    row = {"hop": 1, "batch_id": 0, "query_id": "a", "outcomes_id": table_id, "outcomes_from": -1}
-    append(lake, "hop_batches", row | {"outcomes_version": 3})
-    assert "it has rows that are not processed yet" in kept_up(lake)[0]["outcomes"].note
-    done = CommitProperties(app_transactions=[Transaction("clwl-a-hops", 0)])
-    hop = dict.fromkeys(TABLES["hops"].names) | {"qmgr": "QM1", "put_seq": 1, "hop": 1}
-    rows = pa.Table.from_pylist([hop], schema=lake.arrow_schema("hops"))
-    write_deltalake(lake.path("hops"), rows, mode="append", commit_properties=done)
     assert kept_up(lake)[0]["outcomes"].files_after == 1
-    append(lake, "outcomes", *outcomes(1))
-    note = kept_up(lake)[0]["outcomes"].note
-    assert "it has rows that are not processed yet; run clwl route (with --hops" in note
 
 
 def test_the_change_feed_is_kept_as_long_as_keep_says(lake):

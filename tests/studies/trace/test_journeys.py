@@ -25,7 +25,7 @@ from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.semantics import SemanticsOptions
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
 from clwl_spark.pipeline.hops.following import HopFollower
-from clwl_spark.pipeline.hops.hop_batches import claim, last_batch, newest_claim, next_batch
+from clwl_spark.pipeline.hops.hop_batches import HopLog, HopNote, claim
 from clwl_spark.pipeline.hops.journeys import follow_messages, hop_figures
 from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.pipeline.maintenance.repair import repair
@@ -196,7 +196,7 @@ def test_a_sender_channel_leads_to_the_receiver_of_its_name(spark, tmp_path):
 
 def killed_after(monkeypatch, table, lake, follow):
     """Follow, until a table is written."""
-    for method in ("append", "add_files"):
+    for method in ("append", "add_files", "merge", "replace_period"):
         original = getattr(Lake, method)
 
         def killed(self, name, *rest, _write=original):
@@ -234,6 +234,7 @@ def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spa
     DeltaTable(lake.path("snapshots")).update(new_values={"status": "VALID"}, predicate=later)
     follow_messages(lake, OPTIONS, 2)
     assert hop_figures(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
+    assert {x["error"] for x in lake_at(lake, 2).rows("rejected_messages")} == {"NO_SNAPSHOT"}
     wanted = wanted_message("QMA:2", micros(START.replace(hour=12)))
     (found,) = where_is(lake, wanted, Edition.SECOND)
     assert [x["state"] for x in (*found["hops"], found)] == ["SENT", "REJECTED", "REJECTED"]
@@ -282,39 +283,41 @@ def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):
 def any_size(request):
     with pytest.MonkeyPatch.context() as patched:
         if request.param == "large batches":
-            patched.setattr("clwl_spark.pipeline.hops.following.rows_at_hand", lambda _: None)
+            patched.setattr("clwl_spark.pipeline.hops.following.ONE_TASK_ROWS", 0)
         yield
 
 
 @pytest.mark.usefixtures("any_size")
-def test_killed_runs_are_gone_on_with(spark, tmp_path, monkeypatch):
+@pytest.mark.parametrize("table", ["hop_batches", "hop_endings", "hops", "hop_states"])
+def test_a_killed_run_is_resumed_although_more_was_routed_since(
+    spark, tmp_path, monkeypatch, table
+):
     lake = some_on_their_way(spark, tmp_path / "lake")
-    for table in ("hop_batches", "messages", "hops", "outcomes") * 2:
-        killed_after(monkeypatch, table, lake, follow_messages)
-    # The third hop, where nothing goes on.
-    for table in ("hop_batches", "hops"):
-        killed_after(monkeypatch, table, lake, follow_messages)
-    assert_thirds(followed(lake, 3), 30)
-    batches = lake.read("hop_batches").collect()
-    assert sorted((row.hop, row.batch_id) for row in batches) == [(1, 0), (2, 0), (3, 0)]
+    killed_after(monkeypatch, table, lake, follow_messages)
     put(lake, "QMA", "ACQ1", 3, first=31)
     assert_thirds(followed(lake, 3), 33)
-    assert lake.read("hop_batches").count() == 6
+    batches = sorted((x["batch_id"], x["hop"]) for x in lake.rows("hop_batches"))
+    assert batches == [(x, y) for x in (0, 1) for y in (1, 2, 3)]
 
 
-def test_of_two_runs_one_claims_a_batch_though_a_third_commits_between_them(spark, tmp_path):
+def test_all_hops_are_one_commit_and_need_no_tables_of_their_own(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    followed(lake, 3)
+    before = lake.version("hops")
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    followed(lake, 3)
+    followed(lake, 3)
+    assert lake.version("hops") == before + 1
+    assert {x.name for x in (tmp_path / "lake").glob("[!_]*")} <= TABLES.keys()
+
+
+def test_of_two_runs_only_one_claims_a_batch(spark, tmp_path):
     lake = some_on_their_way(spark, tmp_path / "lake")
     follow_messages(lake, OPTIONS, 1)
-    put(lake, "QMA", "ACQ1", 3, first=31)
-    route(lake, OPTIONS)
-    first = newest_claim(lake), next_batch(lake, 1, last_batch(lake, 1))
-    DeltaTable(lake.path("hop_batches")).alter.set_table_description("somebody's own words")
-    put(lake, "QMA", "ACQ1", 3, first=34)
-    route(lake, OPTIONS)
-    second = newest_claim(lake), next_batch(lake, 1, last_batch(lake, 1))
-    claim(lake, first[1], first[0])
+    first, second = (replace(HopLog.of(lake).last, batch_id=1, runs_upto=x) for x in (1, 2))
+    claim(lake, first, [HopNote()])
     with pytest.raises(LakeStateError, match="being routed by another run"):
-        claim(lake, second[1], second[0])
+        claim(lake, second, [HopNote()])
     assert sorted(x["batch_id"] for x in lake.rows("hop_batches")) == [0, 1]
 
 
@@ -344,8 +347,7 @@ def test_rows_that_only_moved_or_went_are_not_followed(spark, tmp_path):
     assert lake.read("hop_batches").count() == 3
     outcomes.delete("put_seq <= 3")
     follow_messages(lake, OPTIONS, 3)
-    follow_messages(lake, OPTIONS, 3)
-    assert lake.read("hop_batches").count() == 4
+    assert lake.read("hop_batches").count() == 3
     assert lake.read("hops").count() == len(rows)
 
 
@@ -362,34 +364,42 @@ def twice(spark, tmp_path):
     return made_once(spark, tmp_path / "lake", "hops twice", make)
 
 
-def test_as_many_messages_arrive_as_old_ones_were_deleted(twice):
-    DeltaTable(twice.path("messages_hop2")).delete(f"put_seq >= {1 << 40}")
-    put(twice, "QMA", "ACQ1", 3, first=34)
-    assert sum(row["hop"] == 2 for row in followed(twice, 2)) == 36
-
-
 def test_a_follower_takes_up_what_another_run_has_cut_off_meanwhile(twice):
+    follower = HopFollower(twice, OPTIONS)
+    follower.follow(2)
     put(twice, "QMA", "ACQ1", 3, first=34)
     followed(twice, 1)
-    follow_messages(twice, OPTIONS, 2, is_repeated=True)
+    follower.follow(2)
     assert hop_figures(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
+    version = twice.version("hops")
+    follower.follow(2)
+    assert twice.version("hops") == version
 
 
-def test_what_a_later_hop_has_lost_is_named_found_and_repaired(twice):
-    lose_newest_commit(twice, "router_memory_hop2")
-    with pytest.raises(LakeStateError, match=r"table router_memory_hop2 of .* has lost batch 1"):
-        route(lake_at(twice, 2), OPTIONS)
-    assert "hop 2: batches of router_memory" in [x.what for x in verify(twice).differences]
-    repaired = repair(twice, OPTIONS, lambda *_: None)
-    assert [(x.batch_id, x.tables) for x in repaired] == [(1, ("router_memory_hop2",))]
+@pytest.mark.parametrize("lost", ["a commit", "the table"])
+def test_a_lost_state_is_recreated_by_the_next_run(twice, lost):
+    if lost == "a commit":
+        lose_newest_commit(twice, "hop_states")
+    else:
+        shutil.rmtree(twice.path("hop_states"))
+        assert [x.what for x in verify(twice).differences] == ["hop 2: last arrival"]
+    put(twice, "QMA", "ACQ1", 4, first=34)
+    rows = [x for x in followed(twice, 2) if x["hop"] == 2]
+    order = [x["dest_qmgr"] for x in sorted(rows, key=lambda x: x["put_seq"])]
+    assert order == (order[:3] * 13)[:37]
     assert verify(twice).differences == []
 
 
-def test_a_batch_before_the_last_is_not_repaired_to_other_rows(twice):
-    shutil.rmtree(twice.path("outcomes_hop2"))
-    other = replace(OPTIONS, message_exit="message_exits:to_the_last")
-    with pytest.raises(LakeStateError, match="routing batch 0 again gave different results"):
-        repair(twice, other, lambda *_: None)
+def test_a_damaged_state_is_named_found_and_repaired(twice):
+    DeltaTable(twice.path("hop_states")).update({"payload": "X'00'"}, predicate="hop = 2")
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    with pytest.raises(LakeStateError, match="at hop 2 is damaged"):
+        followed(twice, 2)
+    assert [x.what for x in verify(twice).differences] == ["hop 2: last arrival"]
+    (repaired,) = repair(twice, OPTIONS, lambda *_: None)
+    assert (repaired.messages, repaired.tables) == (36, ("hop_states",))
+    assert verify(twice).differences == []
+    assert_thirds(followed(twice, 3), 36)
 
 
 def test_outcomes_that_were_repaired_are_followed_once(twice):
@@ -401,59 +411,24 @@ def test_outcomes_that_were_repaired_are_followed_once(twice):
 
 
 def test_all_batches_that_hops_has_lost_are_followed_again(twice):
+    def paths(rows):
+        return told({**dict(x), "at_seq": 0} for x in rows)
+
     rows = twice.rows("hops")
-    for _ in range(3):
-        lose_newest_commit(twice, "hops")
-    assert told(followed(twice, 2)) == told(rows)
+    lose_newest_commit(twice, "hops")
+    assert paths(followed(twice, 2)) == paths(rows)
     compact_and_vacuum(twice, "outcomes")
     shutil.rmtree(twice.path("hops"))
-    with pytest.raises(LakeStateError, match="were deleted, and their rows are not in table hops"):
-        follow_messages(twice, OPTIONS, 2)
+    assert paths(followed(twice, 2)) == paths(rows)
 
 
 def test_batches_that_are_not_known_any_more_are_refused(twice):
     lose_newest_commit(twice, "hop_batches")
-    with pytest.raises(LakeStateError, match="has results for hop 2"):
+    with pytest.raises(LakeStateError, match="missing from its progress log"):
         follow_messages(twice, OPTIONS, 2)
     shutil.rmtree(twice.path("hop_batches"))
-    with pytest.raises(LakeStateError, match="has results for hop 1"):
+    with pytest.raises(LakeStateError, match="missing from its progress log"):
         follow_messages(twice, OPTIONS, 2)
-
-
-def test_outcomes_that_were_made_anew_are_refused(spark, tmp_path):
-    lake = some_on_their_way(spark, tmp_path / "lake")
-    follow_messages(lake, OPTIONS, 1)
-    shutil.rmtree(lake.path("outcomes"))
-    lake.create([TABLES["outcomes"]])
-    with pytest.raises(LakeStateError, match="Restore the table, or start again"):
-        follow_messages(lake, OPTIONS, 1)
-
-
-@pytest.mark.spark
-def test_what_a_stream_followed_is_taken_from_its_checkpoint(spark, tmp_path, monkeypatch):
-    def follow_stream(lake, options, _most_hops):
-        with pytest.MonkeyPatch.context() as patched:
-            patched.setattr(HopFollower, "run", HopFollower.follow_stream)
-            follow_messages(lake, options, 1)
-
-    lake = some_on_their_way(spark, tmp_path / "lake")
-    follow_stream(lake, OPTIONS, 1)
-    put(lake, "QMA", "ACQ1", 3, first=31)
-    route(lake, OPTIONS)
-    killed_after(monkeypatch, "messages", lake, follow_stream)
-    checkpoint = tmp_path / "lake" / "_checkpoints" / "hops-1"
-    checkpoint.rename(tmp_path / "elsewhere")
-    with pytest.raises(LakeStateError, match="hops-1"):
-        follow_messages(lake, OPTIONS, 1)
-    (tmp_path / "elsewhere").rename(checkpoint)
-    follow_messages(lake, OPTIONS, 1)
-    shutil.rmtree(checkpoint)
-    follow_messages(lake, OPTIONS, 3)
-    assert_thirds(lake.read("hops").collect(), 33)
-    batches = lake.read("hop_batches").where("hop = 1").collect()
-    found = sorted((x.batch_id, x.outcomes_from, x.outcomes_version) for x in batches)
-    assert [x[0] for x in found] == [0, 1]
-    assert found[1][1:] == (found[1][2] - 1, lake.version("outcomes"))
 
 
 def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
@@ -478,9 +453,22 @@ def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_
 def test_what_arrives_shares_an_open_where_the_lake_says_so(spark, tmp_path):
     shared = NullOpenId.SHARED
     rows, _ = followed_as_by_the_plain_router(spark, tmp_path, 20, Edition.SECOND, shared)
-    later = lake_at(Lake(spark, str(tmp_path / "lake")), 2)
-    assert [x["null_open_id"] for x in later.rows("runs")] == ["shared"]
     assert max(row["hop"] for row in rows) == 3
+
+
+@pytest.mark.parametrize(("null_open_id", "bound"), [(NullOpenId.OWN, 0), (NullOpenId.SHARED, 5)])
+def test_arrivals_that_share_an_open_are_bound_across_batches(spark, tmp_path, null_open_id, bound):
+    tables = definitions("between_clusters_4")
+    for row in tables["queues"]:
+        row["defbind"] = "OPEN"
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
+    options = replace(OPTIONS, wanted=SemanticsOptions(null_open_id=null_open_id))
+    for first in (1, 4):
+        put(lake, "QMA", "ACQ1", 3, first=first, bind="NOT_FIXED")
+        rows = [x for x in followed(lake, 2, options) if x["hop"] == 2]
+    assert len({x["dest_qmgr"] for x in rows}) == (1 if bound else 3)
+    assert sum(x["bound"] for x in rows) == bound
+    assert sum(x["deciding_rule"] == "binding" for x in rows) == bound
 
 
 def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_id=NullOpenId.OWN):

@@ -1,0 +1,222 @@
+"""The routing state of later hops: the tables `hop_states` and `hop_saved_states`.
+
+Each hop has its own history on a queue manager. Messages that pass through therefore never change
+the choices for messages that applications put there, whenever either is routed.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import ClassVar, Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.errors import DamagedMemoryError
+from clwl_spark.pipeline.hops.hop_batches import HopBatch, HopLog
+from clwl_spark.pipeline.state.memory_table import PAYLOAD, unpack_memories
+from clwl_spark.pipeline.state.saved_states import (
+    POSITION_COLUMNS,
+    Chain,
+    chains_of,
+    last_before,
+)
+from clwl_spark.routing.hops.arrivals import PER_BATCH
+from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, from_ipc
+from clwl_spark.routing.output.block_results import KIND_HISTORY, KIND_MEMORY, KIND_SAVED, TIMES
+from clwl_spark.routing.output.unpack import DATA, figures
+from clwl_spark.routing.state.history import (
+    MEMORY,
+    NO_PUT_SEQ,
+    Memory,
+    is_damaged,
+    position_of,
+    to_bytes,
+)
+from clwl_spark.routing.transform import FIGURES
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.tables import HOP_SAVED_STATES, HOP_STATES, HOPS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ, BATCH_ID, HOP
+from clwl_spark.tables.moments import LAST
+
+Key = tuple[int, str]
+"""A hop and a queue manager."""
+_PROGRESS: Final[Key] = (1, "")
+"""The row that names the last finished batch. It is committed together with the states."""
+
+
+def finished_batch(lake: Lake) -> int:
+    """Return the last batch of hops that was written completely; -1 if there is none."""
+    rows = lake.in_memory(HOP_STATES.name, HOP, [_PROGRESS[0]], names=[HOP, BATCH_ID])
+    return max(rows[BATCH_ID].to_pylist(), default=-1)
+
+
+def current_states(lake: Lake) -> dict[Key, bytes]:
+    """Read the state of each later hop and queue manager."""
+    rows = lake.in_memory(HOP_STATES.name).filter(pc.field(HOP) > 1).to_pylist()
+    return {(x[HOP], x[c.QMGR]): x[PAYLOAD] or b"" for x in rows}
+
+
+def write_states(lake: Lake, batch_id: int, states: Mapping[Key, bytes]) -> None:
+    """Write the states that a batch has changed, which finishes it."""
+    rows = [(*x, batch_id, y) for x, y in sorted(states.items())]
+    lake.merge(
+        HOP_STATES.name, lake.arrow_rows(HOP_STATES.name, [(*_PROGRESS, batch_id, None), *rows])
+    )
+
+
+def with_hop(saved: pa.Table, hop: int) -> pa.Table:
+    """Return rows of `saved_states` as rows of `hop_saved_states`."""
+    rows = saved.add_column(0, HOP, pa.repeat(hop, saved.num_rows))
+    return rows.cast(HOP_SAVED_STATES.arrow(HOP_SAVED_STATES.names))
+
+
+class StateHistory:
+    """The states from which later hops can be routed again.
+
+    Attributes:
+        chains: of each hop and queue manager.
+    """
+
+    def __init__(self, lake: Lake) -> None:
+        """Read the positions. A state that is lost or damaged gives way to the last saved one."""
+        self._lake = lake
+        current = current_states(lake)
+        self._keys = {*current}
+        self._latest = {x: y for x, y in current.items() if not is_damaged(y)}
+        saved = lake.in_memory(HOP_SAVED_STATES.name, names=(HOP, c.QMGR, *POSITION_COLUMNS))
+        highest = saved.group_by([HOP, c.QMGR]).aggregate([(c.PUT_SEQ, "max")]).to_pylist()
+        newer = {}
+        for row in highest:
+            key, put_seq = (row[HOP], row[c.QMGR]), row[f"{c.PUT_SEQ}_max"]
+            if key not in self._latest or position_of(self._latest[key])[0] < put_seq:
+                newer[key] = put_seq
+        self._latest |= self._saved(newer)
+        self.chains: dict[Key, Chain] = {}
+        for hop, own in _by_hop(self._latest).items():
+            found = chains_of(saved.filter(pc.field(HOP) == hop), own)
+            self.chains |= {(hop, x): y for x, y in found.items()}
+
+    def before(self, time: int) -> dict[Key, bytes]:
+        """Return the last state of each hop and queue manager that has only earlier puts."""
+        states, wanted = dict.fromkeys({*self._keys, *self.chains}, to_bytes(Memory())), {}
+        for key, chain in self.chains.items():
+            at = last_before(chain, time)
+            if at == len(chain) - 1:
+                states[key] = self._latest[key]
+            elif at:
+                wanted[key] = chain[at].put_seq
+        return states | self._saved(wanted)
+
+    def _saved(self, put_seqs: Mapping[Key, int]) -> dict[Key, bytes]:
+        if not put_seqs:
+            return {}
+        names, values = (HOP, c.QMGR, c.PUT_SEQ, PAYLOAD), sorted({*put_seqs.values()})
+        rows = self._lake.in_memory(HOP_SAVED_STATES.name, c.PUT_SEQ, values, names=names)
+        keyed = (((x[HOP], x[c.QMGR]), x) for x in rows.to_pylist())
+        return {key: x[PAYLOAD] for key, x in keyed if put_seqs.get(key) == x[c.PUT_SEQ]}
+
+
+@dataclass(slots=True)
+class BatchState:
+    """The `HopState` of a lake's batch.
+
+    Attributes:
+        lake: has the tables.
+        batch: the batch.
+        start: the states before it.
+        changed: the states that it has changed.
+        saved: its rows for `hop_saved_states`.
+        stale_from: by hop, the earliest put_time that arrived after a newer one.
+        rejecting: the hops that have rejected messages.
+    """
+
+    lake: Lake
+    batch: HopBatch
+    start: Mapping[Key, bytes]
+    changed: dict[Key, bytes] = field(default_factory=dict)
+    saved: list[pa.Table] = field(default_factory=list)
+    stale_from: dict[int, int] = field(default_factory=dict)
+    rejecting: set[int] = field(default_factory=set)
+    is_used: ClassVar[bool] = True
+
+    def last_arrival(self, hop: int) -> int:
+        """Continue from the arrivals that stay, or from a number above all earlier batches."""
+        if not self.batch.replaces:
+            return self.batch.batch_id * PER_BATCH
+        kept = (position_of(x)[0] for x in _by_hop(self.start)[hop].values())
+        return max((x for x in kept if x != NO_PUT_SEQ), default=0)
+
+    def memories(self, hop: int) -> DataFrame:
+        """Return (qmgr, memory) of a hop.
+
+        Raises:
+            DamagedMemoryError: a state is not as it was written.
+        """
+        own = _by_hop(self.start)[hop]
+        if damaged := sorted(x for x, y in own.items() if is_damaged(y)):
+            raise DamagedMemoryError(
+                f"the saved routing state of {damaged[0]} at hop {hop} is damaged (table "
+                f"{HOP_STATES.name}). Run `clwl state repair` to recreate it. If the lake is in a "
+                "catalog, RESTORE that table to an intact version instead"
+            )
+        return frame_from_rows(self.lake.spark, own.items(), f"{c.QMGR} string, {MEMORY} binary")
+
+    def update(self, hop: int, blocks: DataFrame) -> None:
+        """Take the new states from the routed blocks of a hop."""
+        own = blocks.where(F.col(KIND).isin(KIND_MEMORY, KIND_SAVED, KIND_HISTORY, KIND_REJECTS))
+        for block in to_arrow(own.select(KIND, DATA, FIGURES)).to_pylist():
+            if block[KIND] == KIND_MEMORY:
+                self.changed |= {(hop, x): y for x, y in unpack_memories(block[DATA]).items()}
+            elif block[KIND] == KIND_SAVED:
+                self.saved.append(with_hop(from_ipc(block[DATA]), hop))
+            elif block[KIND] == KIND_REJECTS:
+                self.rejecting.add(hop)
+            elif not self.batch.replaces:
+                _, _, backdated, _ = figures(block[FIGURES])[TIMES]
+                self.stale_from[hop] = min(backdated, self.stale_from.get(hop, LAST))
+
+    def write_saved(self) -> None:
+        """Write the saved states. A state that is saved twice does no harm."""
+        table, batch = HOP_SAVED_STATES.name, self.batch
+        if batch.replaces:
+            self.lake.delete_period(table, None if batch.period.since is None else batch.period)
+        if self.saved:
+            once = None if batch.replaces else batch.once(table)
+            self.lake.append(table, pa.concat_tables(self.saved), once)
+
+    def finish(self) -> None:
+        """Write the new states, which marks the batch as finished."""
+        rewound = self.start if self.batch.replaces else {}
+        write_states(self.lake, self.batch.batch_id, {**rewound, **self.changed})
+
+
+def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
+    """Yield the states that are damaged, or lack the last arrival in `hops`.
+
+    Yields:
+        The hop and queue manager, what the state has, and the highest `at_seq` in `hops`.
+    """
+    log, states = HopLog.of(lake), current_states(lake)
+    if log.last is None or finished_batch(lake) == log.last.batch_id - 1:
+        return  # not migrated yet, or the next run finishes the batch
+    later = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
+    last = {(x[0], x[1]): x[2] for x in later.groupBy(HOP, AT_QMGR).agg(F.max(AT_SEQ)).collect()}
+    for key in sorted({*states, *last}):
+        if key not in states:
+            yield key, "nothing", last[key]
+        elif is_damaged(states[key]):
+            yield key, "a damaged state", last.get(key)
+        elif key in last and (put_seq := position_of(states[key])[0]) < last[key]:
+            yield key, str(put_seq), last[key]
+
+
+def _by_hop(states: Mapping[Key, bytes]) -> dict[int, dict[str, bytes]]:
+    by_hop: dict[int, dict[str, bytes]] = defaultdict(dict)
+    for (hop, qmgr), state in states.items():
+        by_hop[hop][qmgr] = state
+    return by_hop

@@ -1,0 +1,112 @@
+"""Continue the hops of a lake up to format 4, in which each later hop had its own tables.
+
+The routing state is copied from `router_memory_hop2`, `saved_states_hop2` and so on. The old tables
+stay as they are. Progress is derived from `hops` itself, because releases recorded it in different
+places. Until its first batch is claimed, a migration that was killed simply starts again.
+"""
+
+from dataclasses import dataclass
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.hops.hop_batches import HopNote
+from clwl_spark.pipeline.hops.hop_states import Key, with_hop
+from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.ledger.staleness import late_arrivals
+from clwl_spark.pipeline.maintenance.horizon import first_put_time
+from clwl_spark.pipeline.state.memory_table import current_rows, memories_in
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.tables import (
+    HOP_SAVED_STATES,
+    HOPS,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    RUNS,
+    SAVED_STATES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import journeys as j
+from clwl_spark.tables.moments import FIRST, LAST, micros
+from clwl_spark.tables.runs import RESTATES
+
+_MESSAGE: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierHops:
+    """How far an earlier release had come.
+
+    Attributes:
+        states: of the later hops.
+        notes: one for each hop.
+        runs_upto: the last batch of `runs` whose outcomes it followed.
+        cut_off_from: the earliest put_time of a path that was cut off; LAST = none.
+        unfinished_from: the earliest put_time from which hops must be routed again; LAST = none.
+    """
+
+    states: dict[Key, bytes]
+    notes: list[HopNote]
+    runs_upto: int
+    cut_off_from: int
+    unfinished_from: int
+
+
+def take_over_hops(lake: Lake) -> EarlierHops:
+    """Copy the saved states, and return the rest of what the next batch continues from."""
+    hops, states, saved = lake.read(HOPS.name), {}, []
+    notes, rejected = [HopNote()], 0
+    for here in later_hops(lake):
+        states |= {(here.hop, x): y for x, y in memories_in(current_rows(here)).items()}
+        saved.append(with_hop(here.in_memory(SAVED_STATES.name), here.hop))
+        stale = (micros(x.since) for x in late_arrivals(here))
+        notes.append(HopNote(stale_from=min(stale, default=LAST)))
+        rejected += here.count(REJECTED_MESSAGES.name)
+    if saved:
+        lake.append(HOP_SAVED_STATES.name, pa.concat_tables(saved))
+    cut = F.when(F.col(j.ENDS).isin([x.value for x in j.CUT_OFF]), F.unix_micros(c.PUT_TIME))
+    cut_off_from, unfinished_from = LAST, LAST
+    for hop, qmgr, time in hops.groupBy(j.HOP, j.AT_QMGR).agg(F.min(cut)).collect():
+        if time is not None:
+            notes[hop - 1].is_cut_off, cut_off_from = True, min(cut_off_from, time)
+        if hop > 1 and (hop, qmgr) not in states:  # format 1 kept it only in Spark's checkpoint
+            unfinished_from = FIRST
+    open_paths = _open_paths(hops)
+    if open_paths.count() > rejected:
+        unfinished_from = min(unfinished_from, first_put_time(open_paths))
+    runs_upto, unfollowed_from = _progress(lake, hops)
+    return EarlierHops(
+        states, notes, runs_upto, cut_off_from, min(unfinished_from, unfollowed_from)
+    )
+
+
+def _open_paths(hops: DataFrame) -> DataFrame:
+    """Return the rows that continue, but have no row at the next hop."""
+    following = hops.select(*_MESSAGE, (F.col(j.HOP) - 1).alias(j.HOP))
+    return hops.where(F.col(j.ENDS).isNull()).join(following, [*_MESSAGE, j.HOP], "left_anti")
+
+
+def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
+    """Return the last run that was followed, and the earliest put that no later run covers."""
+    runs = lake.in_memory(RUNS.name, names=[c.RUN_ID, j.BATCH_ID, RESTATES])
+    runs = runs.filter(pc.field(RESTATES).is_null()).drop_columns(RESTATES)
+    outcomes = lake.read_or_empty(OUTCOMES.name).join(
+        F.broadcast(frame_from_arrow(lake.spark, runs)), c.RUN_ID, "left"
+    )
+    count, batch = F.count(F.lit(1)), F.col(j.BATCH_ID)
+    routed = outcomes.groupBy(*_MESSAGE).agg(count.alias("routed"), F.max(batch).alias(j.BATCH_ID))
+    followed = hops.where(F.col(j.HOP) == 1).groupBy(*_MESSAGE).agg(count.alias("followed"))
+    is_followed = F.coalesce("followed", F.lit(0)) >= F.col("routed")
+    # Users may have deleted the oldest hops, which must not look like hops that are missing.
+    start, time = first_put_time(hops), F.unix_micros(c.PUT_TIME)
+    is_missing = ~is_followed & batch.isNull() & (time >= (FIRST if start == LAST else start))
+    ((runs_upto, missing_from),) = (
+        routed.join(followed, _MESSAGE, "left")
+        .agg(F.max(F.when(is_followed, batch)), F.min(F.when(is_missing, time)))
+        .collect()
+    )
+    return -1 if runs_upto is None else runs_upto, LAST if missing_from is None else missing_from
