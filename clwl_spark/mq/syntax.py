@@ -96,7 +96,7 @@ def _read_only(keywords: str) -> _Rows:
 def _object(name: Parameter = _NAME) -> _Rows:
     """Return the options of the commands for any named object."""
     return [
-        *_row("LIKE", name, verbs="DEFINE"),
+        *_row("LIKE", name),  # The pages of some ALTER commands describe it too.
         *_row("REPLACE", _FLAG, verbs="DEFINE"),
         *_row("IGNSTATE", _YES_NO, verbs="DELETE"),
     ]
@@ -387,6 +387,7 @@ _TABLE: Final[dict[str, _Rows]] = {
     ],
     "service": [
         *_object(), *_DESCR, *_CONTROL,
+        *_row("REPLACE", _FLAG, verbs="ALTER"),
         *_row("SERVTYPE", "COMMAND SERVER"),
         *_row("STARTCMD STOPCMD STDOUT STDERR", _text(255)),
         *_row("STARTARG STOPARG", _text(255), is_secret=True),
