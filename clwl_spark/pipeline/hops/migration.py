@@ -58,7 +58,8 @@ class EarlierHops:
 
 def take_over_hops(lake: Lake) -> EarlierHops:
     """Copy the saved states, and return the rest of what the next batch continues from."""
-    hops, states, saved = lake.read(HOPS.name), {}, []
+    states: dict[Key, bytes] = {}
+    hops, saved = lake.read(HOPS.name), []
     notes, rejected = [HopNote()], 0
     for here in later_hops(lake):
         states |= {(here.hop, x): y for x, y in memories_in(current_rows(here)).items()}
