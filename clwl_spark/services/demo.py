@@ -16,6 +16,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.snapshots.checked import unchecked_snapshots
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.report import ReportOptions, report
@@ -115,6 +116,8 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
         next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=_SNAPSHOT)
         ingest(lake, [samples / "change" / f"{_NEXT_DAY}.mqsc"], _NEXT_DAY, next_day)
         _put(lake, samples / "messages.csv", day=1)
+    for name in unchecked_snapshots(lake):
+        validate_snapshot(lake, name)
     settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
     routed = route(replace(context, settings=settings), _HOPS)
     progress("gates", 0, 1)

@@ -144,7 +144,8 @@ class Steps:
     @cached_property
     def _generic(self) -> dict[tuple[str, ...], set[str]]:
         """The generic profiles of each queue manager, entity and object type."""
-        columns, found = (c.QMGR, c.ENTITY, c.OBJTYPE, c.PROFILE), defaultdict(set)
+        columns = (c.QMGR, c.ENTITY, c.OBJTYPE, c.PROFILE)
+        found: dict[tuple[str, ...], set[str]] = defaultdict(set)
         for side in self._sides:
             for *key, profile in side.snapshot.distinct(AUTHORITIES.name, columns):
                 found[tuple(key)] |= {profile} if re.search("[*?]", profile) else set()

@@ -41,7 +41,7 @@ def with_later_plans(lake: Lake, ladder: Callable[[], Ladder]) -> dict[str, Data
     requests = [
         request
         for row in missing.collect()
-        for request in (Request(*(row[x] for x in names), via.value) for via in Via)
+        for request in (Request(*(row[x] for x in names))._replace(via=y.value) for y in Via)
         if spark_hash(request) == row[c.PLAN_ID]
     ]
     if not requests:
