@@ -58,6 +58,7 @@ from clwl_spark.delta.protocol import (
 )
 from clwl_spark.delta.small_writes import after_replace, writing_through
 from clwl_spark.delta.spark_reads import (
+    is_only_appended,
     load_if_there,
     load_table,
     small_table,
@@ -473,12 +474,13 @@ class Lake(WritableSource):
             return super().greatest(table, column)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
-    def stream(self, table: str, after: int | None = None) -> DataFrame:
+    def stream(self, table: str, after: int | None = None, *, is_early: bool = False) -> DataFrame:
         """All rows ever appended to the table, as a stream; other changes are passed over.
 
         Args:
             table: the table.
             after: a version; a stream that begins takes what came later. None = all.
+            is_early: the stream's first batch is read, as it also is when the second one starts.
 
         One micro-batch takes all that is there: messages are routed in the order of put_seq
         within a batch, so a batch must not be cut by file.
@@ -487,7 +489,7 @@ class Lake(WritableSource):
         is slow where Java is cold. One that was only appended to is read commit by commit.
         """
         if (other := self.locations.get(table)) is not None:
-            return self._without_left_out(table, other.stream(table, after))
+            return self._without_left_out(table, other.stream(table, after, is_early=is_early))
         self.read(table)
         reader = (
             self.spark.readStream.format("delta")
@@ -496,7 +498,11 @@ class Lake(WritableSource):
         )
         if after is not None and after >= 0:
             reader = reader.option("startingVersion", str(after + 1))
-        elif self.is_here and delta_files.is_only_appended(self.path(table)):
+        elif (
+            delta_files.is_only_appended(self.path(table))
+            if self.is_here
+            else is_early and is_only_appended(self.spark, self.sql_name(table))
+        ):
             reader = reader.option("startingVersion", "0")
         frame = (
             reader.table(self.sql_name(table)) if self.in_catalog else reader.load(self.path(table))

@@ -16,6 +16,7 @@ from py4j.protocol import Py4JJavaError
 from pyspark.errors import AnalysisException, PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
+from clwl_spark.delta.commit_kinds import of_history
 from clwl_spark.delta.place import Place
 from clwl_spark.delta.protocol import MOST_KEPT, SMALL_ROWS
 from clwl_spark.spark.small_queries import reading_logs
@@ -175,6 +176,13 @@ def table_history(spark: SparkSession, name: str, most: int) -> list[Row]:
             return spark.sql(query).collect()
         key = f"{query} {versions and versions[0]}"
         return [*_kept(spark, key, state, lambda: spark.sql(query).collect()).rows[:most]]
+
+
+def is_only_appended(spark: SparkSession, name: str) -> bool:
+    """Whether a table's recent history is its whole life, with nothing but appends."""
+    *later, first = table_history(spark, name, _RECENT)
+    is_append = (x.operation == "WRITE" and of_history(x.asDict()).is_append for x in later)
+    return first.version == 0 and first.operation == "CREATE TABLE" and all(is_append)
 
 
 def table_detail(spark: SparkSession, name: str) -> Row:

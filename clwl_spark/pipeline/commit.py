@@ -38,6 +38,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST
 
 _RESULTS: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
+_STATE: Final = (SAVED_STATES.name, BALANCE_HISTORY.name, ROUTER_MEMORY.name)
 Results: TypeAlias = DataFrame | Dataset | list[DataFile]
 """Rows, or files that are in the table's folder but not yet in its log."""
 
@@ -82,14 +83,21 @@ def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = F
         batch: the routed messages.
         may_grow: a killed attempt may have committed fewer messages under the same transactions.
     """
+    run, summary = write_batch(lake, run, batch, may_grow=may_grow)
+    finish(lake, run, summary)
+    return summary
+
+
+def write_batch(
+    lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False
+) -> tuple[Run, RunSummary]:
+    """As `commit_batch`, but return the arguments for `finish` instead of calling it."""
     for table in _RESULTS:
         once = _unused(lake, run, table) if may_grow else run.once(table)
         write = _Write(once, may_grow or may_have_expired(lake, run, table))
         _write_results(lake, run, batch, table, write)
     run = _write_state(lake, run, batch, is_repeated=may_grow)
-    summary = batch.summary
-    finish(lake, run if run.restates else with_earlier_releases(lake, run), summary)
-    return summary
+    return run if run.restates else with_earlier_releases(lake, run), batch.summary
 
 
 def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
@@ -142,11 +150,21 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
         # The transaction outlives a rewind or a RESTORE, and would make Delta skip the write.
         return None if is_repeated or run.restates is not None else run.once(table)
 
-    if (saved := batch.saved_states()) is not None:
-        lake.append(SAVED_STATES.name, saved, once(SAVED_STATES.name))
-    if batch.summary.outcomes:
-        lake.merge(BALANCE_HISTORY.name, batch.history())
-        lake.merge(ROUTER_MEMORY.name, batch.states(), once(ROUTER_MEMORY.name))
+    def write(table: str) -> None:
+        if table == BALANCE_HISTORY.name:
+            lake.merge(table, batch.history())
+        elif table == ROUTER_MEMORY.name:
+            lake.merge(table, batch.states(), once(table))
+        elif (saved := batch.saved_states()) is not None:
+            lake.append(table, saved, once(table))
+
+    tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
+    # A resumed batch starts from the version that it claimed, so the order does not matter.
+    if lake.is_here or run.restates is not None:
+        for table in tables:
+            write(table)
+    else:
+        lake.side_by_side(write, tables)
     return run
 
 

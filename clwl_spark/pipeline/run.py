@@ -56,7 +56,13 @@ from clwl_spark.pipeline.ledger.runs import (
     routed_elsewhere,
     write_again,
 )
-from clwl_spark.pipeline.ledger.source_offsets import all_taken, is_checkpoint_lost, taken_before
+from clwl_spark.pipeline.ledger.source_offsets import (
+    all_taken,
+    is_checkpoint_lost,
+    newest,
+    reopen_batch,
+    taken_before,
+)
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.state.message_exit import load_message_exit
@@ -258,7 +264,7 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
         claim(call.lake, run)
         with with_settings(call.lake.spark, ANY_AGE):
             return _plan_and_route(call, run, ladder)
-    run = _with_checkpoint(call, run)
+    run = _with_expected_end(call.lake, _with_checkpoint(call, run))
     claim(call.lake, run)
     summary, operator = None, call.options.operator
     while summary is None:
@@ -280,6 +286,14 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
     return summary
 
 
+def _with_expected_end(lake: Lake, run: Run) -> Run:
+    """Claim the batch's likely end in advance, where a second write to `runs` would take jobs."""
+    if run.resumed or lake.is_here or run.taken is None:
+        return run
+    now = newest(lake)
+    return replace(run, expected=now) if now and now.table_id == run.taken.table_id else run
+
+
 def _with_checkpoint(call: _Call, run: Run) -> Run:
     """The run with the checkpoint of the batches before it, or a new one where that will not do."""
     operator = call.options.operator
@@ -293,6 +307,8 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
             write_again(call.lake, run)
+    if run.resumed and not call.lake.is_here:
+        reopen_batch(call.lake, run)
     refuse_foreign_checkpoint(call.lake, run)
     return run
 

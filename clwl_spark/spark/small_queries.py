@@ -45,6 +45,13 @@ def interpreting(spark: SparkSession) -> AbstractContextManager[None]:
     return _on_the_jvm(spark, {**INTERPRETED, **_few_partitions(spark)})
 
 
+def in_few_tasks(spark: SparkSession) -> AbstractContextManager[None]:
+    """Suit the session to an aggregation of many rows into few."""
+    partitions = setting(spark, _PARTITIONS[0], "")
+    is_few = partitions.isdecimal() and int(partitions) <= _FEW_PARTITIONS
+    return _on_the_jvm(spark, {} if is_few else {_PARTITIONS[0]: str(_FEW_PARTITIONS)})
+
+
 def in_one_task(spark: SparkSession, *, when: bool = True) -> AbstractContextManager[None]:
     """Run each query as one job with one task per shuffle. All of its inputs must be small."""
     return _on_the_jvm(spark, _ONE_TASK) if when else nullcontext()

@@ -26,6 +26,11 @@ _OF_STATE: Final = (
 """What is added up of the operators of a stream that keep state."""
 
 
+def batches_run_here(spark: SparkSession) -> bool:
+    """Whether a stream's batch function runs in this process, so that it can set variables."""
+    return hasattr(spark, "_jvm") and not limited_to(spark)
+
+
 def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
     """Hand all that a stream has to a function, and stop.
 

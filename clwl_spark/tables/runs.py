@@ -12,6 +12,7 @@ OLDEST_PUT_TIME: Final = "oldest_put_time"
 NEWEST_PUT_TIME: Final = "newest_put_time"
 STALE_FROM: Final = "stale_from"
 RESTATES: Final = "restates"
+MESSAGES_EXPECTED: Final = "messages_expected"
 AFTER_SEQ: Final = "after_seq"
 FIRST_PUT_TIME: Final = "first_put_time"
 NEXT_PUT_TIME: Final = "next_put_time"
@@ -168,6 +169,13 @@ RUNS: Final = Table(
             "message_exit",
             "string",
             "Message exit used by the run; blank = none, null = unknown",
+            optional=True,
+        ),
+        Column(
+            MESSAGES_EXPECTED,
+            "bigint",
+            "While messages_version is null: the version of messages that the running batch "
+            "reads up to, if it has written any results",
             optional=True,
         ),
         Column(

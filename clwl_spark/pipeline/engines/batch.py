@@ -13,14 +13,14 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import ClwlError, EngineError, LakeStateError
-from clwl_spark.pipeline.commit import Results, commit_batch
+from clwl_spark.pipeline.commit import Results, write_batch
 from clwl_spark.pipeline.engines.counts import counted, with_put_times
 from clwl_spark.pipeline.engines.provide import PlanProvider
 from clwl_spark.pipeline.engines.spark import SparkEngine
 from clwl_spark.pipeline.intake.duplicate_notes import DuplicateNotes
 from clwl_spark.pipeline.intake.new_messages import needs_keys, new_messages, with_new_keys
 from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
-from clwl_spark.pipeline.ledger.runs import summary_of, write_end, write_stream
+from clwl_spark.pipeline.ledger.runs import finish, summary_of, write_end, write_stream
 from clwl_spark.pipeline.ledger.source_offsets import taken_by_batch
 from clwl_spark.pipeline.notes import Note
 from clwl_spark.pipeline.state.memory_table import (
@@ -61,7 +61,7 @@ from clwl_spark.routing.transform import (
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import ROWS_HERE, persisted
-from clwl_spark.spark.streams import run_batches
+from clwl_spark.spark.streams import batches_run_here, run_batches
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     OUTCOMES,
@@ -131,7 +131,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
     query = _Query(lake, run, options, provider, DuplicateNotes(lake, run), time.time())
     for _ in range(PLANNING_ATTEMPTS):
         try:
-            stream_stats = query.start()
+            query.start()
         except PlansMissingError:
             provider.plan_missing()
         except DuplicatesAskedError:
@@ -139,9 +139,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
         except LaterBatchError:
             return summary_of(lake, run)
         else:
-            summary = summary_of(lake, run)
-            write_stream(lake, run, stream_stats)
-            return summary
+            return summary_of(lake, run)
     raise LakeStateError(
         "cannot determine the routes of some messages, possibly because rows were deleted from "
         "the messages table while `clwl route` was running. Restore them, or start again in a "
@@ -169,8 +167,8 @@ class _Query:
     duplicates: DuplicateNotes
     started: float
 
-    def start(self) -> dict[str, int]:
-        """Route the batch, and write it; what Spark says of the stream (`figures_of`)."""
+    def start(self) -> None:
+        """Route the batch, write it, and finish its run."""
         lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
         options, known = self.options, self.duplicates
         how = BucketOptions(
@@ -189,14 +187,34 @@ class _Query:
         notes = (self.provider.missing, known.note)
         batch = _MicroBatch(lake, run, engine, *notes, self.started, self.options.is_onward)
         if run.restates is not None:
-            batch.commit(blocks, run)
-            return {}
+            finish(lake, *batch.commit(blocks, run))
+            return
         settings = {
             _PARTITIONS: str(self.options.state_partitions),
             **state_settings(lake.spark, run.operator),
         }
         with with_settings(lake.spark, settings):
-            return run_batches(blocks, batch.write, f"{lake.checkpoint_root}/{run.checkpoint}")
+            self._stream(blocks, batch)
+
+    def _stream(self, blocks: DataFrame, batch: "_MicroBatch") -> None:
+        """Run the stream. Spark reports its figures only after it has committed the batch.
+
+        Where a write takes jobs, the run is finished only then, in one write. After a kill in
+        between, `reopen_batch` makes the stream repeat the batch.
+        """
+        lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
+        if lake.is_here or not batches_run_here(lake.spark):
+            write_stream(lake, self.run, run_batches(blocks, batch.write_and_finish, checkpoint))
+            return
+        written: list[tuple[Run, RunSummary]] = []
+        stream_stats = None
+        try:
+            stream_stats = run_batches(
+                blocks, lambda x, y: written.append(batch.write(x, y)), checkpoint
+            )
+        finally:
+            if written:
+                finish(lake, *written[0], stream_stats)
 
     def _facts(self) -> DataFrame:
         """Facts, with all else that a bucket has to know.
@@ -250,7 +268,11 @@ class _MicroBatch:
     started: float
     is_onward: bool
 
-    def write(self, blocks: DataFrame, batch_id: int) -> None:
+    def write_and_finish(self, blocks: DataFrame, batch_id: int) -> None:
+        """Write the batch and finish its run."""
+        finish(self.lake, *self.write(blocks, batch_id))
+
+    def write(self, blocks: DataFrame, batch_id: int) -> tuple[Run, RunSummary]:
         """Evaluate the batch once, then write its tables; each write is idempotent.
 
         A batch whose transactions are known already must be evaluated all the same, else its
@@ -259,9 +281,9 @@ class _MicroBatch:
         self._check(batch_id)
         run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
         self._refuse_other_rows(run)
-        self.commit(blocks, run)
+        return self.commit(blocks, run)
 
-    def commit(self, blocks: DataFrame, run: Run) -> None:
+    def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
         """Evaluate the blocks and commit them. `run` knows where the batch ends."""
         with persisted(blocks) as cached:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
@@ -278,7 +300,7 @@ class _MicroBatch:
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
             timed = with_put_times(run, (x[FIGURES] for x in rows), is_onward=self.is_onward)
-            commit_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
+            return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
 
     def _check(self, batch_id: int) -> None:
         """The checkpoint's batch must be the run's."""

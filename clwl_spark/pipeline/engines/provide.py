@@ -21,15 +21,17 @@ from clwl_spark.pipeline.intake.new_messages import new_messages
 from clwl_spark.pipeline.intake.pending_requests import few_requests
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.notes import Note
+from clwl_spark.pipeline.state.memory_table import history_of, memories_in
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.routing.intake.by_spark import distinct_requests, each_once, routable_requests
 from clwl_spark.routing.plans.gather import PlanScope, gather_facts
 from clwl_spark.routing.plans.plan_maker import PlanMaker, by_plan_id, requests_in
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.spark.small_queries import INTERPRETED_REQUESTS, interpreting
-from clwl_spark.spark.streams import run_batches
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.spark.small_queries import INTERPRETED_REQUESTS, in_few_tasks, interpreting
+from clwl_spark.spark.streams import batches_run_here, run_batches
+from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES, ROUTE_PLANS, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 
 
@@ -87,13 +89,16 @@ class PlanProvider:
     def _of_stream(self) -> dict[int, Request]:
         """The distinct requests that a stream finds.
 
-        Where it hands out two batches, as after a kill, those of the first are missing later.
+        After a kill some may be missing, because the stream has handed them out before.
         """
         run = self._run
         messages = routable_requests(new_messages(self._lake, run), run.pins)
-        write = partial(_write_requests, self._requests)
         checkpoint_of = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
-        run_batches(messages, write, checkpoint_of)
+        if batches_run_here(self._lake.spark):
+            found: dict[int, Request] = {}
+            run_batches(messages, partial(_add_requests, found), checkpoint_of)
+            return found
+        run_batches(messages, partial(_write_requests, self._requests), checkpoint_of)
         return requests_in(self._requests.read())
 
     def plan_missing(self) -> None:
@@ -137,7 +142,7 @@ class PlanProvider:
 
     def _made_facts(self) -> DataFrame:
         in_use = self._in_use()
-        gathered = gather_facts(self._lake, in_use)
+        gathered = gather_facts(_with_history(self._lake), in_use)
         facts = frame_from_arrow(self._lake.spark, gathered.facts)
         if in_use.plan_ids:  # among all plans are some whose resets this run has not judged
             self._facts_cache.keep(self._lake, self._run, replace(gathered, facts=facts))
@@ -162,4 +167,18 @@ def drop_candidates_without_plan(lake: Lake) -> None:
 
 def _write_requests(note: Note, asking: DataFrame, _: int) -> None:
     """Leave the distinct requests of a batch."""
-    note.write(each_once(asking))
+    with in_few_tasks(asking.sparkSession):
+        note.write(each_once(asking))
+
+
+def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
+    with in_few_tasks(asking.sparkSession):
+        found.update(requests_in(each_once(asking)))
+
+
+def _with_history(lake: Lake) -> TableSource:
+    """Derive `balance_history` from the states, if these are cached and it would take jobs."""
+    states = None if lake.is_here else lake.few_in_memory(ROUTER_MEMORY.name)
+    if states is None or not states.num_rows:
+        return lake
+    return MemoryTables.over(lake, {BALANCE_HISTORY.name: history_of(lake, memories_in(states))})

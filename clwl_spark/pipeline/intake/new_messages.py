@@ -106,7 +106,7 @@ def new_messages(lake: Lake, run: Run) -> DataFrame:
     if run.restates is not None and run.upto is not None:
         return lake.read_period(MESSAGES.name, run.restates, run.upto.version)
     if run.taken is None or not run.begins_checkpoint:
-        return lake.stream(MESSAGES.name)
+        return lake.stream(MESSAGES.name, is_early=run.batch_id <= 1)
     if not run.is_by_key:
         return lake.stream(MESSAGES.name, run.taken.version)
     before = zip(_ROUTED, run.keys_as_of, strict=True)

@@ -75,6 +75,7 @@ class Run:
         memory_version: the version of `router_memory` that the batch begins with.
         taken: what the batches before took; None = only Spark's checkpoint knows.
         upto: what is taken after it; None = not known yet.
+        expected: the `upto` that it has claimed in advance, which saves a write if it comes true.
         checkpoint: folder of Spark's stateful query; '' = there is none that knows the batches
             before.
         outcomes_version: the version of `outcomes` that the batch begins with, whose messages are
@@ -119,6 +120,7 @@ class Run:
     newest_put_time: int = FIRST
     stale_from: int = LAST
     knows_times: bool = False
+    expected: IntakeMark | None = None
 
     @property
     def buckets(self) -> int:

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import pyarrow as pa
 import pyspark
+from pyspark.sql import functions as F
 
 from clwl_spark.delta.history import is_made_after
 from clwl_spark.delta.lake import Lake
@@ -39,10 +40,10 @@ from clwl_spark.pipeline.snapshots.run_snapshots import (
 )
 from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_in
-from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import FIRST, LAST, moment_at
-from clwl_spark.tables.runs import NEWEST_PUT_TIME, OMITTED_SNAPSHOTS, RESTATES
+from clwl_spark.tables.runs import MESSAGES_EXPECTED, NEWEST_PUT_TIME, OMITTED_SNAPSHOTS, RESTATES
 from clwl_spark.version import __version__
 
 BUCKETS: Final = 256
@@ -81,7 +82,8 @@ def begin(
     else:
         _refuse_other(lake, semantics_in(last), wanted)
         if last[c.STATUS] == RUNNING:
-            return _resumed(lake, last)
+            run = _resumed(lake, last)
+            return replace(run, upto=run.upto or _reached_end(lake, run))
         run = next_run(lake, last)
     pins = snapshot_catalog(lake).pins
     return replace(
@@ -185,7 +187,20 @@ def claim(lake: Lake, run: Run) -> None:
 
 def written_end(lake: Lake, run: Run) -> IntakeMark | None:
     """With what a run's batch ends, as its row says by now; None = it has written nothing."""
+    return _recorded_end(lake, run) or _reached_end(lake, run)
+
+
+def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
     return next(map(_upto, _rows_of(lake, run)), None)
+
+
+def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
+    """Return the expected end if the batch has results, which it writes before anything else."""
+    if run.expected is None:
+        return None
+    outcomes = lake.read(OUTCOMES.name).where(F.col(c.RUN_ID) == run.run_id)
+    rejected = lake.read(REJECTED_MESSAGES.name).where(F.col(c.REJECTED_AT) == run.started_at)
+    return None if outcomes.isEmpty() and rejected.isEmpty() else run.expected
 
 
 def _rows_of(lake: Lake, run: Run) -> list[dict[str, Any]]:
@@ -199,11 +214,11 @@ def write_end(lake: Lake, run: Run) -> None:
     Raises:
         LakeStateError: another run took this one for killed, and the batch has other messages.
     """
-    end = written_end(lake, run)
-    if end is None:
-        write_again(lake, run)
-    elif end != run.upto:
+    end = _recorded_end(lake, run)
+    if end not in (None, run.upto):
         raise routed_elsewhere(lake)
+    if end is None and run.upto != run.expected:
+        write_again(lake, run)
 
 
 def write_again(lake: Lake, run: Run) -> None:
@@ -271,7 +286,7 @@ def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
     pins = snapshot_catalog(lake).pins_of(snapshots_of(lake, row))
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _names(pins)) else None
     before, upto = row["messages_from"], _upto(row)
-    memory_version = row["memory_version"]
+    memory_version, expected = row["memory_version"], row.get(MESSAGES_EXPECTED)
     return Run(
         row[c.RUN_ID],
         row[_BATCH],
@@ -292,6 +307,7 @@ def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
         message_exit=row.get("message_exit"),
         omitted_snapshots=omitted or 0,
         restates=Period.from_text(row[RESTATES]) if row.get(RESTATES) else None,
+        expected=None if expected is None else IntakeMark(row["messages_id"], expected),
     )
 
 
@@ -299,9 +315,11 @@ def _names(pins: Iterable[Pin]) -> list[str]:
     return [x.snapshot_id for x in pins]
 
 
-def finish(lake: Lake, run: Run, summary: RunSummary) -> None:
-    """Write the run's counts, once all tables of its batch are written."""
-    _merge(lake, _row(lake, run, summary, DONE))
+def finish(
+    lake: Lake, run: Run, summary: RunSummary, stream: Mapping[str, int] | None = None
+) -> None:
+    """Write the run's counts and its stream's figures, once all tables of its batch are written."""
+    _merge(lake, _row(lake, run, summary, DONE, stream))
 
 
 def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
@@ -338,7 +356,9 @@ def abandon(lake: Lake, run: Run) -> None:
     lake.delete(RUNS.name, "run_id", run.run_id)
 
 
-def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
+def _row(
+    lake: Lake, run: Run, summary: RunSummary, status: str, stream: Mapping[str, int] | None = None
+) -> pa.Table:
     end = run.upto or run.taken
     names, omitted = _names(run.pins), run.omitted_snapshots
     row = (
@@ -368,7 +388,7 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
         run.outcomes_version,
         run.semantics.null_open_id.value if run.semantics.shares_null_opens else None,
         summary.own_opens,
-        None,
+        list(stream.items()) if stream else None,
         run.exit_function,
         omitted or None,
         hash_of(names[:omitted]),
@@ -377,6 +397,7 @@ def _row(lake: Lake, run: Run, summary: RunSummary, status: str) -> pa.Table:
         run.restates and run.restates.to_text(),
         run.binding_ttl,
         run.message_exit,
+        run.expected.version if run.expected and not run.upto else None,
         None if run.oldest_put_time == LAST else moment_at(run.oldest_put_time),
     )
     return lake.arrow_rows(RUNS.name, [row])

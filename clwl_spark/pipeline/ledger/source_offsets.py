@@ -3,7 +3,10 @@
 from clwl_spark.delta.history import changes_after
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.offsets import Offsets
+from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, Run
+from clwl_spark.pipeline.ledger.runs import run_of_batch
+from clwl_spark.spark.files import hadoop_path
 from clwl_spark.storage.places import joined
 from clwl_spark.tables import MESSAGES
 
@@ -78,6 +81,28 @@ def committed_batch(lake: Lake, run: Run) -> int | None:
         return None
     done = _offsets(lake, run).done()
     return done[-1] + run.first_batch if done else None
+
+
+def reopen_batch(lake: Lake, run: Run) -> None:
+    """Let the stream repeat a batch that it has committed, but whose run was not finished.
+
+    Raises:
+        LakeStateError: the session cannot reach the checkpoint's files.
+    """
+    offsets, batch = _offsets(lake, run), run.batch_id - run.first_batch
+    if run.upto is None or offsets.done()[-1:] != [batch] or _taken(offsets, batch) != run.upto:
+        return
+    if run_of_batch(lake, run.batch_id).written is not None:  # a Connect server finished it since
+        return
+    # The stream may have begun a next batch, which no run has claimed.
+    for name in (f"offsets/{batch + 1}", f"commits/{batch}"):
+        if (file := hadoop_path(lake.spark, joined(offsets.folder, name))) is None:
+            raise LakeStateError(
+                f"an earlier `clwl route` on lake {lake.root} was interrupted in batch "
+                f"{run.batch_id}, which cannot be resumed through Spark Connect. Run it once in a "
+                "session without Connect"
+            )
+        file.delete()
 
 
 def _taken(offsets: Offsets, batch: int) -> IntakeMark | None:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
+import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -28,7 +29,7 @@ from clwl_spark.snapshots.history_resets import neighbours, resets
 from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
 from clwl_spark.snapshots.table_source import WritableSource
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, in_clusters, viewers
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkpoint, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
@@ -56,6 +57,7 @@ class PlanMaker:
         self._read_snapshots: Written = {}
         self._read: TopologyFrames | None = None
         self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
+        self._same: dict[tuple[str, str], bool] = {}
         self._planned: set[int] = set()
         self.lines = Lines(lake, pins)
 
@@ -110,15 +112,25 @@ class PlanMaker:
         plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*ids])
         if sorted(plans[c.PLAN_ID].to_pylist()) != sorted(ids):
             return False
-        topology = self.topology([earlier, snapshot])
-        if not (is_same_content(topology, earlier, snapshot) and has_current_plans(lake, earlier)):
+        if not (self._is_same(snapshot, earlier) and has_current_plans(lake, earlier)):
             return False
         candidates = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*ids])
         lake.add_rows(ROUTE_CANDIDATES.name, under_new_ids(candidates, ids))
-        copies = frame_from_arrow(lake.spark, under_new_ids(plans, ids)).drop(c.RESET_EPOCH)
-        copies = copies.withColumn(c.SNAPSHOT_ID, F.lit(snapshot))
-        self._write_plans(copies, new.values(), fitting(len(new)))
+        copies, epochs = under_new_ids(plans, ids), self._epochs(new.values())
+        own = [epochs.get((x, snapshot), 0) for x in copies[c.QMGR].to_pylist()]
+        for name, cells in ((c.SNAPSHOT_ID, [snapshot] * len(own)), (c.RESET_EPOCH, own)):
+            at, column = copies.schema.get_field_index(name), copies.schema.field(name)
+            copies = copies.set_column(at, column, pa.array(cells, column.type))
+        refuse_changed(lake, self._read_snapshots)
+        lake.add_rows(ROUTE_PLANS.name, copies)
         return True
+
+    def _is_same(self, later: str, earlier: str) -> bool:
+        """Whether two snapshots have the same content; compared once per run."""
+        if (later, earlier) not in self._same:
+            topology = self.topology([earlier, later])
+            self._same[later, earlier] = is_same_content(topology, earlier, later)
+        return self._same[later, earlier]
 
     def _rows(self, requests: Mapping[int, Request]) -> DataFrame:
         rows = ((x, *y) for x, y in requests.items())
@@ -155,12 +167,7 @@ class PlanMaker:
     def _write(self, planned: Plans, requests: Iterable[Request], keep: Materialize) -> None:
         """Append plans, after their candidates."""
         self._lake.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
-        self._write_plans(planned.plans, requests, keep)
-
-    def _write_plans(
-        self, plans: DataFrame, requests: Iterable[Request], keep: Materialize
-    ) -> None:
-        plans = keep(self._with_epochs(plans, requests))
+        plans = keep(self._with_epochs(planned.plans, requests))
         refuse_changed(self._lake, self._read_snapshots)
         self._lake.add_rows(ROUTE_PLANS.name, plans)
 
@@ -199,6 +206,11 @@ class PlanMaker:
         new = unrecorded(self._lake, neighbouring, counts)
         if not new:
             return
+        if len({x[1:] for x in new}) == 1 and self._is_same(*new[0][1:]):
+            unchanged = self._lake.arrow_rows(SNAPSHOT_RESETS.name, ((*x, False) for x in new))
+            refuse_changed(self._lake, self._read_snapshots)
+            self._lake.add_rows(SNAPSHOT_RESETS.name, unchanged)
+            return
         keep = fitting(len(new))
         pairs = frame_from_rows(self._lake.spark, new, _VIEWED_PAIRS)
         differences = self._differences({(x, y) for _, x, y in new}, keep)
@@ -236,17 +248,21 @@ class PlanMaker:
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
         """Add `reset_epoch`: resets of the queue manager up to the plan's snapshot."""
-        known, at = resets_among(self._lake, self._neighbours), self._position
-        if not known:
+        rows = [(*x, y) for x, y in self._epochs(requests).items()]
+        if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
-        places = {qmgr: sorted(at[x] for x in names) for qmgr, names in known.items()}
-        rows = [
-            (qmgr, snapshot_id, bisect_right(places[qmgr], at.get(snapshot_id, -1)))
-            for qmgr, snapshot_id in {(x.qmgr, x.snapshot_id) for x in requests}
-            if qmgr in places
-        ]
         epochs = F.broadcast(frame_from_rows(self._lake.spark, rows, _EPOCHS))
         return plans.join(epochs, [c.QMGR, c.SNAPSHOT_ID], "left").fillna({c.RESET_EPOCH: 0})
+
+    def _epochs(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:
+        """Count the resets up to each (qmgr, snapshot_id), for queue managers that have any."""
+        known, at = resets_among(self._lake, self._neighbours), self._position
+        places = {qmgr: sorted(at[x] for x in names) for qmgr, names in known.items()}
+        return {
+            (qmgr, snapshot_id): bisect_right(places[qmgr], at.get(snapshot_id, -1))
+            for qmgr, snapshot_id in {(x.qmgr, x.snapshot_id) for x in requests}
+            if qmgr in places
+        }
 
     def _differences(self, pairs: Collection[tuple[str, ...]], keep: Materialize) -> Differences:
         """What differs between neighbouring snapshots, worked out once per run."""
