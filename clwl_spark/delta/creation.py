@@ -91,13 +91,13 @@ def has_properties(actual: Mapping[str, str], table: Table) -> bool:
     """Whether the properties `actual` are the contract's, blanks aside, and there are no others.
 
     The CHECK of an optional column may be absent: a table that is given the column gets none. The
-    retention properties may have any value: they do not affect the rows that a writer adds.
+    retention properties may have any value: they do not affect the rows that a writer adds. A user
+    may also turn on the change data feed, which every writer here supports.
     """
     later = {_check_of(x) for x in table.columns if x.optional} - {*actual}
     wanted = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
-    return {
-        x: y.replace(" ", "") for x, y in actual.items() if x not in RETENTION_PROPERTIES
-    } == wanted
+    free = {*RETENTION_PROPERTIES, *([] if table.change_feed else [_FEED])}
+    return {x: y.replace(" ", "") for x, y in actual.items() if x not in free} == wanted
 
 
 def old_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:

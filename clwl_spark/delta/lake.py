@@ -22,6 +22,7 @@ from clwl_spark.delta.backends import DeltaRsBackend, SparkBackend
 from clwl_spark.delta.catalogs import ddl_named
 from clwl_spark.delta.commits import DataFile, commit_files
 from clwl_spark.delta.creation import (
+    LOG,
     create_in_folder,
     create_statement,
     declared,
@@ -36,12 +37,14 @@ from clwl_spark.delta.local_writes import (
     change_rows,
     clear_rows,
     columns_in,
+    deletable,
     delete_rows,
     expire_rows,
     merge_rows,
     one_of,
     renew_checks,
     replace_rows,
+    takes_spark,
     update_rows,
 )
 from clwl_spark.delta.periods import OneOf, Period, time_literal
@@ -630,6 +633,49 @@ class Lake(WritableSource):
             What was done for each, in order.
         """
         return run_parallel(self.spark, self._create, tables)
+
+    def check_writable(self, tables: Iterable[str], *, deletes: bool = False) -> None:
+        """Check all tables of an operation before it changes the first one.
+
+        Args:
+            tables: those that get rows. Missing tables are skipped.
+            deletes: rows are also deleted or replaced.
+
+        Raises:
+            EngineError: the embedded engine cannot write one of them.
+            LakeStateError: one is read-only, or does not allow the deletion.
+        """
+        tables = [*tables]
+        for table in tables:
+            if self.is_embedded and takes_spark(self.path(table), TABLES[table]):
+                self._refuse_if_embedded(table)
+            self._refuse_read_only(table)
+        if deletes:
+            self.check_deletable(tables)
+
+    def check_deletable(self, tables: Iterable[str]) -> None:
+        """As `check_writable`, for an operation that only deletes periods or old rows."""
+        for table in filter(self.exists, tables):
+            self._refuse_read_only(table)
+            if self.properties(table).get("delta.appendOnly", "").lower() == "true":
+                raise LakeStateError(
+                    f"cannot delete rows from table '{self.name_of(table)}' in lake {self.root}, "
+                    "because its property delta.appendOnly is true. Set it to false, then retry"
+                )
+            if not self.is_here:  # only an attempt shows the user's rights
+                delete_by_spark(self, TABLES[table], "false")
+            elif deletable(self.path(table)) is None:
+                self._refuse_if_embedded(table)
+
+    def _refuse_read_only(self, table: str) -> None:
+        if not self.is_here or is_uri(self.root):
+            return
+        for folder in (Path(self.path(table)), Path(self.path(table), LOG)):
+            if folder.exists() and not os.access(folder, os.W_OK):
+                raise LakeStateError(
+                    f"cannot write to table '{self.name_of(table)}', because this user may not "
+                    f"write to {folder}. Correct its permissions, then retry"
+                )
 
     def behind(self, table: Table) -> SchemaGap | None:
         """What `create` would give a table that is there; None = it is not."""

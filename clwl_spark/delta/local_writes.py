@@ -238,12 +238,14 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
 
 def expire_rows(folder: str, condition: str) -> bool:
     """As `delete_rows`, also from a table with a user's own columns, partitions or properties."""
+    opening = partial(deletable, folder)
+    return commit(folder, opening, lambda delta, options: delta.delete(condition, **options))
 
-    def deletable() -> DeltaTable | None:
-        delta = opened_to_write(folder)
-        return None if delta is None or is_odd_place(folder) or unknown_features(delta) else delta
 
-    return commit(folder, deletable, lambda delta, options: delta.delete(condition, **options))
+def deletable(folder: str) -> DeltaTable | None:
+    """Return the table if `expire_rows` can delete from it."""
+    delta = opened_to_write(folder)
+    return None if delta is None or is_odd_place(folder) or unknown_features(delta) else delta
 
 
 def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:

@@ -25,11 +25,14 @@ class Period:
         stragglers: (qmgr, put_seq) of senders whose put times do not follow put_seq at `since`.
             Their rows with a higher put_seq are in the period, too.
         earliest: none of those rows is earlier, which lets readers skip files.
+        kept: (qmgr, put_seq) of senders with an earlier put that is dated far ahead. Their rows up
+            to that put_seq are not in the period.
     """
 
     since: int | None = None
     stragglers: tuple[tuple[str, int], ...] = ()
     earliest: int | None = None
+    kept: tuple[tuple[str, int], ...] = ()
 
     @property
     def start(self) -> int | None:
@@ -44,7 +47,7 @@ class Period:
     @property
     def columns(self) -> list[str]:
         """The columns that `mask` needs."""
-        return [*PERIOD_COLUMNS] if self.stragglers else [c.PUT_TIME]
+        return [*PERIOD_COLUMNS] if self.stragglers or self.kept else [c.PUT_TIME]
 
     def sql(self, one_of: OneOf) -> str:
         """Return the condition in SQL."""
@@ -52,7 +55,11 @@ class Period:
             return f"{c.PUT_TIME} IS NOT NULL"
         start, since = (f"{c.PUT_TIME} >= {time_literal(x)}" for x in (self.start, self.since))
         later = [f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} > {y:d})" for x, y in self.stragglers]
-        return f"{start} AND {_any([since, *later])}" if later else since
+        inside = f"{start} AND {_any([since, *later])}" if later else since
+        if not self.kept:
+            return inside
+        kept = _any([f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} <= {y:d})" for x, y in self.kept])
+        return f"{inside} AND ({c.QMGR} IS NULL OR {c.PUT_SEQ} IS NULL OR NOT {kept})"
 
     def mask(self, rows: pa.RecordBatch) -> pa.Array:
         """Return whether each row is in the period."""
@@ -61,20 +68,28 @@ class Period:
             return times.is_valid()
         inside = pc.greater_equal(times, self.since)
         if self.stragglers:
-            qmgrs, last = map(pa.array, zip(*self.stragglers, strict=True))
-            is_later = pc.greater(rows[c.PUT_SEQ], last.take(pc.index_in(rows[c.QMGR], qmgrs)))
+            is_later = _is_later(rows, self.stragglers)
             inside = pc.or_kleene(inside, pc.and_(is_later, pc.greater_equal(times, self.earliest)))
+        if self.kept:
+            inside = pc.and_(inside, _is_later(rows, self.kept).fill_null(True))
         return inside.fill_null(False)
 
     def to_text(self) -> str:
         """Serialize the period as JSON."""
-        return json.dumps(asdict(self))
+        return json.dumps({x: y for x, y in asdict(self).items() if y or x != "kept"})
 
     @classmethod
     def from_text(cls, text: str) -> "Period":
         """Parse the result of `to_text`."""
         fields = json.loads(text)
-        return cls(**fields | {"stragglers": tuple(map(tuple, fields["stragglers"]))})
+        pairs = {x: tuple(map(tuple, fields.get(x, ()))) for x in ("stragglers", "kept")}
+        return cls(**fields | pairs)
+
+
+def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.Array:
+    """Return whether each row is after its sender's put_seq; null for other senders."""
+    qmgrs, last = map(pa.array, zip(*positions, strict=True))
+    return pc.greater(rows[c.PUT_SEQ], last.take(pc.index_in(rows[c.QMGR], qmgrs)))
 
 
 def time_literal(microseconds: int) -> str:

@@ -59,6 +59,8 @@ _READABLE: Final = _KNOWN | {"v2Checkpoint"}
 _ODD: Final = re.compile(r"[\[\]^|\\\n]|%[0-9A-Fa-f]{2}")
 _LEGACY_WRITER: Final = 3
 """Writer versions up to here have the first three of these features and no other."""
+_FEED_WRITER: Final = 4
+"""Adds the change data feed and generated columns."""
 _NAMED_FROM_READER: Final = 3
 _NAMED_FROM_WRITER: Final = 7
 """From these versions on a table names its features; those before have a fixed set, unnamed."""
@@ -400,6 +402,9 @@ def unwritten_features(table: DeltaTable) -> list[str]:
     protocol = table.protocol()
     if protocol.min_writer_version <= _LEGACY_WRITER:
         return []
+    if protocol.min_writer_version == _FEED_WRITER:
+        is_generated = "delta.generationExpression" in table.schema().to_json()
+        return ["generatedColumns"] if is_generated else []
     if protocol.min_writer_version < _NAMED_FROM_WRITER:
         return [f"version {protocol.min_writer_version}"]
     return sorted(set(protocol.writer_features or ()) - _KNOWN)

@@ -92,6 +92,7 @@ def write_batch(
     lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False
 ) -> tuple[Run, RunSummary]:
     """As `commit_batch`, but return the arguments for `finish` instead of calling it."""
+    lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
     for table in _RESULTS:
         once = _unused(lake, run, table) if may_grow else run.once(table)
         write = _Write(once, may_grow or may_have_expired(lake, run, table))

@@ -90,6 +90,7 @@ __all__ = [
     "WRITTEN",
     "RouteOptions",
     "RunSummary",
+    "check_restatable",
     "follow",
     "resume",
     "route",
@@ -109,6 +110,9 @@ WRITTEN: Final = (
 )
 BESIDE_OUTCOMES: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
 """Those that are written row by row; `outcomes` gets whole files, which asks less of it."""
+_REPLACED: Final = tuple(
+    x.name for x in (OUTCOMES, REJECTED_MESSAGES, SAVED_STATES, BALANCE_HISTORY, ROUTER_MEMORY)
+)
 _PLANS_STAY: Final = (
     "the cluster workload exit differs from that of the previous run. Stored routes are not "
     "recalculated, so it affects only new ones. To apply it to all messages, start again in a "
@@ -143,6 +147,12 @@ def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None)
     """
     with workers() as pool:
         return _route(lake, options, progress, FactsCache(), pool, _route_all)
+
+
+def check_restatable(lake: Lake) -> None:
+    """Fail unless `route_again` can write all of its tables."""
+    lake.check_writable(BESIDE_OUTCOMES)
+    lake.check_deletable(_REPLACED)
 
 
 def route_again(

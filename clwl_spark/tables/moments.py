@@ -11,6 +11,8 @@ MINUTE: Final = 60 * SECOND
 HOUR: Final = 60 * MINUTE
 DAY: Final = 24 * HOUR
 """In microseconds."""
+WRONG_CLOCK: Final = 366 * DAY
+"""A put time that is this far from all others is taken for a mistake."""
 
 ISO_8601: Final = (
     "^(?<date>[0-9]{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12][0-9]|3[01]))"

@@ -223,6 +223,7 @@ class ChangeKind(StrEnum):
     """The kinds of row in `data_changes`."""
 
     STALE = "STALE"
+    EARLY = "EARLY"
     RESTATING = "RESTATING"
     EXPIRED = "EXPIRED"
 
@@ -234,7 +235,8 @@ DATA_CHANGES: Final = Table(
         key(CHANGE_ID, "ID of the change"),
         text(
             c.KIND,
-            "STALE = messages were changed, RESTATING = later hops are being restated, "
+            "STALE = messages were changed, EARLY = the same, but it counts only once a snapshot "
+            "covers that time, RESTATING = later hops are being restated, "
             "EXPIRED = old rows were deleted",
         ),
         Column(c.PUT_TIME, "timestamp", "Earliest put_time affected; if EXPIRED, the horizon"),

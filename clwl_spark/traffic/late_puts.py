@@ -4,6 +4,7 @@ A late file is numbered after the lake's last put, so that no routed message cha
 `restate` then exchanges the numbers, and the result is that of loading the files in time order.
 """
 
+from collections.abc import Collection
 from datetime import datetime
 from typing import Final
 
@@ -12,7 +13,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.periods import Period
-from clwl_spark.pipeline.ledger.changes import changing_messages, record, recorded
+from clwl_spark.pipeline.ledger.changes import changing_messages, record_stale, recorded
+from clwl_spark.pipeline.ledger.clocks import credible_until
 from clwl_spark.pipeline.maintenance.restate import preview
 from clwl_spark.spark.frames import with_one_of
 from clwl_spark.spark.materialize import checkpoint, releasing
@@ -29,9 +31,9 @@ _OLD: Final = "old_put_seq"
 _SAME: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, t.LOAD_ID)
 
 
-def mark_late(lake: Lake, since: int) -> None:
-    """Record that generated numbers are out of time order from this microsecond on."""
-    record(lake, ChangeKind.STALE, moment_at(since), _REASON)
+def mark_late(lake: Lake, times: Collection[int]) -> None:
+    """Record that generated numbers are out of time order, given each day's first late put."""
+    record_stale(lake, times, _REASON)
 
 
 @releasing()
@@ -49,6 +51,7 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     since = max(min(marks), (period.since if period else None) or FIRST)
     with changing_messages(lake, moment_at(since), _REASON):
         rows = with_one_of(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, loads)
+        rows = rows.where(F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *marks))
         by_time, by_number = (
             F.row_number().over(Window.partitionBy(c.QMGR).orderBy(*x)).alias("place")
             for x in ([c.PUT_TIME, c.PUT_SEQ], [c.PUT_SEQ])

@@ -10,11 +10,12 @@ from numpy.typing import NDArray
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.ledger.clocks import credible_until
 from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.maintenance.memory_listing import list_memories
 from clwl_spark.tables import MESSAGES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import LAST
+from clwl_spark.tables.moments import DAY, LAST
 from clwl_spark.traffic.spool import Gatherer, Longs, TableSpool, ranges, scratch, slices
 
 _NONE: Final = np.iinfo(np.int64).min
@@ -31,7 +32,7 @@ class NumberedPuts:
         reused: messages with a given put_seq that is not above the lake's last one.
         put_seq: (rows,) in the order that the rows were given in.
         restarted: queue managers whose given numbers restart, and were prefixed.
-        late_since: the time of the first late message, in microseconds.
+        late_times: the time of each day's first late message, in microseconds.
     """
 
     rows: pa.Table
@@ -40,7 +41,7 @@ class NumberedPuts:
     reused: int
     put_seq: NDArray[np.int64]
     restarted: Sequence[str] = ()
-    late_since: int = LAST
+    late_times: Sequence[int] = ()
 
 
 def last_of_lake(
@@ -54,7 +55,9 @@ def last_of_lake(
         return {}
     rows = lake.read_from(MESSAGES.name, {} if lowest is None else {c.PUT_SEQ: lowest})
     senders = rows.where(F.col(c.QMGR).isin(qmgrs)).groupBy(c.QMGR)
-    maxima = senders.agg(F.max(c.PUT_SEQ), F.max(F.unix_micros(c.PUT_TIME)))
+    time = F.unix_micros(c.PUT_TIME)
+    credible = F.max(F.when(time <= credible_until(lake), time))
+    maxima = senders.agg(F.max(c.PUT_SEQ), F.coalesce(credible, F.max(time)))
     last = {row[0]: (row[1] or 0, row[2] or 0) for row in maxima.collect()}
     if lowest is not None or len(last) == len(qmgrs) or not lake.exists(ROUTER_MEMORY.name):
         return last
@@ -90,7 +93,7 @@ def numbered(rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> NumberedPut
         senders.late,
         senders.reused,
         put_seq,
-        late_since=senders.late_since,
+        late_times=sorted(senders.late_times.values()),
     )
 
 
@@ -111,7 +114,7 @@ class _Senders:
             last: as `last_of_lake`.
         """
         self.guessed = self.late = self.reused = 0
-        self.late_since = LAST
+        self.late_times: dict[int, int] = {}
         self._code: NDArray[np.int32] = scratch(rows.num_rows, np.int32)
         self._time = scratch(rows.num_rows)
         names: dict[str, int] = {}
@@ -178,7 +181,9 @@ class _Senders:
         self.guessed += int(np.count_nonzero(own & alike))
         late = time[own & (time < self._newest[code])]
         self.late += len(late)
-        self.late_since = int(late.min(initial=self.late_since))
+        late.sort()
+        for first in late[np.unique(late // DAY, return_index=True)[1]].tolist():
+            self.late_times[first // DAY] = min(first, self.late_times.get(first // DAY, LAST))
         put_seq: Longs = np.where(is_given, given.fill_null(0).to_numpy(), numbers)
         self.reused += int(np.count_nonzero(is_given & (put_seq <= self._stored[code])))
         return put_seq

@@ -215,7 +215,7 @@ def _save(
     """Write the rows, then the snapshots that are made of them."""
     on_progress("writing", 0, 1)
     if new.messages.late:
-        mark_late(lake, new.messages.late_since)
+        mark_late(lake, new.messages.late_times)
     if new.has_rows:
         write_contents(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
     if line is not None:

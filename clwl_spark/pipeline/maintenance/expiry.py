@@ -20,7 +20,7 @@ from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
 from clwl_spark.pipeline.maintenance.permissions import is_running
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
 from clwl_spark.settings import duration, moment
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.tables import DATA_CHANGES, HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import CUT_OFF, ENDS, HOP
 from clwl_spark.tables.moments import DAY, micros, moment_at
@@ -71,10 +71,14 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
         if counts:
             _refuse_unsettled(lake, before)
         if counts and not dry_run:
+            for here, table in counts:
+                here.check_deletable([table])
+            lake.check_writable([DATA_CHANGES.name], deletes=True)
             earlier = recorded(lake, ChangeKind.EXPIRED)
             if all(x.put_time < before for x in earlier):
                 record(lake, ChangeKind.EXPIRED, before, "clwl maintain --expire-before")
                 forget(lake, earlier)
+            forget(lake, [x for x in recorded(lake, ChangeKind.EARLY) if x.put_time < before])
             for here, table in counts:
                 here.delete_before(table, _EXPIRED_BY[table], micros(before))
     return {here.name_of(table): count for (here, table), count in counts.items()}

@@ -23,6 +23,7 @@ from clwl_spark.pipeline.hops.hop_batches import HopLog, followed_hops
 from clwl_spark.pipeline.hops.journeys import follow_messages
 from clwl_spark.pipeline.intake.backlog import count_backlog
 from clwl_spark.pipeline.ledger.changes import forget, record, recorded
+from clwl_spark.pipeline.ledger.clocks import credible_until
 from clwl_spark.pipeline.ledger.memory_imports import imported_before
 from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
@@ -30,7 +31,7 @@ from clwl_spark.pipeline.ledger.run_settings import as_last_run, as_routed
 from clwl_spark.pipeline.ledger.source_offsets import newest
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
 from clwl_spark.pipeline.maintenance.horizon import horizon
-from clwl_spark.pipeline.run import WRITTEN, resume, route, route_again
+from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
 from clwl_spark.pipeline.state.saved_states import (
     Chain,
     chains,
@@ -39,9 +40,9 @@ from clwl_spark.pipeline.state.saved_states import (
     last_before,
 )
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import DAY, FIRST, micros, moment_at, moment_text
+from clwl_spark.tables.moments import DAY, FIRST, WRONG_CLOCK, micros, moment_at, moment_text
 from clwl_spark.tables.runs import ChangeKind
 
 
@@ -132,7 +133,9 @@ def _restate(
     progress: OnProgress,
 ) -> RunSummary:
     has_hops = followed_hops(lake)[0] > 0
+    check_restatable(lake)
     if has_hops:
+        lake.check_deletable([HOPS.name])
         start = moment_at(FIRST if period.start is None else period.start)
         record(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
     summary = route_again(lake, options, period, upto, progress)
@@ -186,31 +189,38 @@ def _period(
         return _whole(lake)
     since = time // DAY * DAY
     kept = FIRST if oldest is None else micros(oldest)
-    first_day, first_puts = kept // DAY * DAY, _first_put_seqs(lake, since)
-    stragglers, start = [], since
+    first_day, (first_puts, first_ahead) = kept // DAY * DAY, _first_put_seqs(lake, since)
+    stragglers, with_ahead, start = [], [], since
     for qmgr, chain in sorted(states.items()):
         at = last_before(chain, since, first_puts.get(qmgr))
         earliest = earliest_after(chain, at)
         if oldest is not None and earliest < kept:
             is_straggler = FIRST < earliest < first_day <= chain[at + 1].span.newest
-            if not (is_forced and is_straggler):
+            if not (is_straggler and (is_forced or earliest < kept - WRONG_CLOCK)):
                 raise _before_horizon(time, oldest, f"{qmgr} has no later saved routing state")
         if earliest == FIRST:
             return _whole(lake)
         if earliest < since:
             stragglers.append((qmgr, chain[at].put_seq))
             start = min(start, max(earliest, first_day))
-    return Period(since, tuple(stragglers), start if stragglers else None)
+        if qmgr in first_ahead and first_ahead[qmgr] <= chain[at].put_seq:
+            with_ahead.append((qmgr, chain[at].put_seq))
+    return Period(since, tuple(stragglers), start if stragglers else None, tuple(with_ahead))
 
 
-def _first_put_seqs(lake: Lake, since: int) -> dict[str, int]:
-    """Return each sender's lowest put_seq from a time on, including unloaded messages."""
+def _first_put_seqs(lake: Lake, since: int) -> tuple[dict[str, int], dict[str, int]]:
+    """Return each sender's lowest put_seq from a time on, including unloaded messages.
+
+    The puts of a clock that is far ahead are in the second result.
+    """
     messages, outcomes = (
         lake.read_period(x.name, Period(since)).select(*PERIOD_COLUMNS)
         for x in (MESSAGES, OUTCOMES)
     )
-    rows = messages.union(outcomes).groupBy(F.make_valid_utf8(c.QMGR)).agg(F.min(c.PUT_SEQ))
-    return {x[0]: x[1] for x in rows.collect()}
+    is_ahead = F.unix_micros(c.PUT_TIME) > max(credible_until(lake), since + DAY)
+    senders = messages.union(outcomes).groupBy(F.make_valid_utf8(c.QMGR), is_ahead)
+    rows = [x for x in senders.agg(F.min(c.PUT_SEQ)).collect() if x[2] is not None]
+    return {x[0]: x[2] for x in rows if not x[1]}, {x[0]: x[2] for x in rows if x[1]}
 
 
 def _whole(lake: Lake) -> Period:

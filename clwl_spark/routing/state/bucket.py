@@ -198,7 +198,7 @@ class _BucketBatch:
         if history:
             rows = pa.concat_tables(history).combine_chunks()
             times = (
-                max(x.newest for x in self._senders),
+                max(x.reached for x in self._senders),
                 min(x.overtaken_from for x in self._senders),
                 min(x.backdated_from for x in self._senders),
                 min(x.oldest for x in self._senders),

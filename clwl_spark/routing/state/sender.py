@@ -3,6 +3,7 @@
 Source: SEMANTICS 5, 6, C1, P15, P21.
 """
 
+import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -13,7 +14,7 @@ from clwl_spark.mq.algorithm.choose import History, Puts, route_in_turn
 from clwl_spark.routing.state.bucket_plans import BucketPlans
 from clwl_spark.routing.state.choosers import Balancing, Chooser, choose_asking
 from clwl_spark.routing.state.history import Memory, Span, balance_array
-from clwl_spark.tables.moments import DAY, LAST
+from clwl_spark.tables.moments import DAY, FIRST, LAST, SECOND, WRONG_CLOCK
 
 _BEFORE_ALL: Final = -(2**63)
 
@@ -24,6 +25,7 @@ class Sender:
     Attributes:
         oldest: the earliest put_time of the batch.
         newest: the latest one.
+        reached: the same without the puts of a clock that is far ahead.
         overtaken_from: the earliest put_time of a message whose put_seq earlier batches had passed.
         backdated_from: the same for a message whose put_time they had passed.
     """
@@ -39,7 +41,8 @@ class Sender:
             memory: of it, changed by `remember`.
             snapshots: all valid snapshots, in order.
         """
-        self.newest = _BEFORE_ALL
+        self.newest, self.reached = _BEFORE_ALL, FIRST
+        self._credible_until: int | None = None
         self.oldest = self.overtaken_from = self.backdated_from = LAST
         self._before = (memory.highest_put_seq, memory.span.newest)
         self._choices = plans.choices_of(at)
@@ -60,7 +63,7 @@ class Sender:
 
     def day_starts(self, put_seq: NDArray[np.int64], put_time: NDArray[np.int64]) -> list[int]:
         """Return the indexes of the next messages that are the first to reach a new UTC day."""
-        memory = self._memory
+        memory, put_time = self._memory, self._credible(put_time)
         if put_time.max() // DAY <= memory.span.newest // DAY:
             return []
         reached = np.maximum.accumulate(np.append(memory.span.newest, put_time) // DAY)
@@ -71,10 +74,29 @@ class Sender:
             if put_seq[at] > memory.highest_put_seq and (not at or put_seq[at] > put_seq[at - 1])
         ]
 
+    def _credible(self, put_time: NDArray[np.int64]) -> NDArray[np.int64]:
+        """Replace the times that are far ahead of both today and the other puts with FIRST.
+
+        Otherwise one such put would stop the daily saved states. No choice depends on this.
+        """
+        if self._credible_until is None:
+            newest = self._memory.span.newest
+            usual = newest if newest > FIRST else np.quantile(put_time, 0.5, method="lower")
+            self._credible_until = max(int(usual), int(time.time()) * SECOND) + WRONG_CLOCK
+        if put_time.max() <= self._credible_until:
+            return put_time
+        # A simulation's puts may go on for years, but without such a gap between them.
+        for ahead in np.unique(put_time[put_time > self._credible_until - WRONG_CLOCK]).tolist():
+            if ahead <= self._credible_until:
+                self._credible_until = ahead + WRONG_CLOCK
+        return np.where(put_time > self._credible_until, FIRST, put_time)
+
     def note_times(self, put_seq: NDArray[np.int64], put_time: NDArray[np.int64]) -> None:
         """Record the times of the next messages."""
         (after, oldest, newest), first = self._memory.span, int(put_time.min())
-        self._memory.span = Span(after, min(oldest, first), max(newest, int(put_time.max())))
+        last = int(self._credible(put_time).max())
+        self._memory.span = Span(after, min(oldest, first), max(newest, last))
+        self.reached = max(self.reached, last if last > FIRST else newest)
         self.oldest = min(self.oldest, first)
         passed_seq, passed_time = self._before
         overtaken = put_time[: np.searchsorted(put_seq, passed_seq, side="right")]

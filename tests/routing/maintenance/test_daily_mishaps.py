@@ -1,0 +1,133 @@
+"""A wrong clock, the change data feed and an unwritable table do not derail the daily job."""
+
+from collections import Counter
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable
+from pipeline_lakes import Pipeline, day, write_cluster
+
+import clwl_spark as cw
+from clwl_spark.errors import LakeStateError
+
+FUTURE = "2162-01-01T00:00:00Z"
+
+
+class DailyJob:
+    """Four puts a day from one sender, with an unchanged snapshot."""
+
+    def __init__(self, spark, folder, since="2026-03-01T00:00:00Z", numbered=False):
+        self.lake = cw.lake(folder / "lake", spark=spark, create=True)
+        self.folder, self.numbered, self.count = folder, numbered, 0
+        self.ingest("first", since)
+
+    def ingest(self, name, since):
+        files = write_cluster(self.folder / "cluster", 30)
+        self.lake.ingest(files, name, valid_from=since, observer="{stem}")
+
+    def load(self, *times):
+        lines = ["qmgr,put_time,object_name" + ",put_seq" * self.numbered]
+        for time in times:
+            self.count += 1
+            lines.append(f"A,{time},Q" + f",{self.count}" * self.numbered)
+        file = self.folder / f"{self.count}.csv"
+        file.write_text("\n".join(lines) + "\n")
+        self.lake.load(file)
+
+    def day(self, number, *more):
+        self.ingest(f"day{number}", day(number + 0.01))
+        self.load(*(day(number + x / 10).isoformat() for x in range(1, 5)), *more)
+        self.lake.route()
+        assert not self.lake.restate().to_json()["needed"]
+        self.lake.maintain(expire_before=day(number - 1).date())
+
+    def outcomes(self):
+        return sorted(self.lake.outcomes().select("put_seq", "put_time", "dest_qmgr").collect())
+
+
+@pytest.mark.parametrize(
+    ("wrong", "since", "numbered"),
+    [
+        ("2000-01-01T00:00:07Z", "2026-03-01T00:00:00Z", False),
+        ("2000-01-01T00:00:07Z", "1990-01-01T00:00:00Z", False),
+        (FUTURE, "2026-03-01T00:00:00Z", False),
+        (FUTURE, "2026-03-01T00:00:00Z", True),
+    ],
+)
+def test_one_wrong_put_time_stops_nothing(spark, tmp_path, wrong, since, numbered):
+    job = DailyJob(spark, tmp_path, since, numbered)
+    job.day(0)
+    job.day(2)
+    job.day(3, wrong)
+    job.day(5)
+    before = job.outcomes()
+    assert len(before) == 4 + (wrong == FUTURE)
+    assert job.lake.restate(since=day(5)).to_json()["messages"] == 4
+    assert job.outcomes() == before
+
+
+def test_a_wrong_put_time_does_not_hide_late_puts(spark, tmp_path):
+    job = DailyJob(spark, tmp_path)
+    job.day(0)
+    job.day(2)
+    job.load("2000-01-01T00:00:07Z", day(2.15).isoformat())
+    assert job.lake.restate().to_json()["messages"] == 5
+    assert [x.put_time for x in job.outcomes()] == sorted(x.put_time for x in job.outcomes())
+
+
+def test_late_puts_count_once_a_snapshot_covers_them(spark, tmp_path):
+    job = DailyJob(spark, tmp_path)
+    job.load(day(1).isoformat())
+    job.load(day(-400).isoformat())
+    job.ingest("older", day(-500))
+    job.lake.restate()
+    assert [x.put_time.year for x in job.outcomes()] == [2025, 2026]
+
+
+def alter(pipeline, table, name):
+    DeltaTable(pipeline.lake.path(table)).alter.set_table_properties({name: "true"})
+
+
+@pytest.fixture
+def pipeline(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path)
+    pipeline.ingest(0.2)
+    pipeline.load(0, 2)
+    pipeline.route()
+    return pipeline
+
+
+def test_a_copy_that_follows_the_change_data_feed_equals_the_table(pipeline):
+    def rows(table):
+        names = ("qmgr", "put_seq", "put_time")
+        return Counter(str([x.get(y) for y in (*names, "dest_qmgr")]) for x in table.to_pylist())
+
+    copies = {}
+    for table in ("messages", "outcomes", "rejected_messages"):
+        alter(pipeline, table, "delta.enableChangeDataFeed")
+        copies[table] = (pipeline.lake.version(table), rows(pipeline.lake.in_memory(table)))
+    pipeline.load(2, 2)
+    pipeline.route()
+    pipeline.ingest(0)
+    pipeline.restate()
+    pipeline.ingest(2.5)
+    pipeline.restate()
+    pipeline.expire(1)
+
+    for table, (version, copy) in copies.items():
+        feed = DeltaTable(pipeline.lake.path(table)).load_cdf(starting_version=version + 1)
+        changes = pa.table(feed.read_all())
+        for at, kind in enumerate(changes["_change_type"].to_pylist()):
+            (copy.update if kind == "insert" else copy.subtract)(rows(changes.slice(at, 1)))
+        assert copy == rows(pipeline.lake.in_memory(table))
+
+
+def test_nothing_is_changed_if_one_table_does_not_allow_it(pipeline):
+    alter(pipeline, "rejected_messages", "delta.appendOnly")
+    tables = ("messages", "outcomes", "runs")
+    versions = [*map(pipeline.lake.version, tables)]
+    with pytest.raises(LakeStateError, match="appendOnly"):
+        pipeline.api.maintain(expire_before=day(1).date())
+    with pytest.raises(cw.ClwlError, match="rejected_messages"):
+        pipeline.api.restate(since=day(0))
+    assert [*map(pipeline.lake.version, tables)] == versions
