@@ -17,7 +17,7 @@ from clwl_spark.checks.review.rejections import with_rejections
 from clwl_spark.checks.review.repository import Tree, environments, is_foreign
 from clwl_spark.checks.review.result import BackOut, Review
 from clwl_spark.checks.review.scripts import ScriptRun, Scripts, UnknownTargetError, run_scripts
-from clwl_spark.checks.review.unread import hidden_removals, unread_changes
+from clwl_spark.checks.review.unread import hidden_changes, unread_changes
 from clwl_spark.checks.review.versions import (
     Version,
     changed_statements,
@@ -218,8 +218,9 @@ def _sides(context: Context, options: ReviewOptions) -> dict[str, list[_Side]]:
         if not is_used and tree.actual == tree.root:
             rejects = [*(y for x in tree.readings for y in x.rejects), *tree.unreadable]
             why = next((f" ({x.file}:{x.line}: {x.reason})" for x in rejects), "")
+            folder = tree.root if tree.root.name else absolute(tree.root)
             raise InputError(
-                f"no queue manager's definitions were found in {tree.root}{why}. Provide MQSC "
+                f"no queue manager's definitions were found in {folder}{why}. Provide MQSC "
                 "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
                 "manager"
             )
@@ -299,9 +300,9 @@ def _between(before: _Side, after: _Side) -> Change:
     concerns = with_rejections(concerns, before.network, after.network, changed)
     notes = _notes(before.rejects, after.files)
     if before.files and after.files:
-        concerns += hidden_removals(before.files.part, after.files.part)
+        concerns += hidden_changes(before.files.part, after.files.part)
     if before.files and not before.files.states():
-        notes.append(f"{before.files.part.tree.root} had no such definitions, so all are new.")
+        notes.append("The earlier version has none of these definitions, so all are new.")
     return Change(
         before.network,
         Network(current, after.network.stated),

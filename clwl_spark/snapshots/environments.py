@@ -71,7 +71,9 @@ class _Proposal:
     qmgr: str = ""
 
     def overlaps(self, other: "_Proposal") -> bool:
-        return any(defined_in(x) & defined_in(y) for x in self.files for y in other.files)
+        return any(
+            defined_in(x).keys() & defined_in(y).keys() for x in self.files for y in other.files
+        )
 
     def is_peer(self, other: "_Proposal") -> bool:
         return any(are_peers(x, y) for x in self.files for y in other.files)
@@ -153,6 +155,7 @@ def _likely_name(owners: Owners, script: FileReading, default: str) -> str:
     names = {y for x in near if x for y in (*x.resources, *x.names)} - {""}
     words = {*words_of(path), path.parent.name.upper()}
     guesses = (
+        owners.name_from_senders(script),
         *sorted(x for x in owners.declared_names() if x.upper() in words),
         name_in_channels(objects_of(script)),
         *(names if len(names) == 1 else ()),

@@ -24,7 +24,9 @@ from clwl_spark.snapshots.project import Entry, Project, absolute, project_of
 from clwl_spark.spark.processes import map_in_processes
 
 _OF_MQ: Final = re.compile(rf"\b(?:{MQ_SYNTAX.statement}|AMQ\d{{4}})")
-_PROGRAMS: Final = re.compile(r"(?i)\.(?:c|cpp|cs|go|groovy|h|java|[jt]sx?|kt|py|rb|rs|scala)$")
+_PROGRAMS: Final = re.compile(
+    r"(?i)(?:\.(?:c|cpp|cs|go|gradle|groovy|h|java|[jt]sx?|kt|py|rb|rs|scala)|jenkinsfile)$"
+)
 _MEDIA: Final = re.compile(
     r"(?i)\.(?:bar|class|css|dll|docx|drawio|ear|exe|gif|ico|ipynb|jar|jpe?g|lock|map|mp4|pdf|png"
     r"|pptx|so|svg|war|xlsx)$"
@@ -189,12 +191,10 @@ def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tupl
     for part in reversed(parts):
         tree, owners = part
         yield from ((part, x.source, x.error) for x in owners.readings if x.error)
-        other = parts[0].tree
-        earlier = {other.relative(x): text for x, text in other.texts.items()}
+        earlier = {*parts[0].tree.texts.values()}
         for x in (x for x in owners.readings if x.is_named and not x.states):
             text = tree.texts.get(x.source, "")
-            is_changed = earlier.get(tree.relative(x.source)) != text
-            if is_changed and read_states(text, x.source, "%").states:
+            if text not in earlier and read_states(text, x.source, "%").states:
                 why = "a variable stands for its queue manager. Specify it with --observer"
                 yield part, x.source, f"{x.source}: {why}"
         for one, two in _alternatives(part, places):
@@ -216,7 +216,7 @@ def _alternatives(part: Part, places: Mapping[str, str]) -> Iterator[tuple[FileR
         one, two = (PurePath(tree.relative(x.source)) for x in pair)
         is_apart = one.parent != two.parent and places.get(str(one)) == places.get(str(two))
         is_doubtful = one.name == two.name or all(x.source in owners.inferred for x in pair)
-        if is_apart and is_doubtful and defined_in(pair[0]) & defined_in(pair[1]):
+        if is_apart and is_doubtful and defined_in(pair[0]).keys() & defined_in(pair[1]).keys():
             yield pair
 
 

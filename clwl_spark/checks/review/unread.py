@@ -11,11 +11,10 @@ from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.checks.review.repository import Part, Tree, is_program_or_media
 from clwl_spark.checks.review.result import Kind, concern
 from clwl_spark.checks.review.scripts import lacks_commands, without_commands
-from clwl_spark.checks.review.statements import is_mqsc_file
+from clwl_spark.checks.review.statements import is_mqsc_file, statements_in
 from clwl_spark.errors import first_names
 from clwl_spark.mq.read.deployments import is_documentation
 from clwl_spark.mq.read.owners import Evidence, defined_in
-from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.project import PROJECT_FILE, absolute
 
@@ -23,11 +22,13 @@ _VALUES_FILE: Final = re.compile(
     r"(?i)(?:^|/)(?:(?:group_|host_)?vars/.*|defaults/[^/]*|[^/]*(?:values|vars|\.env)(?![a-z])[^/]*)$"
 )
 _DEPLOYS: Final = re.compile(r"(?i)\.ya?ml|(?:docker|container)file")
-_EXPRESSION: Final = re.compile(r"\{[{%](.{0,300}?)[}%]\}|\$[{(]?([A-Za-z_]\w*)|[<@]([\w-]+)[>@]")
+_EXPRESSION: Final = re.compile(
+    r"\{[{%](.{0,300}?)[}%]\}|\$[{(]?(?!SYS\b)([A-Za-z_]\w*)|[<@]([\w-]+)[>@]"
+)
 _CONTROL: Final = re.compile(
     r"\{[{%]-?\s*(?:if|else|elif|for|range|with|include|set)\b|\{\{\s*item\b"
 )
-_COMMAND: Final = re.compile(rf"\b{MQ_SYNTAX.statement}|\b[A-Z]{{3,8}} ?\(|(?i:mqsc)")
+_ASSIGNMENT: Final = re.compile(r"(?m)^[ \t]*+(?:export |local )?(\w++)=(.*)")
 _KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
 
 
@@ -99,63 +100,83 @@ class _Files:
         if not (is_values or self._templates):
             return None
         edits = [*_changed_lines(now, was), *_changed_lines(was, now)]
-        if used := sorted(self._variables & {y for _, keys in edits for y in keys}):
+        keys = {y for _, x in edits for y in x}
+        if used := sorted(
+            {y for x in self._templates for y in x.set_by(file, keys, is_values=is_values)}
+        ):
             return _Doubt(f"sets {first_names(used)}, which a template of MQSC uses")
-        if file in self.scripts and any(_CONTROL.search(x) for x, _ in edits):
+        is_template = any(x.file == file for x in self._templates)
+        if is_template and any(_CONTROL.search(x) for x, _ in edits):
             return _Doubt("has template logic that decides which MQSC runs")
-        has_logic = any(_CONTROL.search(y) for x, y in self._templates if x in self.scripts)
+        has_logic = any(x.has_logic for x in self._templates)
         verdict = Verdict.UNKNOWN if has_logic else Verdict.OK
         is_open = is_values and edits and (has_logic or not self.is_filled_in(file))
         return _Doubt("has values that MQSC may depend on", verdict=verdict) if is_open else None
 
     @cached_property
-    def _texts(self) -> list[tuple[str, str]]:
-        both = (x for side in (self.before, self.after) for x in side.items())
-        return [*dict.fromkeys(x for x in both if x[0] not in self.ignored)]
-
-    @cached_property
-    def _templates(self) -> list[tuple[str, str]]:
-        return [*_template_lines(self._texts, self.scripts)]
-
-    @cached_property
-    def _variables(self) -> set[str]:
-        return _variables(self._templates, self._texts)
+    def _templates(self) -> list["_Template"]:
+        """The templates that both versions have. The commands of the others count as changed."""
+        files = sorted((self.before.keys() & self.after.keys()) - self.ignored)
+        texts = {x: dict.fromkeys((self.before[x], self.after[x])) for x in files}
+        values = [y for x in files if _VALUES_FILE.search(x) for y in texts[x]]
+        found = (
+            _template(x, y, values, is_script=x in self.scripts) for x in files for y in texts[x]
+        )
+        return [x for x in found if x]
 
 
-def _template_lines(
-    texts: Iterable[tuple[str, str]], scripts: set[str]
-) -> Iterator[tuple[str, str]]:
-    """Yield the lines with variables that can decide what MQSC runs, each with its file."""
-    for file, text in texts:
-        # A Helm template can include or choose a file of MQSC.
-        is_template = file in scripts or ("{{" in text and "mqsc" in text.lower())
-        if not is_template or not any(x in text for x in ("{", "$", "<", "@")):
-            continue
-        is_mqsc = is_mqsc_file(file)
-        for line in (x for x in text.splitlines() if not x.lstrip().startswith(("*", "#"))):
-            is_relevant = is_mqsc or _COMMAND.search(line) or _CONTROL.search(line)
-            if is_relevant and _EXPRESSION.search(line):
-                yield file, line
+class _Template(NamedTuple):
+    """A file whose variables decide what MQSC runs.
+
+    Attributes:
+        assigned: the variables that it sets itself.
+        has_logic: it has MQSC with loops or conditions, whose variables can have other names.
+    """
+
+    file: str
+    variables: set[str]
+    assigned: set[str]
+    has_logic: bool
+    is_chart: bool
+
+    def set_by(self, file: str, keys: set[str], *, is_values: bool) -> set[str]:
+        """Return its variables among the changed keys of a file."""
+        if is_values:
+            return self.variables & keys
+        if self.is_chart:
+            return set()
+        return self.variables & keys - (set() if file == self.file else self.assigned)
 
 
-def _variables(lines: Sequence[tuple[str, str]], texts: Sequence[tuple[str, str]]) -> set[str]:
-    """Return the variables in some lines, and those that their values are made of."""
-
-    def used_in(line: str) -> set[str]:
-        found = (re.sub(r"\"[^\"]*\"|'[^']*'", "", "".join(x)) for x in _EXPRESSION.findall(line))
-        names = (y for x in found for y in re.findall(r"[\w.][\w.-]*", x))
-        return {x.rpartition(".")[2] for x in names if not x.startswith("item.")}
-
-    variables = {y for _, x in lines for y in used_in(x)}
+def _template(file: str, text: str, values: Sequence[str], *, is_script: bool) -> _Template | None:
+    # A Helm template can choose a file of MQSC.
+    is_chooser = ".Files." in text and "mqsc" in text.lower()
+    if not ((is_script or is_chooser) and _EXPRESSION.search(text)):
+        return None
+    lines = [x for x in text.splitlines() if not x.lstrip().startswith(("*", "#"))]
+    logic = [x for x in lines if _CONTROL.search(x)]
+    if not is_script:
+        lines = [x for x in lines if ".Files." in x or ":=" in x] + logic
+    elif not is_mqsc_file(file):
+        lines = [x.text for x in statements_in(text, file)[0]] + logic
+    variables = {y for x in lines for y in _variables_in(x)}
     derived = [
-        ({*_KEY.findall(x)}, used_in(x))
-        for _, text in (texts if variables else ())
-        for x in text.splitlines()
+        ({*_KEY.findall(x)}, _variables_in(x))
+        for other in ((text, *values) if variables else ())
+        for x in other.splitlines()
         if "{{" in x or "$" in x
     ]
     while more := {y for keys, used in derived if keys & variables for y in used} - variables:
         variables |= more
-    return variables
+    assigned = {x for x, value in _ASSIGNMENT.findall(text) if x not in value}
+    found = _Template(file, variables, assigned, is_script and bool(logic), ".Values." in text)
+    return found if variables or logic else None
+
+
+def _variables_in(line: str) -> set[str]:
+    found = (re.sub(r"\"[^\"]*\"|'[^']*'", "", "".join(x)) for x in _EXPRESSION.findall(line))
+    names = (y for x in found for y in re.findall(r"[\w.][\w.-]*", x))
+    return {x.rpartition(".")[2] for x in names if not x.startswith("item.")}
 
 
 def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
@@ -189,34 +210,51 @@ def _redeployed(names: Iterable[str], was: str, now: str) -> list[str]:
     return sorted(x for x in names if old[x] != new[x])
 
 
-def hidden_removals(old: Part, new: Part) -> Iterator[Finding]:
-    """Doubt a removal that only has no effect if another file is for the same queue manager."""
+def hidden_changes(old: Part, new: Part) -> list[Finding]:
+    """Doubt a change that another file cancels, unless both certainly run on one queue manager."""
     before, after = _definitions(old), _definitions(new)
     inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
-    unsure = {
-        x for x, y in inferred.items() if y.evidence not in (Evidence.MOUNT, Evidence.FILE_NAME)
-    }
-    for (file, qmgr), objects in before.items():
-        name = str(old.tree.root / file)
-        removed = objects - after.get((file, qmgr), set())
-        for (other, same), kept in after.items() if removed else ():
-            is_apart = PurePath(other).parent != PurePath(file).parent
-            was_there = before.get((other, qmgr))
-            if same != qmgr or was_there is None or old.tree.entry(name).qmgrs:
+    certain = (Evidence.MOUNT, Evidence.FILE_NAME)
+    unsure = {x for x, y in inferred.items() if y.evidence not in certain}
+    order = {x: at for at, x in enumerate(after)}
+    texts = {}
+    for (file, qmgr), was in before.items():
+        now = after.get((file, qmgr), {})
+        if was == now or old.tree.entry(str(old.tree.root / file)).qmgrs:
+            continue
+        name = str((new if now else old).tree.root / file)
+        altered = {x for x, y in now.items() if was.get(x) != y}
+        for (other, same), kept in after.items():
+            is_unsure = bool(unsure & {file, other})
+            if same != qmgr or other == file or (other, qmgr) not in before:
                 continue
-            hidden = removed & kept & (kept if unsure & {file, other} else was_there)
-            if hidden and (is_apart or unsure & {file, other}):
+            # Moving a definition is harmless if the queue managers of both files are known.
+            hidden = (
+                (was.keys() - now.keys())
+                & kept.keys()
+                & (kept if is_unsure else before[other, qmgr]).keys()
+            )
+            if order[other, qmgr] > order.get((file, qmgr), len(order)):
+                hidden |= {
+                    x
+                    for x in altered & kept.keys()
+                    if before[other, qmgr].get(x) == kept[x] != now[x]
+                }
+            if hidden and (is_unsure or PurePath(other).parent != PurePath(file).parent):
                 names = first_names(sorted(x for _, x in hidden))
-                yield concern(
-                    Kind.NOT_CHECKED,
-                    Verdict.UNKNOWN,
-                    f"{name} no longer defines {names}, which is only safe if "
-                    f"{new.tree.root / other} runs on the same queue manager",
-                    [Cause("", "changed", name)],
-                    fix=f"state the qmgr and environment of both files in {PROJECT_FILE}",
+                text = (
+                    f"the change to {names} in {name} has no effect if {new.tree.root / other} "
+                    "runs on the same queue manager, and was not checked otherwise"
                 )
+                texts[text] = name
+    fix = f"state the qmgr and environment of both files in {PROJECT_FILE}"
+    return [
+        concern(Kind.NOT_CHECKED, Verdict.UNKNOWN, x, [Cause("", "changed", name)], fix=fix)
+        for x, name in texts.items()
+    ]
 
 
-def _definitions(part: Part) -> Mapping[tuple[str, str], set[tuple[str, str]]]:
+def _definitions(part: Part) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
+    """Return the attributes of each object, by file and queue manager."""
     own = [x for x in part.owners.readings if len(x.qmgrs) == 1]
     return {(part.tree.relative(x.source), x.qmgrs[0]): defined_in(x) for x in own}

@@ -172,7 +172,8 @@ def unreadable_changes(
         if reason and not (x.is_removed and get_close_matches(x.text, added, 1, _SIMILAR)):
             found[place] = unreadable(x, reason)
     spare = Counter(x.text for x in old)
-    for reject in new:
+    # An unchanged line can have the same text as a new one.
+    for reject in sorted(new, key=lambda x: (x.file, x.line, False) in found):
         spare[reject.text] -= 1
         if spare[reject.text] < 0:
             concern = unreadable(rejected_line(reject), reject.reason)

@@ -98,8 +98,10 @@ def _add(found: Deployment, node: Any, values: Any, source: str, line: int) -> N
     if values.get("kind") == "QueueManager":
         settings = values["spec"].get("queueManager") or {}
         # The operator's default is the resource's name, without characters that MQ does not allow.
-        name = settings.get("name") or values["metadata"]["name"].replace("-", "")
-        if is_qmgr_name(name):
+        # A resource without a license is a patch, and the name can be in its base.
+        default = values["metadata"]["name"].replace("-", "") if "license" in values["spec"] else ""
+        name = settings.get("name") or default
+        if is_qmgr_name(name) and not re.search(r"__\w+__", name):
             found.resources.append(name)
             maps = (x["configMap"] for x in settings.get("mqsc") or () if "configMap" in x)
             found.mounts += (Mount(name, x["name"], str(y)) for x in maps for y in x["items"])

@@ -13,6 +13,7 @@ from typing import Final
 from clwl_spark.errors import first_names
 from clwl_spark.mq.read.deployments import Item, is_qmgr_name
 from clwl_spark.mq.read.file_names import confirmed_names, name_in_channels, objects_of, words_of
+from clwl_spark.mq.read.inserts import INSERT
 from clwl_spark.mq.read.pasted import MQ_SYNTAX
 from clwl_spark.mq.read.records import Definition
 from clwl_spark.mq.read.texts import FileReading, read_states
@@ -77,8 +78,8 @@ class Owners:
         """Use the evidence that gives a real name. `known` is from another version of the files."""
         if not (observer or members):
             self._assign(self._by_mounts())
+            self._assign(self._by_resources())
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
-        self._assign(self._by_resources())
         self._assign({x: known[x] for x in self._scripts() if x in known} if known else {})
         if (scripts := self._scripts()) and self.readings[1:]:
             names = confirmed_names(scripts, [x for x in self.readings if x.source not in scripts])
@@ -137,6 +138,26 @@ class Owners:
     def guessed_names(self) -> set[str]:
         """Return the names that nothing confirms."""
         return {y for x in self.inferred.values() if x.is_guess for y in x.qmgrs}
+
+    def name_from_senders(self, script: FileReading) -> str:
+        """Return the one name that other files put on the messages for a script's receivers."""
+        own = objects_of(script)
+        receivers = {x.name for x in own if x.subtype in ("RCVR", "RQSTR")}
+        names: set[str] = set()
+        for objects in (objects_of(self.trial(x)) for x in self.readings if receivers):
+            queues = {
+                x.attributes.get("XMITQ")
+                for x in objects
+                if x.kind == "channel" and x.name in receivers
+            } - {None}
+            names.update(
+                y
+                for x in objects
+                for y in _addressees([x])
+                if (x.attributes.get("XMITQ") or y) in queues
+            )
+        names -= {x.name for x in own}  # Aliases and transmission queues lead on to others.
+        return names.pop() if len(names) == 1 else ""
 
     def trial(self, reading: FileReading) -> FileReading:
         """Return what a script defines, even though its queue manager is not known."""
@@ -211,8 +232,15 @@ class Owners:
                     x.deployment.resources
                 )
         owners: dict[str, Owner] = {}
-        for folder, (name, *others) in resources.items():
-            own = {x: y for x, y in self._scripts().items() if PurePath(x).parent == folder}
+        scripts = self._scripts() if resources else {}
+        # The scripts of a uniform cluster are for all of its members.
+        shared = {PurePath(x.source).parent for x in self.readings if x.ini and x.ini.cluster}
+        for folder, (name, *others) in (x for x in resources.items() if x[0] not in shared):
+            own = {
+                x: y
+                for x, y in scripts.items()
+                if PurePath(x).parent == folder and not (shared and INSERT.search(y.script))
+            }
             if name and not others and self._fit(own, name):
                 owners |= dict.fromkeys(own, Owner((name,), Evidence.RESOURCE))
         return owners
@@ -258,7 +286,8 @@ class Owners:
             (x.name, x.attributes.get("USAGE")) == (name, "XMITQ") for x in own
         ):
             return False
-        others = {*_addressees(y for x in self.readings for y in objects_of(self.trial(x)))}
+        objects = (y for x in self.readings for y in objects_of(self.trial(x)))
+        others = {*_addressees(objects)} if by_path else set()
         if by_path and any(other_qmgr_in(x, name, others) for x in scripts):
             return False
         pairs = combinations([*scripts.values(), *named], 2)
@@ -322,10 +351,10 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
     )
 
 
-def defined_in(reading: FileReading) -> set[tuple[str, str]]:
-    """Return the kind and name of each object that a file defines."""
+def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]:
+    """Return the attributes of each object that a file defines, by kind and name."""
     own = (x for x in objects_of(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
-    return {(x.kind, x.name) for x in own if not x.name.startswith("SYSTEM.")}
+    return {(x.kind, x.name): x.attributes for x in own if not x.name.startswith("SYSTEM.")}
 
 
 def observer_notes(readings: Sequence[FileReading], observer: str | None) -> list[str]:

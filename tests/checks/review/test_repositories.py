@@ -95,6 +95,13 @@ def test_a_deployment_names_the_queue_manager(layout):
     assert read(write("mq", LAYOUTS[layout])) == {"DAIRY": {"MILK", "MILK.IN"}}
 
 
+def test_another_deployment_is_not_part_of_a_uniform_cluster():
+    ini = "AutoCluster:\n  Type=Uniform\n  ClusterName=U\n"
+    ini += "  Repository1Name=A\n  Repository1Conname=a(1)\n"
+    files = {"u/qm.ini": ini, "u/x.mqsc": QUEUE, "d/x.mqsc": SCRIPT, "d/qm.yaml": resource("DAIRY")}
+    assert [x for x, names in read(write("mq", files)).items() if "MILK.IN" in names] == ["DAIRY"]
+
+
 def test_rendered_output_gives_each_queue_manager_its_own_config_map():
     documents = [config_map(SENDER, "m"), config_map(RECEIVER, "b")]
     documents += [resource("MILL", "m"), resource("BAKERY", "b")]
@@ -234,6 +241,27 @@ class TestReviews:
     def test_a_definition_in_another_folder_does_not_hide_a_removal(self):
         files = {"blue/a.mqsc": HEADER + SCRIPT, "green/a.mqsc": HEADER + SCRIPT}
         assert reviewed(files, {"green/a.mqsc": HEADER + ALIAS}).verdict == "unknown"
+
+    def test_a_definition_in_another_folder_does_not_hide_an_edit(self):
+        files = {"blue/a.mqsc": HEADER + SCRIPT, "green/a.mqsc": HEADER + SCRIPT}
+        assert reviewed(files, {"blue/a.mqsc": HEADER + SCRIPT.replace(*TYPO)}).verdict != "ok"
+
+    def test_the_proposed_name_is_the_one_that_senders_use(self):
+        files = {"a.mqsc": SENDER, "b.mqsc": RECEIVER}
+        files = {x: y.replace("MILL.BAKERY", "SDR.TO.RCVR") for x, y in files.items()}
+        with pytest.raises(IngestError) as error:
+            reviewed({"old.mqsc": QUEUE}, files)
+        write("next", {PROJECT_FILE: error.value.__notes__[0]})
+        assert cw.review("now", "next").verdict == "ok"
+
+    def test_variables_outside_mqsc_do_not_count(self):
+        files = {
+            "a.mqsc": HEADER + SCRIPT,
+            "setup.sh": "echo $name\nQ=A\nrunmqsc DAIRY <<EOF\nDEFINE QLOCAL($Q)\nEOF\n",
+            "chart/cm.yaml": "name: {{ .Values.mqsc.name }}\n{{ .Files.Get .Values.path }}\n",
+        }
+        assert reviewed(files, {"route.yaml": "name: a\npath: b", "x.sh": "Q=B"}).verdict == "ok"
+        assert reviewed(files, {"chart/values.yaml": "path: b"}).verdict == "unknown"
 
     def test_the_refusal_has_a_project_file_that_works(self, capsys):
         files = {"blue/a.mqsc": SCRIPT, "green/a.mqsc": SCRIPT}
