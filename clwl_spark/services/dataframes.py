@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
+from itertools import compress
 from typing import Any, Final
 
 import pandas as pd
@@ -45,10 +46,10 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.require import require, unread_name
 from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.traffic.frames import NewPuts, new_puts, survey
 from clwl_spark.traffic.ledger import current_loads, known_contents, load_id_of, once
-from clwl_spark.traffic.numbering import last_of_lake
-from clwl_spark.traffic.overlap import IDENTITY, split_repeats
-from clwl_spark.traffic.restarts import Last, prefix_frame
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.writing import write_rows
 
 Frame = DataFrame | pd.DataFrame
 
@@ -180,9 +181,14 @@ def load_frame(
     given = _spark_frame(lake, MESSAGES, messages)
     unused = tuple(x for x in given.columns if x not in MESSAGES.names)
     frame = checkpoint(require(given, MESSAGES))
-    _check_readable(frame)
-    frame = frame.select(*MESSAGES.names)
-    count, content = _fingerprint(frame)
+    unreadable = [x for x in MESSAGES.names if unread_name(x) in frame.columns]
+    flags = [F.col(unread_name(x)).cast("int") for x in unreadable]
+    senders = survey(frame, [*flags, *_hash_parts()])
+    *unread, high, low = (sum(x.sums[at] for x in senders) for at in range(len(flags) + 2))
+    for name in compress(unreadable, unread):
+        _reject_unreadable(frame, name)
+    count = sum(x.rows for x in senders)
+    content = hashlib.sha256(f"{count} {high} {low}".encode()).hexdigest()
     if unused:
         why = (
             "some columns of the DataFrame are ignored, because the messages table has no "
@@ -197,42 +203,42 @@ def load_frame(
     if not count:
         return FrameLoadResult(0, unused=unused, load_id=_EMPTY_LOAD)
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
-        loaded = _append(lake, frame, count, content, keep_repeated=keep_repeated)
+        puts = frame.select(*MESSAGES.names)
+        new = new_puts(lake, puts, senders, load_id_of(content), keep_repeated=keep_repeated)
+        loaded = _append(lake, new, content)
     return replace(loaded, unused=unused)
 
 
-def _append(
-    lake: Lake, frame: DataFrame, count: int, content: str, *, keep_repeated: bool
-) -> FrameLoadResult:
+def _append(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
     """Write the repeated puts, the new ones and then the row of `loads`."""
     load_id = load_id_of(content)
     # The transaction is named after the content, so it also protects against a concurrent retry.
     # Delta remembers a transaction, so the content needs a new one after each unload.
-    unloads = (
-        lake.in_memory(LOADS.name, t.CONTENT, [content])[t.UNLOADED_AT].drop_null().to_pylist()
-    )
+    earlier = lake.in_memory(LOADS.name, t.CONTENT, [content])
+    unloads = earlier[t.UNLOADED_AT].drop_null().to_pylist()
     transaction_id = f"{content}-{max(unloads):%Y%m%d%H%M%S%f}" if unloads else content
-    frame = frame.withColumn(t.LOAD_ID, F.lit(load_id))
-    new, repeats = (frame, None) if keep_repeated else split_repeats(lake, frame, load_id)
-    repeated = 0
-    if repeats is not None and (repeated := repeats.count()):
-        frame, count = checkpoint(new), count - repeated
+    if REPEATED_PUTS.name in new.tables:
         lake.create([REPEATED_PUTS])
-        lake.append(REPEATED_PUTS.name, repeats, once(transaction_id), repeated)
-    lowest = {x[0]: x[1] for x in frame.groupBy(c.QMGR).min(c.PUT_SEQ).collect() if x[0]}
-    last = last_of_lake(lake, [*lowest]) if lowest else {}
-    frame, renumbered = prefix_frame(lake, frame, last)
-    reused = _count_reused(lake, frame, {x: y for x, y in last.items() if (lowest[x] or 0) <= y[0]})
-    lake.append(MESSAGES.name, frame, once(transaction_id), count)
+    for name, rows in new.tables.items():
+        write_rows(lake, name, rows, once(transaction_id))
     load = {
         t.CONTENT: content, t.BYTES: 0, t.FILE: _SOURCE, t.LOAD_ID: load_id,
         t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),
     }  # fmt: skip
-    written = {MESSAGES.name: count, REPEATED_PUTS.name: repeated}
-    rows = [{**load, c.TABLE: name, t.ROWS: x} for name, x in written.items() if x]
-    lake.merge(LOADS.name, pa.Table.from_pylist(rows, lake.arrow_schema(LOADS.name)))
+    loads = pa.Table.from_pylist(
+        [{**load, c.TABLE: x, t.ROWS: new.count(x)} for x in new.tables if new.count(x)],
+        lake.arrow_schema(LOADS.name),
+    )
+    if earlier.num_rows:
+        lake.merge(LOADS.name, loads)
+    else:  # An append takes Spark far fewer jobs than a MERGE.
+        lake.append(LOADS.name, loads, once(transaction_id))
     return FrameLoadResult(
-        count, reused=reused, load_id=load_id, repeated=repeated, renumbered=tuple(renumbered)
+        new.count(MESSAGES.name),
+        reused=new.reused,
+        load_id=load_id,
+        repeated=new.count(REPEATED_PUTS.name),
+        renumbered=new.renumbered,
     )
 
 
@@ -362,26 +368,22 @@ def _arrow_column(values: "pd.Series[Any]", wanted: pa.DataType) -> pa.Array:
     return column.cast(pa.string()) if pa.types.is_large_string(column.type) else column
 
 
-def _check_readable(frame: DataFrame) -> None:
-    """Reject the cells that `require` could not convert, and has replaced with null."""
-    for name in (x for x in MESSAGES.names if unread_name(x) in frame.columns):
-        for row in frame.where(unread_name(name)).select(c.QMGR, c.PUT_SEQ).limit(1).collect():
-            wanted = "an ISO 8601 timestamp" if name == c.PUT_TIME else "a 64-bit integer"
-            raise InputError(
-                f"the message with qmgr={row[0]} and put_seq={row[1]} has a {name} that is not "
-                f"{wanted}; nothing was loaded. Correct or remove such rows"
-            )
+def _reject_unreadable(frame: DataFrame, name: str) -> None:
+    """Report a cell that `require` could not convert, and has replaced with null."""
+    (row,) = frame.where(unread_name(name)).select(c.QMGR, c.PUT_SEQ).limit(1).collect()
+    wanted = "an ISO 8601 timestamp" if name == c.PUT_TIME else "a 64-bit integer"
+    raise InputError(
+        f"the message with qmgr={row[0]} and put_seq={row[1]} has a {name} that is not "
+        f"{wanted}; nothing was loaded. Correct or remove such rows"
+    )
 
 
-def _fingerprint(frame: DataFrame) -> tuple[int, str]:
-    """Return the number of messages, and a hash that does not depend on their order."""
+def _hash_parts() -> list[Column]:
+    """Return two 60-bit parts of a row's hash. Their sums identify the rows in any order."""
     given = (x for x in MESSAGES.columns if x.name != t.LOAD_ID)
-    cells = F.to_json(F.struct(*(_as_text(x.name, x.type) for x in given)))
-    digest = F.sha2(cells, 256)
-    # Two 60-bit parts of each row's hash are summed, as decimals so that the sums cannot overflow.
-    parts = (F.conv(F.substring(digest, at, 15), 16, 10).cast("decimal(28,0)") for at in (1, 16))
-    (row,) = frame.agg(F.count(F.lit(1)), *map(F.sum, parts)).collect()
-    return row[0], hashlib.sha256(" ".join(map(str, row)).encode()).hexdigest()
+    digest = F.sha2(F.to_json(F.struct(*(_as_text(x.name, x.type) for x in given))), 256)
+    # As decimals, the sums cannot overflow.
+    return [F.conv(F.substring(digest, at, 15), 16, 10).cast("decimal(28,0)") for at in (1, 16)]
 
 
 def _as_text(name: str, dtype: str) -> Column:
@@ -389,11 +391,3 @@ def _as_text(name: str, dtype: str) -> Column:
     if dtype in ("binary", "string"):
         return F.hex(F.col(name).cast("binary")).alias(name)
     return (F.unix_micros(name) if dtype == "timestamp" else F.col(name)).cast("string").alias(name)
-
-
-def _count_reused(lake: Lake, frame: DataFrame, stored: Last) -> int:
-    last = [(qmgr, seq) for qmgr, (seq, _) in stored.items()]
-    if not last:
-        return 0
-    highest = F.broadcast(frame_from_rows(lake.spark, last, f"{c.QMGR} string, highest bigint"))
-    return frame.join(highest, c.QMGR).where(F.col(c.PUT_SEQ) <= F.col("highest")).count()

@@ -6,14 +6,16 @@ Source: CONTRACT, `clwl load`.
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
+from pyspark.sql import DataFrame
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
+from clwl_spark.tables.columns import PUT_SEQ
 from clwl_spark.tables.loading import COPIES
 from clwl_spark.traffic.bounds import TimeBounds
 from clwl_spark.traffic.ledger import NewPart
@@ -84,6 +86,13 @@ class LoadWarning:
     is_loss: bool = False
 
 
+class CountedFrame(NamedTuple):
+    """Rows that stay on Spark's executors, and their number."""
+
+    frame: DataFrame
+    num_rows: int
+
+
 @dataclass(slots=True)
 class LoadFile:
     """A file with something new.
@@ -109,6 +118,8 @@ class LoadFile:
         between: the bounds, where they leave rows out.
         is_joint: it is one of several overlapping traces, which form one load.
         load_id: the ID that its rows are stored with.
+        frames: what a large table gives, in place of `rows`.
+        has_put_seq: some puts in `frames` have a given put_seq.
     """
 
     name: str
@@ -131,6 +142,20 @@ class LoadFile:
     between: TimeBounds = field(default_factory=TimeBounds)
     is_joint: bool = False
     load_id: str = ""
+    frames: dict[str, CountedFrame] = field(default_factory=dict)
+    has_put_seq: bool = False
+
+    @property
+    def counts(self) -> dict[str, int]:
+        """The number of rows that it gives, by table."""
+        return {x: y.num_rows for rows in (self.rows, self.frames) for x, y in rows.items()}
+
+    @property
+    def is_numbered(self) -> bool:
+        """Whether clwl generates put_seq for all of its puts."""
+        if self.keys is None:
+            return not self.has_put_seq
+        return bool(self.keys[PUT_SEQ].null_count == len(self.keys) > 0)
 
     @property
     def is_of_use(self) -> bool:
@@ -138,7 +163,7 @@ class LoadFile:
 
         What grew by blank lines alone was of use before.
         """
-        has_rows = any(x.num_rows for x in self.rows.values())
+        has_rows = any(self.counts.values())
         is_needless = bool(self.needless) and not self.rejects
         has_grown = self.part.start > 0 and not self.rejects
         return has_rows or is_needless or has_grown or self._is_left_out
@@ -223,6 +248,7 @@ class LoadFile:
         """Leave out tables without rows, and those that a killed run has written."""
         written = self.part.written
         self.rows = {x: y for x, y in self.rows.items() if y.num_rows and x not in written}
+        self.frames = {x: y for x, y in self.frames.items() if y.num_rows and x not in written}
 
 
 def _numbered(first: int, rows: pa.Table) -> pa.Table:

@@ -16,20 +16,21 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
-from clwl_spark.spark.materialize import rows_in_files
-from clwl_spark.tables import MESSAGES, REPEATED_PUTS
+from clwl_spark.spark.materialize import checkpoint, rows_in_files
+from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import COPIES, LOAD_ID
+from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
 from clwl_spark.tables.moments import micros
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.records.duplicate_operations import rows_alike
 from clwl_spark.traffic.spool import Gatherer, Longs, pieces, scratch, slices, spooled
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
+IS_REPEAT: Final = "is_repeat"
 _NO_ID: Final = r"^[\x00 ]*$"
 """MQMI_NONE, which an export shows when it records the MQMD from before the put."""
 _STRIDE: Final = 1_000_003
@@ -68,29 +69,45 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     )
 
 
-def split_repeats(
-    lake: Lake, messages: DataFrame, load_id: str
-) -> tuple[DataFrame, DataFrame | None]:
-    """Return a DataFrame's new puts, and its rows for `repeated_puts` if it may have any."""
-    has_id = ~F.hex(c.MESSAGE_ID).rlike("^(00|20)*$")
-    time = F.unix_micros(c.PUT_TIME)
-    first, last = messages.where(has_id).agg(F.min(time), F.max(time)).collect()[0]
-    if first is None:
-        return messages, None
-    period = F.col(c.PUT_TIME).between(*(F.timestamp_micros(F.lit(x)) for x in (first, last)))
-    stored = lake.read_from(MESSAGES.name, {c.PUT_TIME: first}).where(period & has_id)
+def has_message_id() -> Column:
+    """Return the condition that a put has a message ID."""
+    return ~F.hex(c.MESSAGE_ID).rlike("^(00|20)*$")
+
+
+def mark_repeats(
+    lake: Lake, puts: DataFrame, period: tuple[int, int], load_id: str, earlier_loads: Sequence[str]
+) -> DataFrame | None:
+    """Add the columns `IS_REPEAT` and `copies` to a DataFrame; None if it can have no repeats.
+
+    Args:
+        lake: the lake.
+        puts: with the columns of `messages`.
+        period: the first and last microsecond of those that have an ID.
+        load_id: their load.
+        earlier_loads: loads of the same table. Their rows are its own, and not earlier copies.
+    """
+    if not lake.exists(MESSAGES.name):
+        return None
+    in_period = F.col(c.PUT_TIME).between(*(F.timestamp_micros(F.lit(x)) for x in period))
+    stored = lake.read_from(MESSAGES.name, {c.PUT_TIME: period[0]})
+    stored = stored.where(in_period & has_message_id())
     stored = stored.where(~F.col(LOAD_ID).eqNullSafe(load_id))  # A killed attempt wrote those.
     if stored.isEmpty():
-        return messages, None
+        return None
+    is_own = F.coalesce(F.col(LOAD_ID).isin([*earlier_loads]), F.lit(False))
+    own = F.count(F.when(is_own, 1)) if earlier_loads else F.lit(0)
+    counted = stored.groupBy(*IDENTITY).agg(F.count(F.lit(1)).alias("stored"), own.alias("own"))
     same = Window.partitionBy(*IDENTITY)
-    marked = messages.withColumns(
-        {COPIES: F.count(F.lit(1)).over(same), "copy": F.row_number().over(same.orderBy(c.PUT_SEQ))}
-    ).join(stored.groupBy(*IDENTITY).count(), [*IDENTITY], "left")
-    is_repeat = F.col("copy") <= F.coalesce("count", F.lit(0))
-    return (
-        marked.where(~is_repeat).select(*MESSAGES.names),
-        marked.where(is_repeat).select(*REPEATED_PUTS.names),
-    )
+    order = LINE if LINE in puts.columns else c.PUT_SEQ
+    copies = {
+        COPIES: F.count(F.lit(1)).over(same),
+        "copy": F.row_number().over(same.orderBy(order)),
+    }
+    joined = puts.withColumns(copies).join(counted, [*IDENTITY], "left")
+    before = F.coalesce("own", F.lit(0))
+    is_repeat = F.col("copy") + before <= F.coalesce("stored", F.lit(0))
+    marks = (is_repeat.alias(IS_REPEAT), (F.col(COPIES) + before).alias(COPIES))
+    return checkpoint(joined.select(*puts.columns, *marks), on_disk=True)
 
 
 def stored_rows(

@@ -26,7 +26,9 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LOAD_REJECTS
+from clwl_spark.tables.moments import moment_at
 from clwl_spark.text import limits
+from clwl_spark.traffic.frames import new_puts, survey
 from clwl_spark.traffic.late_puts import mark_late
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, known_contents
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadReject, LoadWarning
@@ -52,7 +54,7 @@ from clwl_spark.traffic.tabular.catalog_tables import catalog_table
 from clwl_spark.traffic.tabular.containers import PlainFile, Unpacking
 from clwl_spark.traffic.tabular.delta_tables import apart, table_of
 from clwl_spark.traffic.tabular.file_table import writable
-from clwl_spark.traffic.tabular.put_tables import key_warnings
+from clwl_spark.traffic.tabular.put_tables import duplicate_warning, key_warnings
 from clwl_spark.traffic.writing import WRITTEN, assign_load_ids, with_load_id, write_contents
 
 _SHOWN_REJECTS: Final = 3
@@ -97,44 +99,96 @@ def load(
         inputs = _inputs(known, sources, Path(folder), options, on_progress)
         for name in options.tables:
             inputs.add(PlainFile(name, Path()), catalog_table(lake.spark, name, known, options))
-        files, skipped = inputs.files, [x.name for x in inputs.known]
-        warnings = [x for one in files for x in one.warnings]
+        everything, skipped = inputs.files, [x.name for x in inputs.known]
+        files, large = ([x for x in everything if bool(x.frames) == y] for y in (False, True))
+        warnings = [x for one in everything for x in one.warnings]
         notes = _read(lake, files, inputs.known, options, on_progress)
     if line is not None:
         line.judge(files)
-    rejects = [_redacted(x, options) for one in files for x in one.rejects]
+    rejects = [_redacted(x, options) for one in everything for x in one.rejects]
     if options.redact:
         warnings = [replace(x, message=_WORDS.sub("'...'", x.message)) for x in warnings]
-    _refuse(files, rejects, warnings, strict=options.strict)
+    _refuse(everything, rejects, warnings, strict=options.strict)
     new = _worked_out(lake, files, known, options, line)
     is_written = new.is_there and not options.dry_run
     if is_written:
         _save(lake, new, rejects, line, on_progress)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
-    return LoadSummary(
-        files=len(files),
+    summary = LoadSummary(
+        files=len(everything),
         known=len(skipped),
         set_aside=_set_aside(lake, skipped),
         rows={x: new.tables[x].num_rows for x in _COUNTED if x in new.tables},
         rejects=tuple(rejects),
         passed=(*_passed(sources, files), *inputs.passed),
-        mappings={x.name: x.fields for x in files if x.fields},
+        mappings={x.name: x.fields for x in everything if x.fields},
         first=times["min"],
         last=times["max"],
         guessed=new.messages.guessed,
         late=new.messages.late,
         trace=notes,
         synthetic=new.derived.puts.num_rows,
-        outside=sum(x.outside for x in files),
+        outside=sum(x.outside for x in everything),
         read_once=new.from_counters.alone,
         restarted=new.from_counters.restarted,
         written=is_written,
         timeline=new.grown,
-        unused={x.name: x.unused for x in files if x.unused},
+        unused={x.name: x.unused for x in everything if x.unused},
         warnings=(*warnings, *key_warnings(files, new.messages.restarted)),
         reused=new.messages.reused,
         renumbered=new.messages.restarted,
         loads={x.name: x.load_id for x in files if x.is_of_use},
+    )
+    for table in (x for x in large if x.is_of_use):
+        on_progress("writing", 0, 1)
+        is_first = not (new.has_rows or summary.loads)
+        summary = _load_large(lake, table, rejects if is_first else (), options, summary)
+        on_progress("writing", 1, 1)
+    return summary
+
+
+def _load_large(
+    lake: Lake,
+    file: LoadFile,
+    rejects: Sequence[LoadReject],
+    options: FileOptions,
+    summary: LoadSummary,
+) -> LoadSummary:
+    """Load a table whose puts stay on the executors, and add its figures to the summary."""
+    assign_load_ids([file])
+    puts = file.frames[MESSAGES.name].frame
+    new = new_puts(
+        lake, puts, survey(puts), file.load_id,
+        keep_repeated=options.keep_repeated, earlier_loads=file.part.earlier_loads,
+    )  # fmt: skip
+    file.frames, file.again = dict(new.tables), new.count(REPEATED_PUTS.name)
+    file.has_put_seq = any(x.numbered for x in new.senders)
+    file.leave_written()
+    if not options.dry_run:
+        if new.late:
+            mark_late(lake, new.late_since)
+        write_contents(lake, [file], file.frames, rejects)
+    times = [moment_at(y) for x in new.senders for y in (x.first, x.last) if y is not None]
+    times += filter(None, (summary.first, summary.last))
+    duplicates = (
+        duplicate_warning(file.name, 0, x.qmgr, x.duplicate, x.duplicates)
+        for x in new.senders
+        if x.qmgr and x.duplicate is not None and x.qmgr not in new.renumbered
+    )
+    messages = summary.rows[MESSAGES.name] + file.counts.get(MESSAGES.name, 0)
+    return replace(
+        summary,
+        rows={**summary.rows, MESSAGES.name: messages},
+        first=min(times, default=None),
+        last=max(times, default=None),
+        guessed=summary.guessed + new.guessed,
+        late=summary.late + new.late,
+        trace=replace(summary.trace, repeated=summary.trace.repeated + file.again + file.before),
+        written=not options.dry_run,
+        warnings=(*summary.warnings, *duplicates),
+        reused=summary.reused + new.reused,
+        renumbered=sorted({*summary.renumbered, *new.renumbered}),
+        loads={**summary.loads, file.name: file.load_id},
     )
 
 

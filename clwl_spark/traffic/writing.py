@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import FEW
 from clwl_spark.tables import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
@@ -26,7 +27,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.traffic.ledger import load_id_of, once
-from clwl_spark.traffic.model import LoadFile, LoadReject
+from clwl_spark.traffic.model import CountedFrame, LoadFile, LoadReject
 from clwl_spark.traffic.records.counter_deltas import Row
 from clwl_spark.traffic.records.derivation import DerivedPuts, last_of_keys
 from clwl_spark.traffic.spool import SLICE, ranges
@@ -37,6 +38,7 @@ WRITTEN: Final = (
 )  # fmt: skip
 """In the order that they are written in: counts before the readings that they are made of."""
 WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, MESSAGES.name)
+_NOT_DERIVED: Final = DerivedPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(
     {OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name, CONFIG_EVENTS.name}
@@ -64,10 +66,10 @@ def with_load_id(rows: pa.Table, load_id: str) -> pa.Table:
 def write_contents(
     lake: Lake,
     files: Sequence[LoadFile],
-    tables: Mapping[str, pa.Table],
+    tables: Mapping[str, pa.Table | CountedFrame],
     rejects: Sequence[LoadReject],
-    synthetic: DerivedPuts,
-    split: Sequence[Row],
+    synthetic: DerivedPuts = _NOT_DERIVED,
+    split: Sequence[Row] = (),
 ) -> None:
     """Write which contents are loaded, then the rows: a content is whole when all tables are.
 
@@ -84,12 +86,20 @@ def write_contents(
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
     for name in names:
-        _write_rows(lake, name, tables[name], transaction)
+        write_rows(lake, name, tables[name], transaction)
         _write_loads(lake, [x for x in rows if x[c.TABLE] == name])
 
 
-def _write_rows(lake: Lake, table: str, rows: pa.Table, transaction: Transaction) -> None:
-    if table in _KEYED:
+def write_rows(
+    lake: Lake, table: str, rows: pa.Table | CountedFrame, transaction: Transaction
+) -> None:
+    """Write a load's rows to one table, once."""
+    if isinstance(rows, CountedFrame):
+        # `Lake.append` collects a frame that it knows to be small, which is faster.
+        most = rows.num_rows if rows.num_rows <= FEW else None
+        if rows.num_rows:
+            lake.append(table, rows.frame, transaction, most)
+    elif table in _KEYED:
         lake.merge(table, last_of_keys(rows, table), transaction)
     else:
         lake.append(table, rows, transaction)
@@ -119,10 +129,10 @@ def _loads(files: Sequence[LoadFile], synthetic: DerivedPuts) -> Iterator[Row]:
             t.WHOLE: file.part.whole if file.between.name else None,
             t.SINCE: file.between.since,
             t.UNTIL: file.between.until,
-            t.NUMBERED: file.keys is None or file.keys[c.PUT_SEQ].null_count == len(file.keys) > 0,
+            t.NUMBERED: file.is_numbered,
             t.CONTINUES: next(reversed(file.part.earlier_loads), None),
         }
-        for name, rows in ({x: y.num_rows for x, y in file.rows.items()} or {"": 0}).items():
+        for name, rows in (file.counts or {"": 0}).items():
             yield {**load, c.TABLE: name, t.ROWS: rows}
     load = {
         t.BYTES: 0,

@@ -2,7 +2,7 @@
 
 import re
 
-from pyspark.errors import PySparkException
+from pyspark.errors import PySparkException, PythonException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
@@ -11,8 +11,8 @@ from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.tabular.delta_tables import hashes_of
-from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
-from clwl_spark.traffic.tabular.put_tables import take_table
+from clwl_spark.traffic.tabular.file_table import UnreadableFileError
+from clwl_spark.traffic.tabular.large_tables import take_frame
 
 
 def catalog_table(
@@ -38,14 +38,14 @@ def catalog_table(
         rows = spark.read.option("versionAsOf", size - 1).table(table)
         if start := file.part.start:
             rows = _appended(name, spark.read.option("versionAsOf", start - 1).table(table), rows)
-        new = rows.toArrow()
+        take_frame(file, rows, options)
+    except PythonException:
+        raise  # An executor failed, which says nothing about the table.
     except PySparkException as error:
         raise InputError(
             f"cannot read {name} as a Delta table ({str(error).strip().splitlines()[0]}). Check "
             "the name. For a view or another format, use load_frame in Python"
         ) from error
-    try:
-        take_table(file, FileTable(new), options)
     except UnreadableFileError as error:
         raise InputError(f"{name}: {error}") from error
     return file

@@ -71,6 +71,22 @@ def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
     file.warnings.sort(key=lambda x: x.line)
 
 
+def mapping_of(table: FileTable, options: FileOptions) -> Mapped:
+    """Map the columns of `messages` to a table's fields. It raises what `take_table` raises."""
+    fields = FieldContents(table, options.reading.observer is not None).mapping(options.fields)
+    _require(fields, table.fields, options.reading)
+    return fields
+
+
+def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) -> LoadWarning:
+    """Return the warning about puts that share a put_seq."""
+    why = (
+        f"sequence number (put_seq) {put_seq} of {qmgr} is a duplicate; all puts are loaded. To "
+        "number them by time instead, use --map put_seq="
+    )
+    return LoadWarning(file, line, why, rows)
+
+
 def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> Iterator[LoadWarning]:
     """Report given put_seq values that repeat, within a file or across the files of a load."""
     keyed = [(x.name, x.keys) for x in files if x.keys is not None]
@@ -84,13 +100,7 @@ def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> It
         first += keys.num_rows
         if len(own):
             (row,) = keys.slice(own[0], 1).to_pylist()
-            yield LoadWarning(
-                name,
-                row[LINES],
-                f"sequence number (put_seq) {row[c.PUT_SEQ]} of {row[c.QMGR]} is a duplicate; all "
-                "puts are loaded. To number them by time instead, use --map put_seq=",
-                len(own),
-            )
+            yield duplicate_warning(name, row[LINES], row[c.QMGR], row[c.PUT_SEQ], len(own))
 
 
 def _take_spans(file: LoadFile, table: FileTable, options: FileOptions) -> None:
@@ -112,8 +122,7 @@ class _PutTable:
     def __init__(self, file: LoadFile, table: FileTable, options: FileOptions) -> None:
         self._file, self._table, self._how = file, table, options.reading
         contents = FieldContents(table, options.reading.observer is not None)
-        self._fields = file.fields = contents.mapping(options.fields)
-        _require(self._fields, table.fields, options.reading)
+        self._fields = file.fields = mapping_of(table, options)
         self._clock = timestamp_reader(self._fields, options.reading, contents.cells)
         self._warnings: dict[str, LoadWarning] = {}
         self._series_number = 0

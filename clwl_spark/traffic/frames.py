@@ -1,0 +1,196 @@
+"""Prepare puts that are in a DataFrame for `messages`, without collecting them.
+
+One aggregation surveys the rows. Repeats, restarted numbers and missing numbers cost further
+queries only if the survey shows that there may be some.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.delta.lake import Lake
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import MESSAGES, REPEATED_PUTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
+from clwl_spark.tables.moments import HOUR, LAST
+from clwl_spark.traffic.model import CountedFrame
+from clwl_spark.traffic.numbering import last_of_lake
+from clwl_spark.traffic.overlap import IS_REPEAT, has_message_id, mark_repeats
+from clwl_spark.traffic.restarts import Last, prefix_frame
+
+_HIGHEST: Final = "highest"
+_NEWEST: Final = "newest"
+
+
+class Sender(NamedTuple):
+    """A summary of one queue manager's puts. Times are in microseconds.
+
+    Attributes:
+        qmgr: its name.
+        rows: its puts.
+        numbered: those that have a put_seq.
+        lowest: the lowest put_seq.
+        duplicates: puts with the put_seq of another one.
+        duplicate: the lowest such put_seq.
+        may_restart: two puts that share a put_seq are at least an hour apart.
+        first: the first put.
+        last: the last put.
+        first_with_id: the first put that has a message ID.
+        last_with_id: the last such put.
+        sums: the sums that the caller of `survey` asked for.
+    """
+
+    qmgr: str | None
+    rows: int
+    numbered: int
+    lowest: int | None
+    duplicates: int
+    duplicate: int | None
+    may_restart: bool | None
+    first: int | None
+    last: int | None
+    first_with_id: int | None
+    last_with_id: int | None
+    sums: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True)
+class NewPuts:
+    """The rows that a DataFrame adds to the lake.
+
+    Attributes:
+        tables: the rows of `repeated_puts`, if there are any, and of `messages`.
+        senders: the survey of the new messages, before their numbers were changed.
+        renumbered: queue managers whose given numbers restart, and were prefixed.
+        reused: messages with a given put_seq that is not above the lake's last one.
+        guessed: numbered messages with the same time as the one before.
+        late: numbered messages that are earlier than one that the lake has.
+        late_since: the time of the first of them.
+    """
+
+    tables: Mapping[str, CountedFrame] = field(default_factory=dict)
+    senders: Sequence[Sender] = ()
+    renumbered: Sequence[str] = ()
+    reused: int = 0
+    guessed: int = 0
+    late: int = 0
+    late_since: int = LAST
+
+    def count(self, table: str) -> int:
+        """Return the number of rows for a table."""
+        return self.tables[table].num_rows if table in self.tables else 0
+
+
+def survey(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sender]:
+    """Summarise each queue manager's puts in one query, and sum up the given whole numbers."""
+    time = F.unix_micros(c.PUT_TIME)
+    with_id = F.when(has_message_id(), time)
+    sums = [f"sum_{at}" for at in range(len(summed))]
+    by_number = puts.groupBy(c.QMGR, c.PUT_SEQ).agg(
+        F.count(F.lit(1)).alias("rows"),
+        F.min(time).alias("first"),
+        F.max(time).alias("last"),
+        F.min(with_id).alias("first_with_id"),
+        F.max(with_id).alias("last_with_id"),
+        *(F.sum(x).alias(name) for name, x in zip(sums, summed, strict=True)),
+    )
+    numbered = F.when(F.col(c.PUT_SEQ).isNotNull(), F.col("rows")).otherwise(0)
+    is_shared = numbered > 1
+    by_sender = by_number.groupBy(c.QMGR).agg(
+        F.sum("rows"),
+        F.sum(numbered),
+        F.min(c.PUT_SEQ),
+        F.sum(F.when(is_shared, numbered - 1).otherwise(0)),
+        F.min(F.when(is_shared, F.col(c.PUT_SEQ))),
+        F.max(is_shared & (F.col("last") >= F.col("first") + HOUR)),
+        F.min("first"),
+        F.max("last"),
+        F.min("first_with_id"),
+        F.max("last_with_id"),
+        *map(F.sum, sums),
+    )
+    fixed = len(Sender._fields) - 1
+    rows = map(tuple, by_sender.collect())
+    return [Sender._make((*x[:fixed], [int(y or 0) for y in x[fixed:]])) for x in rows]
+
+
+def new_puts(
+    lake: Lake,
+    puts: DataFrame,
+    senders: Sequence[Sender],
+    load_id: str,
+    *,
+    keep_repeated: bool,
+    earlier_loads: Sequence[str] = (),
+) -> NewPuts:
+    """Separate the repeated puts, and give the others their put_seq.
+
+    Args:
+        lake: the lake, which is only read.
+        puts: checkpointed rows with the columns of `messages`. If they also have the column `line`,
+            those without a put_seq are numbered in the order of time and line.
+        senders: their `survey`.
+        load_id: the ID that the rows get.
+        keep_repeated: do not look for repeats.
+        earlier_loads: the loads that supplied the earlier rows of the same table.
+    """
+    puts, tables = puts.withColumn(LOAD_ID, F.lit(load_id)), {}
+    times = [y for x in senders for y in (x.first_with_id, x.last_with_id) if y is not None]
+    if times and not keep_repeated:
+        marked = mark_repeats(lake, puts, (min(times), max(times)), load_id, earlier_loads)
+        if marked is not None:
+            repeats = marked.where(IS_REPEAT).select(*REPEATED_PUTS.names)
+            if repeated := repeats.count():
+                tables[REPEATED_PUTS.name] = CountedFrame(repeats, repeated)
+                puts = marked.where(~F.col(IS_REPEAT)).drop(IS_REPEAT, COPIES)
+                senders = survey(puts)
+    lowest = {x.qmgr: x.lowest or 0 for x in senders if x.qmgr}
+    has_lines = LINE in puts.columns
+    needs_numbers = has_lines and any(x.numbered < x.rows for x in senders)
+    bound = min(lowest.values()) if lowest and has_lines and not needs_numbers else None
+    last = last_of_lake(lake, [*lowest], bound) if lowest else {}
+    numbered = {x.qmgr for x in senders if x.numbered}
+    reusing = {x: y for x, y in last.items() if x in numbered and lowest[x] <= y[0]}
+    new = NewPuts(senders=senders)
+    if reusing or any(x.may_restart for x in senders):
+        puts, renumbered = prefix_frame(lake, puts, last)
+        new = replace(new, renumbered=tuple(renumbered))
+    if reusing:
+        reused = _with_last(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
+        new = replace(new, reused=reused)
+    if needs_numbers:
+        puts = checkpoint(_numbered(puts, last), on_disk=True)
+        guessed, late, since = puts.agg(
+            F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
+        ).collect()[0]
+        new = replace(new, guessed=guessed, late=late, late_since=since if late else LAST)
+    tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), sum(x.rows for x in senders))
+    return replace(new, tables=tables)
+
+
+def _with_last(puts: DataFrame, last: Last) -> DataFrame:
+    """Add the lake's highest put_seq and latest time for each put's queue manager."""
+    rows = [(qmgr, *x) for qmgr, x in last.items()]
+    types = f"{c.QMGR} string, {_HIGHEST} bigint, {_NEWEST} bigint"
+    return puts.join(F.broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")
+
+
+def _numbered(puts: DataFrame, last: Last) -> DataFrame:
+    """Number the puts that have no put_seq, as `numbering.numbered` does for files."""
+    sender = Window.partitionBy(c.QMGR)
+    in_order = sender.orderBy(c.PUT_TIME, LINE)
+    time, is_own = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ).isNull()
+    start = F.greatest(F.col(_HIGHEST), F.max(c.PUT_SEQ).over(sender), F.lit(0))
+    place = F.count_if(is_own).over(in_order.rowsBetween(Window.unboundedPreceding, 0))
+    return _with_last(puts, last).withColumns(
+        {
+            c.PUT_SEQ: F.coalesce(F.col(c.PUT_SEQ), start + place),
+            "is_guessed": is_own & (F.lag(time).over(in_order) == time),
+            "late_time": F.when(is_own & (time < F.col(_NEWEST)), time),
+        }
+    )
