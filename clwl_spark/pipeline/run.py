@@ -255,7 +255,7 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         binding_ttl=duration_text(call.options.binding_ttl),
         message_exit=call.options.message_exit,
     )
-    ladder = Ladder(run.semantics, call.exit_function, call.options.is_onward)
+    ladder = Ladder(run.semantics, call.exit_function)
     if call.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     if routes_here(call.lake, run, call.options.engine):

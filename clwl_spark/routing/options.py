@@ -29,7 +29,6 @@ class RouteOptions:
             wait on local disk.
         state_partitions: parts that queue managers are spread over; fixed by a lake's first run.
         engine: "embedded", "spark" (or its alias "arrow") or "auto": see `pipeline.engines.choose`.
-        is_onward: the messages are on their way (`planning.plans.Ladder`).
         operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
         given: the settings that the user specified, even if with their default value.
     """
@@ -42,7 +41,6 @@ class RouteOptions:
     worker_memory_mib: int = 512
     state_partitions: int = 8
     engine: str = AUTO
-    is_onward: bool = False
     operator: str = APPLY
     given: frozenset[str] = field(default=frozenset(), compare=False)
 

@@ -185,7 +185,7 @@ class _Query:
         messages = for_blocks(new_messages(lake, run), run.pins, known.set_aside, carried)
         blocks = routed_blocks(messages, self._facts(), how)
         notes = (self.provider.missing, known.note)
-        batch = _MicroBatch(lake, run, engine, *notes, self.started, self.options.is_onward)
+        batch = _MicroBatch(lake, run, engine, *notes, self.started)
         if run.restates is not None:
             finish(lake, *batch.commit(blocks, run))
             return
@@ -257,7 +257,6 @@ class _MicroBatch:
         missing: says which plans are not there.
         suspects: says what has to be known of duplicates.
         started: when it began, in seconds since 1970.
-        is_onward: it is a batch of a later hop.
     """
 
     lake: Lake
@@ -266,7 +265,6 @@ class _MicroBatch:
     missing: Note
     suspects: Note
     started: float
-    is_onward: bool
 
     def write_and_finish(self, blocks: DataFrame, batch_id: int) -> None:
         """Write the batch and finish its run."""
@@ -299,7 +297,7 @@ class _MicroBatch:
                 raise self._behind(run.batch_id)
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
-            timed = with_put_times(run, (x[FIGURES] for x in rows), is_onward=self.is_onward)
+            timed = with_put_times(run, (x[FIGURES] for x in rows))
             return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
 
     def _check(self, batch_id: int) -> None:

@@ -33,16 +33,12 @@ def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
     )
 
 
-def with_put_times(run: Run, figures_of_blocks: Iterable[str], *, is_onward: bool) -> Run:
-    """Return the run with the put times that its buckets report.
-
-    Later hops number their messages on arrival, so only the time shows that one is late.
-    """
+def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
+    """Return the run with the put times that its buckets report."""
     times = [x[TIMES] for x in map(figures, figures_of_blocks) if TIMES in x]
     if not times:
         return run
-    newest, overtaken, backdated, oldest = zip(*times, strict=True)
-    stale_from = min(backdated if is_onward else overtaken)
+    newest, overtaken, _, oldest = zip(*times, strict=True)
     return replace(
-        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=stale_from
+        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=min(overtaken)
     )

@@ -117,7 +117,7 @@ class EmbeddedEngine:
         batch = _EmbeddedBatch(self, lake, run, options, started)
         result = batch.route(pending, ladder, on_progress)
         figures = (x for one in result.routed for x in one.figures)
-        run = with_put_times(run, figures, is_onward=options.is_onward)
+        run = with_put_times(run, figures)
         # By key, a resumed batch may have more messages than it had when it was killed.
         may_grow = run.resumed and pending.before.version == UNKNOWN
         return commit_batch(lake, run, result, may_grow=may_grow)

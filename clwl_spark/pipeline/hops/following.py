@@ -18,6 +18,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.delta.periods import Period
 from clwl_spark.delta.protocol import NO_TRANSACTION
 from clwl_spark.errors import LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
@@ -33,6 +34,7 @@ from clwl_spark.pipeline.hops.hop_states import (
 from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.pipeline.hops.migration import take_over_hops
 from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
+from clwl_spark.pipeline.ledger.clocks import credible_until
 from clwl_spark.pipeline.ledger.one_runner import one_runner
 from clwl_spark.pipeline.ledger.runs import DONE
 from clwl_spark.pipeline.maintenance.horizon import horizon
@@ -41,9 +43,11 @@ from clwl_spark.pipeline.state.saved_states import Chain, chains, earliest_after
 from clwl_spark.routing.hops.followed import Followed, HopReader, check_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import RoutedHop, Router, Snapshots
+from clwl_spark.routing.state.history import NO_PUT_SEQ
 from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.small_queries import ONE_TASK_ROWS, in_one_task
 from clwl_spark.tables import (
@@ -174,10 +178,22 @@ class HopFollower:
     def _runs(self) -> pa.Table:
         return self.lake.in_memory(RUNS.name, names=_RUN_COLUMNS)
 
-    def _outcomes(self, batch: HopBatch) -> tuple[DataFrame, int]:
+    def _period(self, batch: HopBatch) -> Period:
+        """Return a batch's period, without earlier puts of a clock that was far ahead."""
+        lake, since = self.lake, batch.period.since
+        if not batch.replaces or since is None:
+            return batch.period
+        ahead = lake.read_period(OUTCOMES.name, Period(max(since, credible_until(lake))))
+        if not (senders := sorted(x for (x,) in distinct_rows(ahead, c.QMGR))):
+            return batch.period
+        known = chains(lake)
+        kept = ((x, known[x][last_before(known[x], since)].put_seq) for x in senders if x in known)
+        return Period(since, kept=tuple(x for x in kept if x[1] != NO_PUT_SEQ))
+
+    def _outcomes(self, batch: HopBatch, period: Period) -> tuple[DataFrame, int]:
         """Return a batch's outcomes, and a number that they do not exceed."""
         runs, run_id = self._runs(), F.col(c.RUN_ID)
-        rows = self.lake.read_period(OUTCOMES.name, batch.period)
+        rows = self.lake.read_period(OUTCOMES.name, period)
         if batch.runs_after is not None:
             own = _new_runs(runs, batch.runs_after, batch.runs_upto)
             return rows.where(run_id.isin(own[c.RUN_ID].to_pylist())), _total(own)
@@ -199,7 +215,10 @@ class HopFollower:
         # Whether a snapshot resets a queue manager's history is the same for every hop.
         plans, resets = router.plans(2).tables, lake.in_memory(SNAPSHOT_RESETS.name)
         plans.tables[SNAPSHOT_RESETS.name] = resets
-        outcomes, most = self._outcomes(batch)
+        period = self._period(batch)
+        outcomes, most = self._outcomes(batch, period)
+        lake.check_writable([x.name for x in HOP_TABLES])
+        lake.check_deletable([HOPS.name, HOP_SAVED_STATES.name] if batch.replaces else [])
         with ExitStack() as stack:
             stack.enter_context(queries_released(lake.spark))
             stack.enter_context(releasing())
@@ -226,7 +245,7 @@ class HopFollower:
                 REJECTED_MESSAGES.name: partial(_write_rejected, lake, batch, later, state),
             }
             lake.side_by_side(lambda x: writes[x](), writes)
-            _write_hops(lake, batch, found, most)
+            _write_hops(lake, batch, period, found, most)
             state.finish()
         lake.backend.compact_small_files(HOP_BATCHES.name)
 
@@ -306,12 +325,14 @@ def _write_rejected(
             here.append(table, rows.select(*REJECTED_MESSAGES.names), once)
 
 
-def _write_hops(lake: Lake, batch: HopBatch, found: Sequence[Followed], most: int) -> None:
+def _write_hops(
+    lake: Lake, batch: HopBatch, period: Period, found: Sequence[Followed], most: int
+) -> None:
     """Write all hops in one commit, so that readers never see half of a path."""
     rows = reduce(DataFrame.union, (x.rows.select(*HOPS.names) for x in found))
     once = batch.once(HOPS.name)
     if batch.replaces:
-        lake.replace_period(HOPS.name, rows, batch.period, once)
+        lake.replace_period(HOPS.name, rows, period, once)
     elif most <= ONE_TASK_ROWS:
         lake.append(HOPS.name, rows, once, most * len(found))
     else:

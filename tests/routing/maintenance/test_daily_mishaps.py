@@ -16,9 +16,9 @@ FUTURE = "2162-01-01T00:00:00Z"
 class DailyJob:
     """Four puts a day from one sender, with an unchanged snapshot."""
 
-    def __init__(self, spark, folder, since="2026-03-01T00:00:00Z", numbered=False):
+    def __init__(self, spark, folder, since="2026-03-01T00:00:00Z", numbered=False, name="Q"):
         self.lake = cw.lake(folder / "lake", spark=spark, create=True)
-        self.folder, self.numbered, self.count = folder, numbered, 0
+        self.folder, self.numbered, self.name, self.count = folder, numbered, name, 0
         self.ingest("first", since)
 
     def ingest(self, name, since):
@@ -29,7 +29,7 @@ class DailyJob:
         lines = ["qmgr,put_time,object_name" + ",put_seq" * self.numbered]
         for time in times:
             self.count += 1
-            lines.append(f"A,{time},Q" + f",{self.count}" * self.numbered)
+            lines.append(f"A,{time},{self.name}" + f",{self.count}" * self.numbered)
         file = self.folder / f"{self.count}.csv"
         file.write_text("\n".join(lines) + "\n")
         self.lake.load(file)
@@ -64,6 +64,24 @@ def test_one_wrong_put_time_stops_nothing(spark, tmp_path, wrong, since, numbere
     assert len(before) == 4 + (wrong == FUTURE)
     assert job.lake.restate(since=day(5)).to_json()["messages"] == 4
     assert job.outcomes() == before
+
+
+def test_a_put_from_the_future_passes_a_gateway_only_once(spark, tmp_path):
+    job = DailyJob(spark, tmp_path, numbered=True, name="FAR")
+    for number, more in ((0, ()), (1, (FUTURE,)), (2, ())):
+        job.load(*(day(number + x / 10).isoformat() for x in range(1, 5)), *more)
+        job.lake.route(hops=3)
+
+    def hops():
+        rows = job.lake.table("hops").select("put_seq", "hop", "dest_qmgr", "at_seq").collect()
+        return sorted(x[:3] for x in rows), {x.put_seq: x.at_seq for x in rows if x.hop == 2}
+
+    before, arrivals = hops()
+    job.lake.restate(since=day(2))
+    after, new_arrivals = hops()
+    assert after == before
+    assert new_arrivals[9] == arrivals[9]
+    assert new_arrivals[10] != arrivals[10]
 
 
 def test_a_wrong_put_time_does_not_hide_late_puts(spark, tmp_path):
