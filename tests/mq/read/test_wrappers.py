@@ -51,13 +51,18 @@ def test_a_shell_command_is_applied_to_its_queue_manager(script):
         'echo "{}" > later.mqsc',
         'echo "{}" | runmqsc -v QM1',
         'echo "{}" | runmqsc -u QM1',
-        'echo "{}" | runmqsc $QM',
+        'echo "DISPLAY QMGR" | runmqsc $OTHER\necho "{}" | runmqsc $QM',
         'echo "{}" | sed s/Q/R/ | runmqsc QM1',
         'echo "{}" | runmqsc QM1 | grep AMQ\nAMQ8135E: Not authorized.',
     ],
 )
 def test_a_command_that_may_not_have_run_there_changes_nothing(line):
     assert read_text(line.format(DEFINE), "f", "QM1").rows["queues"] == []
+
+
+def test_the_only_variable_of_a_script_stands_for_the_queue_manager_that_the_user_names():
+    (queue,) = read_text(f'echo "{DEFINE}" | runmqsc $QM', "f", "QM1").rows["queues"]
+    assert queue["qmgr"] == "QM1"
 
 
 def test_pasted_output_belongs_to_the_queue_manager_on_its_command_line():
