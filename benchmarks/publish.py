@@ -221,7 +221,6 @@ def _worker_memory(rows: Sequence[Row]) -> list[Row]:
             "Messages": _millions(x),
             "Busiest sender": f"{x['busy']:.0%}" if x["busy"] else "even",
             "Largest Python worker": f"{x['worker_mib']:,.0f} MiB",
-            "Python driver": f"{x['driver_mib']:,.0f} MiB",
         }
         for x in rows
     ]

@@ -51,7 +51,7 @@ def test_a_shell_command_is_applied_to_its_queue_manager(script):
         'echo "{}" > later.mqsc',
         'echo "{}" | runmqsc -v QM1',
         'echo "{}" | runmqsc -u QM1',
-        'echo "DISPLAY QMGR" | runmqsc $OTHER\necho "{}" | runmqsc $QM',
+        'echo "DEFINE QLOCAL(R)" | runmqsc $OTHER\necho "{}" | runmqsc $QM',
         'echo "{}" | sed s/Q/R/ | runmqsc QM1',
         'echo "{}" | runmqsc QM1 | grep AMQ\nAMQ8135E: Not authorized.',
     ],
