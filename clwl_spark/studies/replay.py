@@ -140,6 +140,6 @@ def _plan(
     ladder = Ladder(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
     requests = {x.request(y.name) for y in sides for x in puts if x.qmgr not in y.left_out}
     common.create([ROUTE_PLANS, ROUTE_CANDIDATES])
-    maker = PlanMaker(common, (), replace(ladder, is_onward=options.is_onward))
+    maker = PlanMaker(common, (), ladder)
     with releasing():
         maker.make_in_parts({spark_hash(x): x for x in requests})

@@ -17,7 +17,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
-from clwl_spark.tables.moments import HOUR, LAST
+from clwl_spark.tables.moments import DAY, HOUR
 from clwl_spark.traffic.model import CountedFrame
 from clwl_spark.traffic.numbering import last_of_lake
 from clwl_spark.traffic.overlap import IS_REPEAT, has_message_id, mark_repeats
@@ -70,7 +70,7 @@ class NewPuts:
         reused: messages with a given put_seq that is not above the lake's last one.
         guessed: numbered messages with the same time as the one before.
         late: numbered messages that are earlier than one that the lake has.
-        late_since: the time of the first of them.
+        late_times: the time of each day's first one.
     """
 
     tables: Mapping[str, CountedFrame] = field(default_factory=dict)
@@ -79,7 +79,7 @@ class NewPuts:
     reused: int = 0
     guessed: int = 0
     late: int = 0
-    late_since: int = LAST
+    late_times: Sequence[int] = ()
 
     def count(self, table: str) -> int:
         """Return the number of rows for a table."""
@@ -165,10 +165,12 @@ def new_puts(
         new = replace(new, reused=reused)
     if needs_numbers:
         puts = checkpoint(_numbered(puts, last), on_disk=True)
-        guessed, late, since = puts.agg(
+        days = puts.groupBy(F.floor(F.col("late_time") / DAY)).agg(
             F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
-        ).collect()[0]
-        new = replace(new, guessed=guessed, late=late, late_since=since if late else LAST)
+        )
+        _, guessed, late, firsts = zip(*days.collect(), strict=True)
+        late_times = sorted(x for x in firsts if x is not None)
+        new = replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
     tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), sum(x.rows for x in senders))
     return replace(new, tables=tables)
 

@@ -166,7 +166,7 @@ def _load_large(
     file.leave_written()
     if not options.dry_run:
         if new.late:
-            mark_late(lake, new.late_since)
+            mark_late(lake, new.late_times)
         write_contents(lake, [file], file.frames, rejects)
     times = [moment_at(y) for x in new.senders for y in (x.first, x.last) if y is not None]
     times += filter(None, (summary.first, summary.last))
