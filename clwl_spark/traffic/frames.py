@@ -165,14 +165,19 @@ def new_puts(
         new = replace(new, reused=reused)
     if needs_numbers:
         puts = checkpoint(_numbered(puts, last), on_disk=True)
-        days = puts.groupBy(F.floor(F.col("late_time") / DAY)).agg(
-            F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
-        )
-        _, guessed, late, firsts = zip(*days.collect(), strict=True)
-        late_times = sorted(x for x in firsts if x is not None)
-        new = replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
+        new = _with_order_counts(new, puts)
     tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), sum(x.rows for x in senders))
     return replace(new, tables=tables)
+
+
+def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
+    """Count the guessed and the late messages of `_numbered`, which has at least one row."""
+    days = numbered.groupBy(F.floor(F.col("late_time") / DAY)).agg(
+        F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
+    )
+    _, guessed, late, firsts = zip(*days.collect(), strict=True)
+    late_times = sorted(x for x in firsts if x is not None)
+    return replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
 
 
 def _with_last(puts: DataFrame, last: Last) -> DataFrame:
