@@ -10,8 +10,8 @@ from numpy.typing import NDArray
 from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
+from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.clocks import credible_until
-from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.maintenance.memory_listing import list_memories
 from clwl_spark.tables import MESSAGES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c

@@ -15,8 +15,8 @@ from clwl_spark.checks.quality.period import ALL_PUTS, PutPeriod
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.semantics import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
+from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.backlog import count_backlog
-from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.snapshots.semantics import semantics_of
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS, RUNS

@@ -34,10 +34,10 @@ from clwl_spark.pipeline.hops.hop_states import (
 from clwl_spark.pipeline.hops.lakes import lake_at
 from clwl_spark.pipeline.hops.migration import take_over_hops
 from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
+from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.clocks import credible_until
 from clwl_spark.pipeline.ledger.one_runner import one_runner
 from clwl_spark.pipeline.ledger.runs import DONE
-from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.output.staged_files import append_staged
 from clwl_spark.pipeline.state.saved_states import Chain, chains, earliest_after, last_before
 from clwl_spark.routing.hops.followed import Followed, HopReader, check_hops

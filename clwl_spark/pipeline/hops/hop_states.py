@@ -24,7 +24,6 @@ from clwl_spark.pipeline.state.saved_states import (
     chains_of,
     last_before,
 )
-from clwl_spark.routing.hops.arrivals import PER_BATCH
 from clwl_spark.routing.intake.blocks import KIND, KIND_REJECTS, from_ipc
 from clwl_spark.routing.output.block_results import KIND_HISTORY, KIND_MEMORY, KIND_SAVED, TIMES
 from clwl_spark.routing.output.unpack import DATA, figures
@@ -36,6 +35,7 @@ from clwl_spark.routing.state.history import (
     position_of,
     to_bytes,
 )
+from clwl_spark.routing.state.state_frames import PER_BATCH
 from clwl_spark.routing.transform import FIGURES
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import HOP_SAVED_STATES, HOP_STATES, HOPS

@@ -17,8 +17,8 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.hops.hop_batches import HopNote
 from clwl_spark.pipeline.hops.hop_states import Key, with_hop
 from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.horizon import first_put_time
 from clwl_spark.pipeline.ledger.staleness import late_arrivals
-from clwl_spark.pipeline.maintenance.horizon import first_put_time
 from clwl_spark.pipeline.state.memory_table import current_rows, memories_in
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import (

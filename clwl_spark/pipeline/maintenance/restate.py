@@ -21,6 +21,7 @@ from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.hops.following import HopFollower
 from clwl_spark.pipeline.hops.hop_batches import HopLog, followed_hops
 from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.backlog import count_backlog
 from clwl_spark.pipeline.ledger.changes import forget, record, recorded
 from clwl_spark.pipeline.ledger.clocks import credible_until
@@ -30,7 +31,6 @@ from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
 from clwl_spark.pipeline.ledger.run_settings import as_last_run, as_routed
 from clwl_spark.pipeline.ledger.source_offsets import newest
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
-from clwl_spark.pipeline.maintenance.horizon import horizon
 from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
 from clwl_spark.pipeline.state.saved_states import (
     Chain,

@@ -13,12 +13,12 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.hops.hop_states import state_faults
+from clwl_spark.pipeline.horizon import first_put_time, horizon
 from clwl_spark.pipeline.ledger.losses import BATCH, losses, surplus_rows
 from clwl_spark.pipeline.ledger.memory_imports import imported_before, imported_semantics
 from clwl_spark.pipeline.ledger.runs import DONE, after, last_restatement, newest_run, run_of_batch
 from clwl_spark.pipeline.maintenance.bound_routes import bindings_astray
 from clwl_spark.pipeline.maintenance.doubles import doubled_messages
-from clwl_spark.pipeline.maintenance.horizon import first_put_time, horizon
 from clwl_spark.pipeline.maintenance.outcome_parts import OutcomeParts
 from clwl_spark.pipeline.maintenance.replay import (
     AnswerChoices,

@@ -11,7 +11,6 @@ manager, so the destination does not choose again (SEMANTICS 6).
 """
 
 from collections.abc import Sequence
-from typing import Final
 
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
@@ -22,9 +21,6 @@ from clwl_spark.routing.hops.tickets import no_trail, ticket
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ
-
-PER_BATCH: Final = 1 << 40
-"""A batch numbers its arrivals from its own number times this."""
 
 
 def arrivals(rows: DataFrame, after: int, passed: Sequence[str] = ()) -> DataFrame:

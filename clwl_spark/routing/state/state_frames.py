@@ -9,7 +9,6 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.routing.hops.arrivals import PER_BATCH
 from clwl_spark.routing.intake.blocks import KIND
 from clwl_spark.routing.output.block_results import KIND_MEMORY
 from clwl_spark.routing.output.unpack import DATA
@@ -21,6 +20,8 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import BATCH_ID, HOP
 from clwl_spark.tables.require import require
 
+PER_BATCH: Final = 1 << 40
+"""A batch numbers its arrivals at a later hop from its own number times this."""
 _VERSION: Final = "version"
 _PAYLOAD: Final = "payload"
 _KEY: Final = [HOP, c.QMGR]
