@@ -1,4 +1,4 @@
-"""Build a small cluster, follow a day of its traffic, and check a change that has a mistake."""
+"""Build a small cluster, route a day of its traffic, and check a change that has a mistake."""
 
 import time
 from dataclasses import dataclass, replace
@@ -14,7 +14,6 @@ from clwl_spark.delta.lake import Lake
 from clwl_spark.delta.protocol import Transaction
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.snapshots.checked import unchecked_snapshots
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
@@ -40,7 +39,6 @@ _NEXT_DAY: Final = "next-day"
 _VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
 _NIGHT_FROM: Final = datetime(2026, 9, 14, 22, tzinfo=UTC)
 """After the first day's last message."""
-_HOPS: Final = 10
 _STATE_PARTITIONS: Final = 2
 """Nine queue managers need no more, and fewer partitions finish sooner."""
 
@@ -57,7 +55,6 @@ class DemoResult:
         night: the gates' results for the faulty change; None if an earlier demo quarantined it.
         report: the HTML report; None if the lake is not a local folder.
         seconds: how long it took.
-        dispositions: how the messages end.
     """
 
     lake: str
@@ -67,7 +64,6 @@ class DemoResult:
     night: ValidationReport | None
     report: Path | None
     seconds: float
-    dispositions: DispositionCounts | None = None
 
     @property
     def night_errors(self) -> ValidationReport | None:
@@ -119,7 +115,7 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
     for name in unchecked_snapshots(lake):
         validate_snapshot(lake, name)
     settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
-    routed = route(replace(context, settings=settings), _HOPS)
+    routed = route(replace(context, settings=settings))
     progress("gates", 0, 1)
     night = _check_night(lake, samples / "change" / NIGHT_SCRIPT)
     progress("gates", 1, 1)
@@ -129,9 +125,7 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
     progress("report", 1, 1)
     explanation = explain(lake, ExplainRequest(qmgr=PUTTER, object_name=QUEUE))
     seconds = round(time.monotonic() - started, 3)
-    return DemoResult(
-        lake.root, ingested, routed.summary, explanation, night, file, seconds, routed.dispositions
-    )
+    return DemoResult(lake.root, ingested, routed.summary, explanation, night, file, seconds)
 
 
 def _check_is_demo(lake: Lake) -> None:

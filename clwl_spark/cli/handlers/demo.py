@@ -11,7 +11,6 @@ from clwl_spark.cli.handlers.ingest import note_rejects
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.present.gates_page import sentence
-from clwl_spark.present.text.dispositions import disposition_lines
 from clwl_spark.present.text.explain import render
 from clwl_spark.present.text.gates import explained
 from clwl_spark.present.text.route import summary_table
@@ -46,10 +45,7 @@ def run(common: Common, words: DemoWords) -> int:
 def _steps(result: DemoResult) -> Iterator[RenderableType]:
     yield from (ingest_table(result.ingest.to_json()), "")
     if result.route.messages:
-        yield summary_table(result.route)
-        if result.dispositions:
-            yield from disposition_lines(result.dispositions, limit=0)
-        yield ""
+        yield from (summary_table(result.route), "")
     else:
         yield "Nothing new to route: the demo already ran. Use a new --lake to start over."
     if result.night is None or result.night_errors is None:
