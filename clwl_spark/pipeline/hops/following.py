@@ -214,7 +214,7 @@ class HopFollower:
         state, paths_of = BatchState(lake, batch, start), router.paths_of()
         # Whether a snapshot resets a queue manager's history is the same for every hop.
         plans, resets = router.plans(2).tables, lake.in_memory(SNAPSHOT_RESETS.name)
-        plans.tables[SNAPSHOT_RESETS.name] = resets
+        plans.tables[SNAPSHOT_RESETS.name] = resets.cast(lake.arrow_schema(SNAPSHOT_RESETS.name))
         period = self._period(batch)
         outcomes, most = self._outcomes(batch, period)
         lake.check_writable([x.name for x in HOP_TABLES])
