@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.algorithm.header import BIND_OF
-from clwl_spark.mq.vocabulary import Bind, ObjectType, Via
+from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Via
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.reallocate.events import done_events
 from clwl_spark.studies.reallocate.who_waits import Sender, WhoWaits
@@ -161,7 +161,7 @@ def waiting_messages(lake: Lake, channels: DataFrame, named: DataFrame) -> DataF
 
     Grain: one row per row of `waiting_outcomes`; `ineligible` is a code of `REASONS`.
     """
-    plans = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT, c.TOPICSTR)
+    plans = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT, c.KIND)
     for_one = named.select(c.PLAN_ID, F.lit(True).alias(_IS_NAMED))
     rows = (
         waiting_outcomes(lake, channels)
@@ -277,7 +277,10 @@ def _ineligible() -> Column:
     bind = F.when(requested == Bind.AS_Q_DEF.value, default[F.col(c.BIND_DEFAULT)]).otherwise(
         requested
     )
-    binds = ~is_publication()
+    # As in routing (P15): a binding still holds after its alias points to a topic that stays local.
+    binds = (F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value) & ~F.col(c.KIND).eqNullSafe(
+        PlanKind.TOPIC.value
+    )
     reasons = (
         binds & (bind == Bind.ON_OPEN.value),
         binds & (bind == Bind.ON_GROUP.value) & F.col(c.LOGICAL_ORDER),

@@ -3,7 +3,7 @@
 from datetime import UTC, timedelta
 
 import pytest
-from small_worlds import NOON, at, message, proxy, qmgr, rcvr, snapshot, tables, topic
+from small_worlds import NOON, alias, at, message, proxy, qmgr, queue, rcvr, snapshot, tables, topic
 from waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.planning.plans import Ladder
@@ -42,6 +42,38 @@ def test_scope_comes_before_the_way_of_the_topic(spark, tmp_path, now, expected)
     reallocate(lake, [stop], Ladder(SECOND))
     (row,) = lake.read("reallocations").collect()
     assert (row.outcome, row.ineligible_reason, row.to_channel, row.to_qmgr) == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"bind": "ON_OPEN", "open_id": 1}, "BIND_ON_OPEN"),
+        ({"bind": "ON_GROUP", "group_id": b"G", "logical_order": True}, "LOGICAL_GROUP"),
+    ],
+    ids=["open", "group"],
+)
+@pytest.mark.parametrize("scope", ["QMGR", "ALL"])
+def test_a_binding_holds_after_its_alias_points_to_a_local_topic(
+    spark, tmp_path, options, reason, scope
+):
+    """P15: only a plan of kind TOPIC ignores the binding, and its publication is eligible."""
+    there = [qmgr("PUB"), rcvr("PUB"), rcvr("HOST"), queue("HOST", "Q", "K")]
+    there += [topic("HOST", "NEWS", "/news", clroute="TOPICHOST", pub_scope=scope)]
+    rows = tables(
+        snapshot("S1"),
+        snapshot("S2", hours=1),
+        *at("S1", *there, alias("PUB", "OUT", "Q")),
+        *at("S2", *there, alias("PUB", "OUT", "NEWS", targtype="TOPIC")),
+    )
+    later = NOON + timedelta(minutes=90)
+    puts = [message("PUB", "OUT", **options), message("PUB", "OUT", 2, put_time=later, **options)]
+    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    stop = ChannelEvent("PUB", "TO.HOST", "STOPPED", micros(NOON + timedelta(hours=2)), backlog=2)
+    reallocate(lake, [stop], Ladder(SECOND))
+    bound = {x.put_seq: x.bound for x in lake.read("outcomes").collect()}
+    reasons = {x.put_seq: x.ineligible_reason for x in lake.read("reallocations").collect()}
+    assert bound == {1: False, 2: scope == "QMGR"}
+    assert reasons == {1: reason, 2: reason if bound[2] else None}
 
 
 NAMES = [f"SUB{number}" for number in range(5)]
