@@ -7,7 +7,13 @@ completely. STATE says how the second ends: `complete`, `unfollowed` (no --hops)
 
 import os
 import sys
+from datetime import UTC, datetime
+from importlib import import_module
 from pathlib import Path
+
+import pyarrow as pa
+from deltalake import DeltaTable, write_deltalake
+from pyspark.sql.pandas.types import to_arrow_schema
 
 from clwl_spark.cli import main
 
@@ -43,6 +49,22 @@ def load(lake: Path, scratch: Path, day: int) -> None:
     clwl(lake, "load", file)
 
 
+def append(lake: Path, _scratch: Path, day: int) -> None:
+    """Write the same messages as `load`, for a release that does not have that command."""
+    table = lake / "messages"
+    if table.exists():
+        schema = DeltaTable(table).to_pyarrow_dataset().schema
+    else:
+        declared = import_module("clwl_spark.schemas").TABLES["messages"]
+        schema = to_arrow_schema(declared.schema, timezone="UTC")
+    times = [datetime(2026, 9, day, 9, 0, x, tzinfo=UTC) for x in range(13)]
+    rows = [
+        {"qmgr": "SHIP", "put_seq": day * 100 + x.second, "put_time": x, "object_name": "CARGO"}
+        for x in times
+    ]
+    write_deltalake(table, pa.Table.from_pylist(rows, schema), mode="append")
+
+
 def kill_at_the_second_hop() -> None:
     from clwl_spark.routing.hops import following  # noqa: PLC0415  (where a1068769 has it)
 
@@ -54,9 +76,10 @@ if __name__ == "__main__":
     state, folder = sys.argv[1], Path(sys.argv[2])
     folder.mkdir(parents=True)
     ingest(folder / "lake", folder)
-    load(folder / "lake", folder, 1)
+    put = load if main(["load", "--help"]) == 0 else append
+    put(folder / "lake", folder, 1)
     clwl(folder / "lake", "route", "--hops", 4)
-    load(folder / "lake", folder, 2)
+    put(folder / "lake", folder, 2)
     if state == "killed":
         kill_at_the_second_hop()
     hops = {"unfollowed": (), "cut-off": ("--hops", 1)}.get(state, ("--hops", 4))

@@ -1,11 +1,14 @@
 """Lakes with a copy of the routing tables for each hop continue with each gateway's history."""
 
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
 import pytest
 from compat import release_hops, release_lake
 from compat.release_hops import clwl
+from killed_lakes import environment
 
 from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
@@ -57,6 +60,19 @@ def test_the_next_day_and_a_restatement_equal_a_new_lake(name, expected, tmp_pat
     assert paths(lake) == expected
     if name.endswith("complete"):  # nothing that was stored is routed again
         assert release_lake.rows(lake / "hops")["bound"].null_count == len(first_day)
+    clwl(lake, "state", "verify")
+    clwl(lake, "restate", "--from", "2026-09-02")
+    assert paths(lake) == expected
+
+
+@pytest.mark.java
+def test_a_lake_of_the_first_release_continues_after_one_run_on_spark(expected, tmp_path):
+    """Its routing state is only in Spark's checkpoints, one for each hop."""
+    lake = unpacked("49e03d75-complete", tmp_path)
+    release_hops.append(lake, tmp_path, 3)
+    route = [sys.executable, "-m", "clwl_spark", "route", "--hops", "4", "--lake", str(lake)]
+    subprocess.run(route, env=environment(), check=True)
+    assert paths(lake) == expected
     clwl(lake, "state", "verify")
     clwl(lake, "restate", "--from", "2026-09-02")
     assert paths(lake) == expected
