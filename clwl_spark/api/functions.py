@@ -24,7 +24,7 @@ from clwl_spark.checks.review.result import Review
 from clwl_spark.collect.commands import script
 from clwl_spark.errors import SetupError
 from clwl_spark.logs import start_library_logs
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.review import review_lines
 from clwl_spark.present.text import shared_queue as sharing_text
 from clwl_spark.present.text.gates import rule_list
@@ -136,7 +136,7 @@ def questions() -> Result[ask.QuestionList]:
     """List the built-in queries that `OpenLake.ask` runs."""
     result = ask.list_questions()
     rows = [(x.name, x.question) for x in result.questions]
-    return Result(result, [listing(("name", "question"), rows)])
+    return Result(result, [Listing(("name", "question"), rows)])
 
 
 def views() -> Result[ask.ViewList]:

@@ -9,7 +9,7 @@ from clwl_spark.api.document import CheckResult
 from clwl_spark.checks.quality.judge import refuse_broken
 from clwl_spark.checks.quality.results import ValidationReport, Verdict, ordered
 from clwl_spark.present.notebook import frame_of
-from clwl_spark.present.text.gates import explained, report_table
+from clwl_spark.present.text.gates import explained
 
 _FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
 
@@ -33,5 +33,4 @@ class ValidationResult(CheckResult[ValidationReport]):
 
 def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:
     """Wrap a report. A gate that could not be evaluated counts as a failure."""
-    text = [report_table(report), *explained(report)]
-    return ValidationResult(report, text, failed=failed or bool(report.broken))
+    return ValidationResult(report, explained(report), failed=failed or bool(report.broken))

@@ -271,9 +271,9 @@ def _report_failure(error: Exception, *, verbose: bool) -> int:
 
 def _complain(sentence: str) -> None:
     """One line on standard error, whatever the names in it hold."""
-    from clwl_spark.present.printable import printable
+    from clwl_spark.present.printable import diagnostic
 
-    sys.stderr.write(f"clwl: {printable(without_secrets(' '.join(sentence.split())))}\n")
+    sys.stderr.write(diagnostic(f"clwl: {without_secrets(' '.join(sentence.split()))}"))
 
 
 def _command_name(words: Sequence[str]) -> str:

@@ -4,7 +4,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass
 from typing import Any, Final, TextIO
@@ -12,18 +12,10 @@ from typing import Any, Final, TextIO
 import structlog
 from rich.console import Console, Group, RenderableType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
-from rich.text import Text
 
 from clwl_spark.logs import OnProgress
-from clwl_spark.present.printable import PIPED_WIDTH, SafeRenderable, printable
+from clwl_spark.present.printable import PIPED_WIDTH, SafeRenderable, diagnostic, printable
 
-_TAB: Final = "\t"
-_COMMAND: Final = re.compile(
-    r"\bclwl [a-z-]+ (?:\S+ ){0,2}--[a-z]|^\s*(?:SELECT|FROM) |^\* | \+$|"
-    r"\b(?:ALTER|DEFINE|DELETE|SET|START|STOP|SUSPEND|RESUME|RESET|RESOLVE) [A-Z]+[ (]",
-    re.MULTILINE,
-)
-"""A command that a user may paste into a shell, a SQL prompt or runmqsc."""
 _CONTROLS: Final = re.compile("[\x7f-\x9f]")
 """Those that `json` leaves as they are; U+009B begins a command like ESC [."""
 
@@ -50,9 +42,7 @@ class Screen:
         """Show a result to a reader; nothing with `--json` and `--quiet`."""
         if self.as_json or self.quiet:
             return
-        console = _console(self.out)
-        for part, is_command in _with_commands_apart(parts):
-            console.print(SafeRenderable(part), soft_wrap=is_command)
+        _console(self.out).print(SafeRenderable(Group(*parts)), crop=False)
 
     def document(self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]) -> None:
         """Print the result's JSON document, with `--json`; each says which engine answered."""
@@ -104,21 +94,9 @@ class Screen:
             yield on_progress
 
 
-def _with_commands_apart(parts: Iterable[RenderableType]) -> Iterator[tuple[RenderableType, bool]]:
-    """Yield the parts, and separately each line with a command, which must not be wrapped."""
-    for part in parts:
-        if isinstance(part, Group):
-            yield from _with_commands_apart(part.renderables)
-        elif isinstance(part, str | Text) and _COMMAND.search(str(part)):
-            lines = part.split("\n") if isinstance(part, str) else part.split(allow_blank=True)
-            yield from ((line, bool(_COMMAND.search(str(line)))) for line in lines)
-        else:
-            yield part, False
-
-
 def note(line: str) -> None:
     """One plain line on standard error, whatever the names in it hold."""
-    sys.stderr.write(f"{printable(line, _TAB)}\n")
+    sys.stderr.write(diagnostic(line))
 
 
 def _logged(event: str) -> OnProgress:

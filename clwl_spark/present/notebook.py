@@ -87,7 +87,7 @@ def text_of(*parts: RenderableType) -> str:
     )
     with console.capture() as shown:
         for part in parts:
-            console.print(SafeRenderable(part))
+            console.print(SafeRenderable(part), crop=False)
     return "\n".join(line.rstrip() for line in shown.get().splitlines())
 
 

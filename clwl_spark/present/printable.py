@@ -1,11 +1,17 @@
 """Names as text that a page or a terminal shows as it is, whatever characters they hold."""
 
+import sys
 import unicodedata
 from collections.abc import Iterator
 from typing import Final
 
-from rich.console import Console, ConsoleOptions, RenderableType
+from rich.console import Console, ConsoleOptions, Group, RenderableType
+from rich.padding import Padding
 from rich.segment import Segment
+from rich.text import Text
+
+from clwl_spark.present.listing import Listing
+from clwl_spark.present.wrapping import wrapped
 
 PIPED_WIDTH: Final = 160
 """Of text that goes to no terminal."""
@@ -28,13 +34,43 @@ def printable(text: str, keep: str = "") -> str:
 
 
 class SafeRenderable:
-    """What is shown on a terminal, whose own commands no name can give."""
+    """A part of an answer, wrapped to the console's width, in which no name can control a terminal.
+
+    Print it with `crop=False`, because a name or a command can be wider than the console.
+    """
 
     def __init__(self, part: RenderableType) -> None:
-        """Take what is to be shown."""
+        """Take a text or a `Listing`, or a `Group` or `Padding` of these."""
         self._part = part
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
-        """The part as it would be shown, its texts printable."""
-        for text, style, control in console.render(self._part, options):
-            yield Segment(text if control else printable(text, "\n"), style, control)
+        """Yield the printable lines."""
+        for line in _lines(self._part, options.max_width):
+            for text, style, _ in Text.assemble(line).render(console):
+                yield Segment(printable(text), style)
+            yield Segment.line()
+
+
+def _lines(part: RenderableType, width: int) -> Iterator[Text]:
+    if isinstance(part, Group):
+        for inner in part.renderables:
+            yield from _lines(inner, width)
+    elif isinstance(part, Padding):
+        lines = _lines(part.renderable, width - part.left)
+        yield from [Text()] * part.top
+        yield from (Text(" " * part.left) + x if x else x for x in lines)
+        yield from [Text()] * part.bottom
+    elif isinstance(part, Listing):
+        yield from part.lines(width)
+    elif isinstance(part, str | Text):
+        yield from wrapped(part, width)
+    else:
+        raise TypeError(f"{type(part).__name__} cannot be wrapped between words")
+
+
+def diagnostic(line: str) -> str:
+    """Return a printable line for standard error. It is wrapped only on a terminal."""
+    line = printable(line, "\t")
+    if not sys.stderr.isatty():
+        return f"{line}\n"
+    return "".join(f"{x}\n" for x in wrapped(line, Console(stderr=True).width))

@@ -33,8 +33,8 @@ QUEUE: Final = "PARCEL.IN"
 NIGHT: Final = "night"
 NIGHT_SCRIPT: Final = "night.mqsc"
 NIGHT_QMGR: Final = "SHOP3"
+SNAPSHOT: Final = "demo"
 
-_SNAPSHOT: Final = "demo"
 _NEXT_DAY: Final = "next-day"
 _VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
 _NIGHT_FROM: Final = datetime(2026, 9, 14, 22, tzinfo=UTC)
@@ -105,11 +105,11 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
     samples = samples_folder()
     _check_is_demo(lake)
     progress("ingest", 0, 1)
-    ingested = ingest(lake, [samples / "topology"], _SNAPSHOT, IngestOptions(_VALID_FROM))
+    ingested = ingest(lake, [samples / "topology"], SNAPSHOT, IngestOptions(_VALID_FROM))
     progress("ingest", 1, 1)
     _put(lake, samples / "messages.csv", day=0)
     if two_days:
-        next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=_SNAPSHOT)
+        next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=SNAPSHOT)
         ingest(lake, [samples / "change" / f"{_NEXT_DAY}.mqsc"], _NEXT_DAY, next_day)
         _put(lake, samples / "messages.csv", day=1)
     for name in unchecked_snapshots(lake):
@@ -130,7 +130,7 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
 
 def _check_is_demo(lake: Lake) -> None:
     snapshots = lake.read_or_empty(SNAPSHOTS.name)
-    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(_SNAPSHOT, NIGHT, _NEXT_DAY)).isEmpty():
+    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, _NEXT_DAY)).isEmpty():
         raise LakeStateError(
             f"lake {lake.root} contains data that was not created by the demo, and the demo will "
             "not overwrite it. Specify a new folder with --lake"
@@ -149,5 +149,5 @@ def _check_night(lake: Lake, script: Path) -> ValidationReport | None:
     statuses = {x.snapshot_id: x.status for x in snapshot_catalog(lake).ordered}
     if statuses.get(NIGHT) == SnapshotStatus.QUARANTINED.value:
         return None
-    ingest(lake, [script], NIGHT, IngestOptions(_NIGHT_FROM, NIGHT_QMGR, _SNAPSHOT))
+    ingest(lake, [script], NIGHT, IngestOptions(_NIGHT_FROM, NIGHT_QMGR, SNAPSHOT))
     return validate_snapshot(lake, NIGHT)

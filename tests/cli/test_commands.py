@@ -1,11 +1,13 @@
 import json
 import os
+import re
 import shlex
 import signal
 import subprocess
 import sys
 
 import pytest
+from screens import lines_of
 from worlds import World, put_rows
 
 from clwl_spark.cli import main
@@ -70,10 +72,9 @@ def test_route_prints_one_document_and_logs_to_standard_error(capsys, lake):
 
 def test_reasons_are_named_in_the_summary():
     summary = RunSummary("r", 7, 7, by_reason={"2085": 4, "0": 3}, seconds=2.0)
-    table = summary_table(summary)
-    cells = list(zip(*(column.cells for column in table.columns), strict=True))
-    assert ("  0 MQRC_NONE", "3") in cells
-    assert ("  2085 MQRC_UNKNOWN_OBJECT_NAME", "4") in cells
+    lines = [x.split() for x in lines_of(summary_table(summary))]
+    assert ["0", "MQRC_NONE", "3"] in lines
+    assert ["2085", "MQRC_UNKNOWN_OBJECT_NAME", "4"] in lines
 
 
 def test_the_lakes_algorithm_cannot_be_changed(capsys, lake):
@@ -235,14 +236,22 @@ def test_report_covers_every_routed_message(capsys, tmp_path):
 
 
 @pytest.mark.usefixtures("spark")
-def test_demo_ends_with_its_answer_and_commands_that_run(capsys, tmp_path):
+def test_demo_is_one_screen_with_three_verdicts_and_commands_that_run(
+    capsys, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("COLUMNS", "100")
     assert main(["demo", "--lake", str(tmp_path / "my demo")]) == 0
-    results, _, steps = capsys.readouterr().out.partition("Next steps")
-    assert "71.4%" in "".join(results.splitlines()[-10:])
-    assert TABLES["outcomes"].comment not in results + steps
+    shown = capsys.readouterr().out
+    assert len(shown.splitlines()) <= 35
+    results, _, steps = shown.partition("Next steps")
+    assert re.findall("^(HARM|OK|UNKNOWN): ", results, re.MULTILINE) == ["HARM", "OK", "HARM"]
+    for fact in ("195 of 4,405", "71.4%", "night.mqsc:3"):
+        assert fact in results
+    assert (tmp_path / "my demo-report" / "report.html").is_file()
+    assert "report.html" in steps
     commands = [shlex.split(x) for x in steps.splitlines() if x.lstrip().startswith("clwl ")]
     assert commands.pop() == ["clwl", "serve", "--lake", str(tmp_path / "my demo")]
-    assert [main(x[1:]) for x in commands] == [0, 0, 0]
+    assert {x[1]: main(x[1:]) for x in commands} == {"diagnose": 0, "review": 1, "what-if": 0}
 
 
 @pytest.mark.usefixtures("spark")
@@ -279,7 +288,7 @@ def test_demo_shows_every_kind_of_outcome_and_adds_nothing_twice(capsys, spark, 
     assert main(words) == 0
     shown = capsys.readouterr().out
     assert [lake.version(name) for name in written] == before
-    assert "Snapshot night was quarantined by an earlier demo" in shown
+    assert "channel-of-two" in shown
     assert "Nothing new to route" in shown
 
     routed = document(capsys, ["route", "--lake", lake.root])

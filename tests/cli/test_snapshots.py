@@ -109,7 +109,7 @@ def test_a_change_is_ingested_from_standard_input(capsys, lake, monkeypatch):
         "new": 7,
     }
     assert main(["diff", "monday", "tuesday", "--lake", lake]) == 0
-    assert "clwlrank" in capsys.readouterr().out
+    assert "CLWLRANK(1) -> CLWLRANK(7)" in capsys.readouterr().out
     listed = document(capsys, ["snapshots", "--lake", lake])["snapshots"]
     assert {x["snapshot_id"]: x["base"] for x in listed}["tuesday"] == "monday"
 
@@ -168,7 +168,7 @@ def test_a_change_says_what_it_changed(capsys, own):
     (own.folder / "gone.mqsc").write_text("DELETE QLOCAL(APP.Q)\n")
     assert own("gone.mqsc", "--snapshot", "d", "--base", "c") == 0
     (line,) = [x for x in capsys.readouterr().out.splitlines() if "queues" in x]
-    assert line.split("│")[2:5] == ["     0 ", "       1 ", "       0 "]
+    assert line.split() == ["queues", "0", "1", "0"]
 
 
 def test_a_snapshot_is_made_anew_when_its_base_has_changed(capsys, own):

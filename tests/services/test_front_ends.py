@@ -18,6 +18,7 @@ import requests
 import typer
 from api.api_worlds import PUTS, WORLD
 from mqweb import demo_cluster, mqweb, write_inventory
+from screens import check_fits, watch_screen
 from waiting_worlds import routed_lake
 
 import clwl_spark as cw
@@ -307,7 +308,9 @@ def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch,
             server = stack.enter_context(mqweb(demo_cluster()))
             write_inventory(tmp_path, server.qmgrs, url=server.url)
         monkeypatch.chdir(tmp_path / "cli")
+        parts = watch_screen(monkeypatch)
         code = cli.main([*words, *place, "--json"])
+        check_fits(parts)
         printed = capsys.readouterr()
         monkeypatch.chdir(tmp_path / "api")
         result = case.call(cw.lake("lake"))

@@ -296,10 +296,10 @@ def test_why_a_publication_fails_is_asked_as_a_publication(spark, tmp_path, caps
         lake.append(name, frame)
     put_rows(lake, "messages", [message("APP", "/news/a", 1, object_type="TOPIC")])
     assert main(["insights", "--lake", lake.root]) == 0
-    shown = " ".join(capsys.readouterr().out.split())
-    assert "2268 MQRC_CLUSTER_PUT_INHIBITED" in shown
-    told = shown.partition("the first failure: clwl ")[2].partition(" engine:")[0]
-    assert main(shlex.split(told)) == 0
+    shown = capsys.readouterr().out
+    assert "2268 MQRC_CLUSTER_PUT_INHIBITED" in " ".join(shown.split())
+    options = shown.partition("clwl explain ")[2].splitlines()[0]
+    assert main(["explain", *shlex.split(options)]) == 0
     assert "fails with 2268" in capsys.readouterr().out
 
 

@@ -19,7 +19,7 @@ def test_prose_is_wrapped_and_a_command_is_not(monkeypatch, part):
     out = io.StringIO()
     Screen(out).show(part)
     *prose, command = out.getvalue().splitlines()
-    assert command == f"see: {COMMAND}"
+    assert command == COMMAND
     assert max(map(len, prose)) <= 40
 
 

@@ -23,7 +23,7 @@ class DemoWords:
 
 
 def demo(common: Common, options: DemoWords) -> int:
-    """Load a small sample cluster, route its messages and explain one put.
+    """Route a sample day of traffic, explain one put and review one change.
 
     The demo writes to the folder clwl-demo unless you specify --lake. Running it again on the same
     lake adds nothing.

@@ -32,7 +32,7 @@ class LintWords:
 def lint(common: LakeOrFiles, options: LintWords) -> int:
     """Review a cluster's design: repositories, channels, weights, ranks and binding.
 
-    Each finding explains why it matters and how to fix it. The lake is not changed. Exits with code
+    Each finding has its fix, and --rules has the reasons. The lake is not changed. Exits with code
     1 if a rule with severity error fails, or on any finding with --strict.
 
     [bold]Examples[/bold]

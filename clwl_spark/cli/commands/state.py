@@ -28,7 +28,7 @@ class StateWords:
     action: Annotated[
         StateAction,
         typer.Argument(
-            metavar="[verify|repair|export|import]",
+            metavar="[ACTION]",
             help="What to do with the routing state: the round-robin counters and bindings that "
             "`clwl route` saves so that its next run can continue. verify recomputes it and "
             "compares, repair recreates lost rows, and export and import copy it through a "

@@ -8,7 +8,7 @@ from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.text.ask import answer_table, view_parts
 from clwl_spark.services import ask as service
 
@@ -101,7 +101,7 @@ def _show_list(screen: Screen, options: AskWords) -> int:
     screen.document(questions.to_json())
     rows = [[x.name, x.question] for x in questions.questions]
     screen.show(
-        listing(["name", "question"], rows), "\nTo answer a question, run: clwl ask NAME --lake DIR"
+        Listing(["name", "question"], rows), "\nTo answer a question, run: clwl ask NAME --lake DIR"
     )
     return 0
 

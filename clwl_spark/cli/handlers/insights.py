@@ -9,6 +9,7 @@ from clwl_spark.cli.work import Work, at_work
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.present.text.dispositions import disposition_lines
 from clwl_spark.present.text.insights import failing, parts
+from clwl_spark.present.text.verdicts import verdict_lines
 from clwl_spark.services.insights import FOOTPRINT, insights
 from clwl_spark.studies.explain.request import UNKNOWN_NAMES
 from clwl_spark.studies.insights import Insights
@@ -26,13 +27,16 @@ def run(common: Common, options: InsightsWords) -> int:
             result = insights(context, options.snapshot, options.at)
         findings = result.findings
         work.screen.document(result.to_json())
+        if result.dispositions.totals:
+            work.screen.show(*verdict_lines(result.dispositions.assessment))
+            work.screen.show(*disposition_lines(result.dispositions, options.limit))
+        else:
+            work.screen.show(*failing(findings, options.limit))
+        work.screen.show(*_failure_hints(findings, result.snapshot_id, work), "")
         work.screen.show(*parts(findings, result.snapshot_id, result.algorithm, options.limit))
         if findings.views:
             command = work.command("repository", "--qmgr", findings.views[0][c.OBSERVER])
             work.screen.show(f"To see the differences in the first view: {command}")
-        work.screen.show(*disposition_lines(result.dispositions, options.limit))
-        hints = _failure_hints(findings, result.snapshot_id, work)
-        work.screen.show(*failing(findings, options.limit), *hints)
     return 0
 
 
@@ -46,8 +50,7 @@ def _failure_hints(findings: Insights, snapshot_id: str, work: Work) -> Iterator
     words += ["--object-type", first[c.OBJECT_TYPE]] if first[c.OBJECT_TYPE] != _QUEUE else []
     words += ["--via", first[c.VIA]] if first[c.VIA] != _LOCAL else []
     yield (
-        "To explain the first failure: "
-        f"{work.command('explain', *words, '--snapshot', snapshot_id)}"
+        f"To explain a put that fails: {work.command('explain', *words, '--snapshot', snapshot_id)}"
     )
     if first[c.REASON] in UNKNOWN_NAMES:
         name = first[c.OBJECT_QMGR] or first[c.OBJECT_NAME]

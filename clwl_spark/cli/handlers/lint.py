@@ -5,7 +5,7 @@ from clwl_spark.cli.commands.lint import LintWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.gates import explained, report_table, rule_list
+from clwl_spark.present.text.gates import explained, rule_list
 from clwl_spark.services.lint import FOOTPRINT, LintOptions, lint, lint_rules
 
 
@@ -20,6 +20,6 @@ def run(common: Common, options: LintWords) -> int:
     with at_work("lint", common, uses=FOOTPRINT) as work:
         result = lint(work.context, wanted)
         work.screen.document(result.to_json())
-        work.screen.show(report_table(result.report), *explained(result.report))
+        work.screen.show(*explained(result.report, brief=True))
     refuse_broken(result.report.results)
     return int(result.failed)

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from rich.console import RenderableType
+from rich.text import Text
 
 from clwl_spark.cli.commands.route import RouteWords
 from clwl_spark.cli.options import Common
@@ -54,13 +55,11 @@ def _route_once(work: Work, hops: int | None) -> None:
     with work.progress("route") as context:
         result = route(context, hops)
     work.screen.document(result.to_json())
-    tables = [summary_table(result.summary)]
-    if result.hops is not None:
-        tables.append(hops_table(result.hops))
     work.screen.show(
-        *map(_quarantine_note, result.quarantined),
-        *tables,
         *_disposition_parts(work, result),
+        *map(_quarantine_note, result.quarantined),
+        summary_table(result.summary),
+        *(("", hops_table(result.hops)) if result.hops else ()),
         *own_opens_notes(result.summary.own_opens),
         *(stale_note(x) for x in result.stale[:1]),
     )
@@ -71,11 +70,12 @@ def _disposition_parts(work: Work, result: RouteResult) -> Iterator[RenderableTy
     if work.screen.as_json or work.screen.quiet or not (result.summary.outcomes or result.hops):
         return
     if ends := result.dispositions or quick_dispositions(work.context):
-        yield "\nAll routed messages in the lake:"
         yield from verdict_lines(ends.assessment)
+        yield Text("This covers all routed messages in the lake.", "dim")
         yield from disposition_lines(ends)
     else:
         yield _FIRST_HOP_NOTE
+    yield ""
 
 
 def _follow(work: Work, hops: int | None) -> None:

@@ -8,7 +8,7 @@ from clwl_spark.cli.commands.state import StateAction, StateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.text.state import state_table
 from clwl_spark.services import state as service
 
@@ -68,7 +68,7 @@ def _verify(work: Work, _options: StateWords) -> int:
     compared = f"{verdict.queue_managers} queue manager(s), {verdict.outcomes:,} outcomes"
     title = f"{len(rows)} difference(s); compared: {compared}, {verdict.bindings:,} bindings"
     untold = [f"{qmgr}: cannot be verified: {why}" for qmgr, why in verdict.untold.items()]
-    work.screen.show(listing(headings, rows, title=title) if rows else title, *untold)
+    work.screen.show(Listing(headings, rows, title=title) if rows else title, *untold)
     return 1 if result.failed else 0
 
 
@@ -79,7 +79,7 @@ def _repair(work: Work, _options: StateWords) -> int:
     batches = result.batches
     rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in batches]
     headings, title = ("Batch", "Messages", "Tables"), f"{len(batches)} batch(es) routed again"
-    work.screen.show(listing(headings, rows, headings[:2], title))
+    work.screen.show(Listing(headings, rows, headings[:2], title))
     return 0
 
 

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.upgrade import UpgradeWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.services.upgrade import FOOTPRINT, upgrade
 
 
@@ -16,5 +16,5 @@ def run(common: Common, options: UpgradeWords) -> int:
         title = f"{len(result.tables)} of {result.there} tables {would}"
         rows = [(x.table, ", ".join(x.columns), ", ".join(x.checks)) for x in result.tables]
         named = ("Table", "Columns", "CHECKs")
-        work.screen.show(listing(named, rows, title=title) if rows else title)
+        work.screen.show(Listing(named, rows, title=title) if rows else title)
     return 0

@@ -28,7 +28,7 @@ def run(common: Common, options: ValidateWords) -> int:
 
 def _show(work: Work, report: ValidationReport, *, explain: bool) -> None:
     work.screen.document(report.to_json())
-    work.screen.show(report_table(report), *(explained(report) if explain else []))
+    work.screen.show(*(explained(report) if explain else [report_table(report)]))
     if report.failed and not explain:
         work.screen.show("Add --explain to see the failing rows and how to fix them")
     if report.failed and work.screen.as_json:

@@ -8,7 +8,7 @@ from rich.text import Text
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.verdicts import assess
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.text.verdicts import verdict_lines
 from clwl_spark.studies.new_host.needs import DESIGN_TEXTS
 from clwl_spark.studies.new_host.run import NewHost
@@ -71,7 +71,7 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
     ]
     yield ""
     headings = ("wanted", "now", "after", *more)
-    yield listing(("queue manager", *headings), shares, headings)
+    yield Listing(("queue manager", *headings), shares, headings)
     if advice.replayed:
         yield f"'replayed' includes all of {put.qmgr}'s loaded traffic; 'now' and 'after' do not"
     if advice.error:
@@ -82,7 +82,7 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
     ]
     numbers = {"now", "CLWLWGHT", "step"}
     yield ""
-    yield listing(("queue manager", "channel", "now", "CLWLWGHT", "step"), weights, numbers)
+    yield Listing(("queue manager", "channel", "now", "CLWLWGHT", "step"), weights, numbers)
     yield from ("", *(advice.commands or ["No changes are needed"]))
     if not advice.others:
         others = advice.objects - 1
@@ -92,7 +92,7 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
     moved = [(_object(x), f"{x['moved']:.2%}") for x in advice.others[:_SHOWN]]
     yield ""
     title = f"{len(advice.others):,} of {advice.objects - 1:,} other objects change as well"
-    yield listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
+    yield Listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
     yield (
         "Weights apply to every object that uses a channel. To change only "
         f"{put.object_name}, move it to a separate cluster with its own CLUSRCVR channels"

@@ -3,11 +3,11 @@
 from typing import Final
 
 from rich.console import RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.checks.assertions.results import AssertionReport, AssertionVerdict, Result
 from clwl_spark.checks.assertions.wording import statement_words
+from clwl_spark.present.listing import Listing
 
 _SHOWN_CASES: Final = 10
 _STYLES: Final = {
@@ -27,17 +27,12 @@ def headline(report: AssertionReport) -> str:
     return ", ".join(clauses)
 
 
-def report_table(report: AssertionReport) -> Table:
+def report_table(report: AssertionReport) -> Listing:
     """A line per assertion: whether it holds, what it says, what was found."""
-    table = Table(title=headline(report), title_justify="left")
-    table.add_column("Verdict", no_wrap=True)
-    table.add_column("Assertion", overflow="fold")
-    table.add_column("Found", overflow="fold")
-    for x in report.results:
-        table.add_row(
-            Text(x.verdict.value, _STYLES[x.verdict]), Text(_result_text(x)), Text(x.said)
-        )
-    return table
+    rows = [
+        (Text(x.verdict.value, _STYLES[x.verdict]), _result_text(x), x.said) for x in report.results
+    ]
+    return Listing(("verdict", "assertion", "found"), rows, title=headline(report))
 
 
 def explained(report: AssertionReport) -> list[RenderableType]:
@@ -59,8 +54,7 @@ def _explained(result: Result) -> list[RenderableType]:
     style = _STYLES[result.verdict]
     head = Text.assemble("\n", (result.verdict.value, style), place, (assertion.name, "bold"))
     parts: list[RenderableType] = [head]
-    parts += [Text(f"  why   {assertion.why}")] if assertion.why else []
-    parts += [Text(f"  found {result.said}")]
+    parts += [Text(f"  Why: {assertion.why}")] if assertion.why else []
     shown = result.failing[:_SHOWN_CASES] if result.cases > 1 else ()
     parts += [Text(f"  - {x.case}: {x.found}") for x in shown]
     more = len(result.failing) - len(shown)

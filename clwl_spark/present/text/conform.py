@@ -6,7 +6,7 @@ from typing import Any
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.report.words import percent
 from clwl_spark.studies.conform.model import Conformity, Disagreement
 from clwl_spark.studies.conform.wording import end, narrowed, summary
@@ -42,7 +42,7 @@ def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) 
         )
         for row in rows[:limit]
     ]
-    return listing((*(words[x] for x in names), *numbers), cells, numbers, title)
+    return Listing((*(words[x] for x in names), *numbers), cells, numbers, title)
 
 
 def _by_channel(conformity: Conformity, limit: int) -> list[RenderableType]:
@@ -53,14 +53,14 @@ def _by_channel(conformity: Conformity, limit: int) -> list[RenderableType]:
         (row[c.QMGR], row[c.CHANNEL], *(f"{row[x]:,}" for x in ("predicted", "seen", "agree")))
         for row in conformity.by_channel[:limit]
     ]
-    return [Text(), listing(("put on", "channel", *numbers), cells, numbers, "By channel")]
+    return [Text(), Listing(("put on", "channel", *numbers), cells, numbers, "By channel")]
 
 
 def _not_compared(conformity: Conformity) -> list[RenderableType]:
     if not conformity.not_compared:
         return []
     cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
-    return [Text(), listing(("why", "records"), cells, ("records",), "Not compared")]
+    return [Text(), Listing(("why", "records"), cells, ("records",), "Not compared")]
 
 
 def _disagreement(one: Disagreement) -> list[RenderableType]:
@@ -90,4 +90,4 @@ def _counts(conformity: Conformity, limit: int) -> list[RenderableType]:
         for x in conformity.counts[:limit]
     ]
     heads = ("put on", "channel", "from", "to", *numbers)
-    return [Text(), listing(heads, cells, numbers, "Message counts by channel")]
+    return [Text(), Listing(heads, cells, numbers, "Message counts by channel")]

@@ -69,7 +69,9 @@ def _split_lines(split: Split, causes: Sequence[Finding], limit: int) -> Iterato
         yield Text(f"Only the first {first} this put.")
 
 
-def cause_lines(causes: Sequence[Finding], limit: int) -> Iterator[Text]:
+def cause_lines(
+    causes: Sequence[Finding], limit: int, *, has_evidence: bool = True
+) -> Iterator[Text]:
     """Yield the first causes, each with its fix and evidence. A limit of 0 shows all."""
     shown = causes[: limit or None]
     for number, x in enumerate(shown, 1):
@@ -77,7 +79,11 @@ def cause_lines(causes: Sequence[Finding], limit: int) -> Iterator[Text]:
         title = (f"{number}. {x.name}: {_LABELS[x.impact]}", "bold")
         yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {x.summary}")
-        parts = [("Fix", x.fix), ("Check", x.confirm), *(("Seen", y) for y in x.evidence[:_SHOWN])]
+        parts: list[tuple[str, object]] = [("Fix", x.fix), ("Check", x.confirm)]
+        places: dict[object, object] = {}
+        for y in x.evidence if has_evidence else ():
+            places.setdefault((y.file, y.line) if y.line else y, y)
+        parts += (("Seen", y) for y in [*places.values()][:_SHOWN])
         yield from (Text.assemble((f"   {a + ':':7}", "dim"), str(b)) for a, b in parts if b)
     if len(causes) > len(shown):
         yield Text(f"\n{len(causes) - len(shown):,} more: use --json to list all causes.")

@@ -6,7 +6,7 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, amount
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing, counted
 
 
 def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[RenderableType]:
@@ -15,9 +15,15 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
         return
     heading = "expected messages" if counts.is_expected else "messages"
     rows = [(x.value.replace("_", " "), amount(y)) for x, y in counts.totals.items()]
-    yield from (Text(), listing(("final disposition", heading), rows, {heading}))
-    for ending, messages in counts.problems[:limit]:
-        what = f"{amount(messages)} {ending.phrase}" if messages else "not confirmed"
-        yield Text(": ".join(filter(None, (what, ending.detail))))
+    yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
+    problems = [
+        (
+            amount(n) if n else "",
+            ": ".join(filter(None, (x.phrase if n else "not confirmed", x.detail))),
+        )
+        for x, n in counts.problems[:limit]
+    ]
+    if problems and counts.problems[1:]:  # The verdict describes a single one.
+        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
     if limit and (more := counts.problems[limit:]):
-        yield Text(f"{len(more):,} more problems", style="dim")
+        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 
 SHOWN_ROWS: Final = 15
 _ROWS: Final = "rows"
@@ -34,7 +34,7 @@ def document_parts(document: object) -> Iterator[RenderableType]:
         columns = list(dict.fromkeys(x for row in shown for x in row if _cell(row[x])))
         more = f" (the first {len(shown)} of {len(rows):,})" if len(rows) > len(shown) else ""
         yield f"{name}{more}:"
-        yield listing(columns, [[_cell(row.get(x)) for x in columns] for row in shown])
+        yield Listing(columns, [[_cell(row.get(x)) for x in columns] for row in shown])
 
 
 def _cell(value: object) -> str:

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via, reason_text
 from clwl_spark.paths.planned_put import topic_string
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.text.verdicts import dispositions_table, problem_lines, verdict_lines
 from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.studies.explain.wording import verdict_text
@@ -16,7 +16,10 @@ from clwl_spark.tables import columns as c
 
 Row = dict[str, Any]
 
-_NAME_WIDTHS: Final = {"destination": 20, "channel": 20, "cluster": 16}
+_LEGEND: Final = (
+    "rank: CLWLRANK, prty: CLWLPRTY, net: NETPRTY\n"
+    "rank and prty show the channel's (or queue manager alias's) value / the queue's value"
+)
 _BINDS: Final = {
     Bind.ON_OPEN.value: "MQ chooses a route once per open",
     Bind.ON_GROUP.value: "MQ chooses a route once per message group",
@@ -58,9 +61,9 @@ def render(explanation: Explanation) -> RenderableType:
     warnings = (x for x in explanation.warnings if not x.endswith(details))
     parts += [Text(f"warning: {words}", style="yellow") for words in warnings]
     if explanation.candidates:
-        parts += [Text(), _candidates_table(explanation)]
+        parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:
-        parts += [Text(), _routes_table(explanation), Text(_bound(explanation), style="dim")]
+        parts += [Text(), routes_table(explanation), Text(_bound(explanation), style="dim")]
         parts += [Text(line, style="dim") for line in _rounding(explanation.routes)]
     if _ends_elsewhere(explanation):
         parts += [Text(), dispositions_table(explanation.flow)]
@@ -123,14 +126,8 @@ def _way(plan: Row) -> str:
     return f"snapshot {plan[c.SNAPSHOT_ID]}{passed}"
 
 
-def _candidates_table(explanation: Explanation) -> Table:
-    table = Table(box=None, padding=(0, 1, 0, 0), header_style="dim")
-    for heading, width in _NAME_WIDTHS.items():
-        table.add_column(heading, overflow="fold", max_width=width)
-    for heading in ("rank", "prty", "net"):
-        table.add_column(heading, justify="right", no_wrap=True)
-    table.add_column("status", no_wrap=True)
-    table.add_column("verdict", overflow="fold")
+def _candidates_table(explanation: Explanation) -> Listing:
+    rows, numbers = [], ("rank", "prty", "net")
     for row in explanation.candidates:
         survives = row[c.ELIMINATED_BY] is None
         cells = (
@@ -143,13 +140,9 @@ def _candidates_table(explanation: Explanation) -> Table:
             row[c.STATUS],
             verdict_text(row, row["why"]),
         )
-        table.add_row(*cells, style="green" if survives else "")
-    table.caption = (
-        "rank: CLWLRANK, prty: CLWLPRTY, net: NETPRTY\n"
-        "rank and prty show the channel's (or queue manager alias's) value / the queue's value"
-    )
-    table.caption_justify = "left"
-    return table
+        rows.append([Text(x or "", "green" if survives else "") for x in cells])
+    headings = ("destination", "channel", "cluster", *numbers, "status", "verdict")
+    return Listing(headings, rows, numbers)
 
 
 def _destination_of(row: Row) -> str:
@@ -165,14 +158,10 @@ def _clusters(row: Row) -> str:
     return f"{row[c.INSTANCE_CLUSTER]}/{row[c.CHANNEL_CLUSTER]}"
 
 
-def _routes_table(explanation: Explanation) -> Table:
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    table.add_column("share", justify="right", no_wrap=True)
-    for heading in ("route", "channel", "cluster", "transmission queue"):
-        table.add_column(heading, overflow="fold")
-    table.add_column("weight", justify="right", no_wrap=True)
-    for route in explanation.routes:
-        cells = (
+def routes_table(explanation: Explanation) -> Listing:
+    """List the routes with their shares."""
+    rows = [
+        (
             share_text(route),
             _destination_of({**route, c.IS_ALIAS: False}),
             route[c.CHANNEL],
@@ -180,8 +169,10 @@ def _routes_table(explanation: Explanation) -> Table:
             route[c.XMITQ] or "-",
             str(route[c.CLWLWGHT]),
         )
-        table.add_row(*cells)
-    return table
+        for route in explanation.routes
+    ]
+    headings = ("share", "route", "channel", "cluster", "transmission queue", "weight")
+    return Listing(headings, rows, ("share", "weight"))
 
 
 def _rounding(routes: Iterable[Row]) -> Iterator[str]:

@@ -1,80 +1,103 @@
 """Reports for a terminal."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from rich.console import Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
-from clwl_spark.checks.quality.results import GateResult, Row, ValidationReport, Verdict, ordered
+from clwl_spark.checks.quality.results import (
+    GateResult,
+    Row,
+    Severity,
+    ValidationReport,
+    Verdict,
+    ordered,
+)
 from clwl_spark.checks.quality.suites import Rule
 from clwl_spark.present.gates_page import sentence, tone_of
+from clwl_spark.present.listing import Listing, counted
 
 SHOWN_ROWS: Final = 10
+_BRIEF_ROWS: Final = 3
+_SHOWN_CAUSES: Final = 3
 _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "green"}
 
 
 def report_table(report: ValidationReport) -> RenderableType:
-    """Render the gates that need attention, the first causes, and the report's notes."""
-    causes = [Text(f"{n}. {x.summary}") for n, x in enumerate(report.causes[:SHOWN_ROWS], 1)]
+    """Render the verdict, a line for each gate that needs attention, and the largest causes."""
+    rows = [(_label(x), x.gate, f"{x.found.failing:,}", x.title) for x in _not_passed(report)]
+    table = Listing(("verdict", "gate", "failing rows", "requirement"), rows, ("failing rows",))
+    causes = [Text(f"{n}. {x.summary}") for n, x in enumerate(report.causes[:_SHOWN_CAUSES], 1)]
     if causes:
-        title = f"Causes, {len(causes)} of {len(report.causes):,} (clwl diagnose has the fixes)"
+        title = f"\nCauses, {len(causes)} of {len(report.causes):,} (clwl diagnose has the fixes)"
         causes.insert(0, Text(title, "bold"))
-    notes = (Text(x, _STYLES["warn"]) for x in report.notes)
-    others = (Text(f"Also checked {x.subject}: {sentence(x)}") for x in report.others)
-    return Group(_verdicts(report), *causes, *notes, *others)
+    return Group(_headline(report), table, *causes, *_notes(report))
 
 
-def _verdicts(report: ValidationReport) -> RenderableType:
-    """What needs attention, a line per gate; and what it comes to."""
-    bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
-    if not bad:
-        return Text(f"{report.subject}: {sentence(report)}")
-    table = Table(title=f"{report.subject}: {sentence(report)}", title_justify="left")
-    table.add_column("Verdict", no_wrap=True)
-    table.add_column("Gate", no_wrap=True)
-    table.add_column("Failing", justify="right")
-    table.add_column("Requirement")
-    for result in bad:
-        tone, label = tone_of(result)
-        table.add_row(
-            Text(label, _STYLES[tone]), result.gate, f"{result.found.failing:,}", result.title
+def explained(report: ValidationReport, *, brief: bool = False) -> list[RenderableType]:
+    """Render the verdict, and each gate that needs attention with its failing rows and its fix.
+
+    With `brief`, a warning has fewer rows, and no reason.
+    """
+    parts: list[RenderableType] = [_headline(report)]
+    if report.causes:
+        names = ", ".join(x.name for x in report.causes[:_SHOWN_CAUSES])
+        parts.append(
+            f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
+            f"divert messages, starting with {names}."
         )
-    return table
-
-
-def explained(report: ValidationReport) -> list[RenderableType]:
-    """Each gate that did not pass: why it matters, what to do, and the failing rows."""
-    bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
-    parts = [part for result in bad for part in _explained(result)]
+    if gates := [y for x in _not_passed(report) for y in _explained(x, brief=brief)]:
+        parts += ["", *gates]
+    if brief and gates:
+        parts.append(Text("\nclwl lint --rules explains why each rule matters.", "dim"))
     for other in (x for x in report.others if x.failed or x.broken):
-        parts += [Text(f"\nSnapshot {other.subject}", "bold"), *explained(other)]
-    return parts
+        parts += ["", *explained(other)]
+    return [*parts, *_notes(report)]
 
 
-def rule_list(rules: Iterable[Rule]) -> Table:
-    """The rules, with why and remedy."""
-    table = Table(show_lines=True)
-    for name in ("Rule", "Requirement", "Why", "Remedy"):
-        table.add_column(name, no_wrap=name == "Rule")
-    for rule in rules:
-        words = rule.words
-        table.add_row(words.id, words.title, words.why, words.remedy)
-    return table
+def rule_list(rules: Iterable[Rule]) -> RenderableType:
+    """List the rules, each with its reason and its fix."""
+    lines: list[RenderableType] = []
+    for x in (rule.words for rule in rules):
+        lines += [Text.assemble((x.id, "bold"), f": {x.title}"), *_facts(Why=x.why, Fix=x.remedy)]
+    return Group(*lines)
 
 
-def _explained(result: GateResult) -> list[RenderableType]:
+def _headline(report: ValidationReport) -> Text:
+    return Text(f"{report.subject}: {sentence(report)}", "bold")
+
+
+def _notes(report: ValidationReport) -> Iterator[Text]:
+    yield from (Text(x, _STYLES["warn"]) for x in report.notes)
+    yield from (Text(f"Also checked {x.subject}: {sentence(x)}") for x in report.others)
+
+
+def _not_passed(report: ValidationReport) -> list[GateResult]:
+    return [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
+
+
+def _label(result: GateResult) -> Text:
     tone, label = tone_of(result)
-    head = Text.assemble("\n", (label, _STYLES[tone]), f" {result.gate}: ", (result.title, "bold"))
-    lines = [("why    ", result.why), ("remedy ", result.remedy), ("error  ", result.found.error)]
-    parts: list[RenderableType] = [head]
-    parts += [Text.assemble("  ", (name, "dim"), text) for name, text in lines if text]
-    parts += [Text(f"  - {_line(row)}") for row in result.found.rows[:SHOWN_ROWS]]
-    more = result.found.failing - min(SHOWN_ROWS, len(result.found.rows))
-    if more > 0:
-        parts.append(Text(f"  and {more:,} more (see the gate_failures table)", "dim"))
-    return parts
+    return Text(label, _STYLES[tone])
+
+
+def _facts(**facts: str | None) -> Iterator[Text]:
+    return (Text.assemble((f"  {x}: ", "dim"), y) for x, y in facts.items() if y)
+
+
+def _explained(result: GateResult, *, brief: bool) -> Iterator[Text]:
+    brief = brief and result.severity != Severity.ERROR
+    rows = result.found.rows[: _BRIEF_ROWS if brief else SHOWN_ROWS]
+    yield Text.assemble(_label(result), (f" {result.gate}", "bold"))
+    yield from _facts(Expected=result.title)
+    yield from (Text(f"  - {_line(row)}") for row in rows)
+    if (more := result.found.failing - len(rows)) > 0:
+        where = "--json or --html" if brief else "the gate_failures table"
+        yield Text(f"  and {more:,} more (see {where})", "dim")
+    yield from _facts(
+        Why=None if brief else result.why, Fix=result.remedy, Error=result.found.error
+    )
 
 
 def _line(row: Row) -> str:

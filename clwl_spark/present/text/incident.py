@@ -1,40 +1,37 @@
 """The result of `incident` as text."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.mq.vocabulary import Via, reason_text
+from clwl_spark.paths.planned_put import listed
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing, counted
 from clwl_spark.present.text.diagnose import cause_lines
+from clwl_spark.present.text.diff import by_object, object_line, place_of
 from clwl_spark.present.text.dispositions import disposition_lines
 from clwl_spark.present.text.verdicts import verdict_lines
 from clwl_spark.studies.incident.model import Incident, IncidentPut, IncidentWay
 
-_BEFORE: Final = "; 'messages before' covers an equally long period"
-
 
 def render(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
     """Render the result, most urgent part first. `diff_command` lists any further changes."""
-    lost = [(x, way) for x in study.puts for way in x.ways if way.is_lost]
-    parts: list[RenderableType] = [
+    lost = sum(way.is_lost for x in study.puts for way in x.ways)
+    return [
         *verdict_lines(study.assessment),
-        Text(_headline(study, len(lost))),
+        Text(_headline(study, lost)),
+        Text(_snapshots(study), style="dim"),
+        *(Text(f"warning: {x}", style="yellow") for x in study.warnings[:limit]),
+        *cause_lines(study.causes, limit, has_evidence=False),
+        *disposition_lines(study.dispositions, 0),
+        *_routes(study.puts, limit),
+        *_changes(study, limit, diff_command),
+        *_stuck(study, limit),
+        *_to_do(study, limit),
     ]
-    parts.append(Text(_snapshots(study), style="dim"))
-    parts += [Text(f"warning: {x}", style="yellow") for x in study.warnings[:limit]]
-    parts += [*cause_lines(study.causes, limit), *disposition_lines(study.dispositions, 0)]
-    for put in study.puts[:limit]:
-        parts += [Text(), _ways(put)]
-    if len(study.puts) > limit:
-        parts.append(
-            Text(f"and {len(study.puts) - limit:,} more puts; --json lists them all", style="dim")
-        )
-    parts += _changes(study, limit, diff_command)
-    return [*parts, *_stuck(study, limit), *_to_do(study)]
 
 
 def _stuck(study: Incident, limit: int) -> list[RenderableType]:
@@ -46,23 +43,25 @@ def _stuck(study: Incident, limit: int) -> list[RenderableType]:
             for x in study.waiting[:limit]
         ]
         names = ("on", "channel", "status", "transmission queue", "messages", "for this object")
-        parts += [Text(), listing(names, rows, names[-2:], "Waiting messages")]
+        parts += [Text(), Listing(names, rows, names[-2:], "Waiting messages")]
     if study.bound:
         lines = [
             (x.qmgr, x.object_name, x.dest_qmgr, x.channel, f"{x.messages:,}")
             for x in study.bound[:limit]
         ]
         heads = ("put on", "to", "bound to", "channel", "messages")
-        parts += [Text(), listing(heads, lines, ("messages",), "Messages bound to a lost route")]
+        parts += [Text(), Listing(heads, lines, ("messages",), "Messages bound to a lost route")]
     return parts
 
 
-def _to_do(study: Incident) -> list[RenderableType]:
-    if not study.advice:
-        return []
-    lines = [Text(f"  {at}. {x}") for at, x in enumerate(study.advice, 1)]
+def _to_do(study: Incident, limit: int) -> list[RenderableType]:
+    """List the advice that is not already the fix of a cause."""
+    fixes = {x.fix.rstrip(".").lower() for x in study.causes[:limit]}
+    advice = [x for x in study.advice if x.rstrip(".").lower() not in fixes]
+    lines = [Text("What to do", "bold")] if advice else []
+    lines += [Text(f"  {at}. {x}") for at, x in enumerate(advice, 1)]
     lines += [Text(study.fix_check.text)] if study.fix_check else []
-    return [Text(), Text("What to do", style="bold"), *lines]
+    return ["", *lines] if lines else []
 
 
 def _headline(study: Incident, lost: int) -> str:
@@ -81,36 +80,66 @@ def _headline(study: Incident, lost: int) -> str:
 
 def _snapshots(study: Incident) -> str:
     if not study.between:
-        return f"snapshot {study.before} is in force throughout, up to {study.until}{_BEFORE}"
+        return f"snapshot {study.before} is in force throughout, up to {study.until}"
     more = f", {len(study.between):,} snapshots later" if len(study.between) > 1 else ""
-    return f"snapshot {study.before}, then {study.after}{more}, up to {study.until}{_BEFORE}"
+    return f"snapshot {study.before}, then {study.after}{more}, up to {study.until}"
 
 
-def _ways(put: IncidentPut) -> RenderableType:
-    """List one put's routes before and after."""
-    on = f" on {put.object_qmgr}" if put.object_qmgr else ""
-    title = f"{put.qmgr} puts to {put.object_name}{on}"
+def _routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]:
+    """List the routes of the puts that changed. Puts that changed alike share one table."""
+    alike: dict[object, list[IncidentPut]] = {}
+    for put in filter(_has_changed, puts):
+        routes = (replace(x, messages_before=0, messages_after=0, remedy="") for x in put.ways)
+        alike.setdefault((_what(put), *routes), []).append(put)
+    groups = [*alike.values()][:limit]
+    for group in groups:
+        yield from ("", _ways(group))
+    if groups:
+        yield Text("'messages before' covers an equally long period", "dim")
+    changed = sum(map(len, alike.values()))
+    others = {
+        "with other changes": changed - sum(map(len, groups)),
+        "with unchanged routes": len(puts) - changed,
+    }
+    if counts := [f"{counted(y, 'put')} {x}" for x, y in others.items() if y]:
+        yield Text(f"\nUse --json to see {' and '.join(counts)}", "dim")
+
+
+def _has_changed(put: IncidentPut) -> bool:
+    return put.reason_before != put.reason_after or any(
+        x.expected_before != x.expected_after or bool(x.verdict_before) != bool(x.verdict_after)
+        for x in put.ways
+    )
+
+
+def _what(put: IncidentPut) -> str:
+    """Name what is put to, and the change of the result."""
+    text = f"{put.object_name} on {put.object_qmgr}" if put.object_qmgr else put.object_name
     if put.via == Via.CLUSTER:
-        title += " (messages received over a cluster channel)"
+        text += " (messages received over a cluster channel)"
     if put.reason_before != put.reason_after:
         ends = (reason_text(x) if x else "success" for x in (put.reason_before, put.reason_after))
-        title += f": result changed from {' to '.join(ends)}"
-    elif put.reason_after:
-        title += f": fails with {reason_text(put.reason_after)}, as before"
+        text += f": result changed from {' to '.join(ends)}"
+    return text
+
+
+def _ways(puts: Sequence[IncidentPut]) -> Listing:
+    """List the routes that some puts have in common, with the sums of their messages."""
     rows = [
         (
             way.dest_qmgr or "(failed)",
             way.channel or "-",
             f"{way.expected_before:.1%}",
             f"{way.expected_after:.1%}",
-            f"{way.messages_before:,}",
-            f"{way.messages_after:,}",
+            f"{sum(x.ways[at].messages_before for x in puts):,}",
+            f"{sum(x.ways[at].messages_after for x in puts):,}",
             _verdict(way),
         )
-        for way in put.ways
+        for at, way in enumerate(puts[0].ways)
     ]
     numbers = ("share before", "after", "messages before", "since")
-    return listing(("to", "channel", *numbers, "why"), rows, numbers, title)
+    title = f"{listed(x.qmgr for x in puts)} {'put' if puts[1:] else 'puts'} to {_what(puts[0])}"
+    return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
 
 
 def _verdict(way: IncidentWay) -> str:
@@ -122,21 +151,10 @@ def _verdict(way: IncidentWay) -> str:
 def _changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
     if not study.between:
         return []
-    rows = [_change(x) for x in study.changes[:limit]]
-    names = ("table", "key", "attribute", "before", "after")
-    parts: list[RenderableType] = [Text()]
-    if rows:
-        parts.append(listing(names, rows, (), "What changed on these routes"))
-    else:
-        parts.append(Text("Nothing changed on these routes", style="bold"))
-    more = len(study.changes) - len(rows) + study.other_changes
-    if more:
-        hint = f"To see {more:,} more changes in the cluster: {diff_command}"
-        parts.append(Text(hint, style="dim"))
+    objects = by_object(study.changes)
+    title = "What changed on these routes" if objects else "Nothing changed on these routes"
+    parts: list[RenderableType] = [Text(f"\n{title}", "bold")]
+    parts += (Text("  ") + object_line(x, f" on {place_of(x[0])}") for x in objects[:limit])
+    if more := sum(map(len, objects[limit:])) + study.other_changes:
+        parts.append(Text(f"To see {counted(more, 'more change')}: {diff_command}", "dim"))
     return parts
-
-
-def _change(change: Mapping[str, Any]) -> Sequence[str]:
-    key = " ".join(str(x) for x in change["key"].values() if x != "*")
-    cells = (change["attribute"] or "", change["old"], change["new"])
-    return (change["table"], key, *("-" if x is None else str(x) for x in cells))

@@ -7,7 +7,7 @@ from rich.console import RenderableType
 
 from clwl_spark.mq.algorithm.ladder import BY_NUMBER
 from clwl_spark.mq.vocabulary import Algorithm, reason_text
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.insights import Insights
 from clwl_spark.studies.release_balancing import SENDERS
 from clwl_spark.studies.shares.traffic import MESSAGES_OF
@@ -91,7 +91,7 @@ def _part(
     cells = [tuple(_cell(row[name]) for name in names) for row in rows[:limit]]
     numbers = {x.replace("_", " ") for x in names if isinstance(rows[0][x], int | float)}
     headings = [x.replace("_", " ") for x in names]
-    return [f"\n{title}{more}", listing(headings, cells, numbers)]
+    return [f"\n{title}{more}", Listing(headings, cells, numbers)]
 
 
 def _cell(value: object) -> str:

@@ -3,15 +3,13 @@
 from collections.abc import Mapping
 from typing import Final
 
-from rich.table import Table
-
-from clwl_spark.present.listing import count_table
+from clwl_spark.present.listing import Listing, count_table
 from clwl_spark.traffic.summary import LoadSummary
 
 MOST_SHOWN: Final = 20
 
 
-def load_table(summary: LoadSummary) -> Table:
+def load_table(summary: LoadSummary) -> Listing:
     """What was loaded."""
     rows = {
         "files": summary.files,

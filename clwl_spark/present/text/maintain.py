@@ -4,20 +4,19 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.delta.lake import Creation
 from clwl_spark.delta.upkeep import TableUpkeep
 from clwl_spark.pipeline.maintenance.upkeep import Upkeep
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.tables import TABLES
 
 _NUMBERS: Final = ("Files", "after", "Deleted", "Orphans", "Log files deleted", "Bytes freed")
 _UNKNOWN: Final = "?"
 
 
-def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Table:
+def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
     """A line per table in which there is something to do, and the totals."""
     rows = [_row(x) for x in upkeep.tables if _is_done(x)]
     if upkeep.checkpoints:
@@ -27,7 +26,7 @@ def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Table:
     totals = [f"{upkeep.total(x):,}" for x in summed]
     rows.append([f"all {len(upkeep.tables)} tables", *totals, f"{upkeep.bytes_freed:,}", ""])
     title = "Planned changes (dry run)" if dry_run else "Done"
-    return listing(("Table", *_NUMBERS, "Log checkpoint"), rows, _NUMBERS, title)
+    return Listing(("Table", *_NUMBERS, "Log checkpoint"), rows, _NUMBERS, title)
 
 
 def _is_done(table: TableUpkeep) -> bool:
@@ -59,12 +58,12 @@ def upkeep_notes(upkeep: Upkeep) -> Iterator[Text]:
         yield Text(f"{', '.join(names)}: {note}")
 
 
-def creation_table(root: str, creations: Sequence[Creation]) -> Table:
+def creation_table(root: str, creations: Sequence[Creation]) -> Listing:
     """A line per table: whether it was made, and what it is for."""
     rows = [(x.table, _status_text(x), TABLES[x.table].comment) for x in creations]
     new = sum(x.is_new for x in creations)
     title = f"Created {new} tables in {root}; {len(creations) - new} already existed"
-    return listing(("Table", "", "Contents"), rows, title=title)
+    return Listing(("Table", "", "Contents"), rows, title=title)
 
 
 def _status_text(creation: Creation) -> str:

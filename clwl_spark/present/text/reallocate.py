@@ -5,17 +5,16 @@ from typing import Any
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.reallocate.run import ReallocationSummary
 from clwl_spark.tables.moments import moment_at, moment_text
 
 _SHOWN = 20
 
 
-def events_table(summary: ReallocationSummary) -> Table:
+def events_table(summary: ReallocationSummary) -> Listing:
     """List the latest events, followed by the totals."""
     counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
     numbers = [name.replace("_", " ") for name in counts]
@@ -30,7 +29,7 @@ def events_table(summary: ReallocationSummary) -> Table:
         cells = (f"{totals[name]:,}" for name in counts)
         rows.append((f"{len(summary.events):,} events", "", "", "", *cells))
     headings = ("at", "queue manager", "channel", "status", *numbers)
-    return listing(headings, rows, numbers, "Reallocation of waiting messages")
+    return Listing(headings, rows, numbers, "Reallocation of waiting messages")
 
 
 def notes(summary: ReallocationSummary) -> list[str]:
@@ -58,7 +57,7 @@ def render_message(story: Mapping[str, Any]) -> RenderableType:
 
 def _candidates(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
     cells = [(x["dest_qmgr"], x["channel"], x["status"], _verdict(x)) for x in rows]
-    return Padding(listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
+    return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
 
 
 def _verdict(row: Mapping[str, Any]) -> str:

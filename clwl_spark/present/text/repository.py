@@ -6,13 +6,17 @@ from typing import Any, Final
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import KEYWORDS, default_of
+from clwl_spark.present.listing import Listing
+from clwl_spark.present.text.diff import attribute_text
 from clwl_spark.studies.repository.knowledge import Knowledge
+from clwl_spark.studies.repository.objects import OBJECT_TABLES
 from clwl_spark.studies.repository.state import Cluster
 from clwl_spark.studies.repository.view import GONE, RepositoryView
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import moment_text
 
 Row = Mapping[str, Any]
@@ -21,19 +25,8 @@ MOST: Final = 40
 """Rows of a table; `--json` has all of them."""
 
 
-_USUAL: Final = {
-    "suspended": "false",
-    "put_enabled": "true",
-    "pub_enabled": "true",
-    "sub_enabled": "true",
-    "clwlrank": "0",
-    "clwlprty": "0",
-    "netprty": "0",
-    "clwlwght": "50",
-    "clwluseq": "QMGR",
-    "proxysub": "FIRSTUSE",
-}
-"""Values that are left out of a line."""
+_TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
+_BOOLEANS: Final = {"true": True, "false": False}
 
 
 def render_view(view: RepositoryView) -> RenderableType:
@@ -98,7 +91,6 @@ def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType
 
 def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
     """Messages of REFRESH CLUSTER by size of the cluster."""
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
     headings = {
         "qmgrs": "queue managers",
         "client": "unused, one",
@@ -108,11 +100,8 @@ def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
         "pubsub": "pub/sub, one",
         "pubsub_on_all": "pub/sub, all",
     }
-    for name, heading in headings.items():
-        widest = max((len(f"{row[name]:,}") for row in rows), default=0)
-        table.add_column(heading, justify="right", min_width=widest)
-    for row in rows:
-        table.add_row(*(f"{row[name]:,}" for name in headings))
+    cells = [[f"{row[name]:,}" for name in headings] for row in rows]
+    table = Listing([*headings.values()], cells, headings.values())
     subtitle = (
         f"{full} full repositories; each partial repository hosts {queues} queues and uses "
         f"{queues}.\nunused, used: no other partial repository uses its queues, or all of them "
@@ -132,20 +121,18 @@ def _titled(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType
     """A table of these rows with a line above, and below it how many are not shown."""
     if not rows:
         return []
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in headings.split(", "):
-        table.add_column(heading, overflow="fold")
-    for cells in rows[:MOST]:
-        table.add_row(*cells)
-    if len(rows) > MOST:
-        table.caption = f"and {len(rows) - MOST:,} more: see --json"
-        table.caption_justify = "left"
-    return [Padding(table, (1, 0, 0, 0))]
+    more = [f"and {len(rows) - MOST:,} more: see --json"] if rows[MOST:] else []
+    return ["", Listing(headings.split(", "), rows[:MOST]), *more]
 
 
 def _seen(row: Row) -> tuple[str, ...]:
-    attributes = ((name, value) for name, value in row["attributes"].items() if value)
-    shown_as = " ".join(f"{name}({x})" for name, x in attributes if _USUAL.get(name) != x)
+    table, words = _TABLES[row["kind"]], []
+    for name, text in row["attributes"].items():
+        default = default_of(table, name)
+        value = _BOOLEANS[text] if isinstance(default, bool) and text else text
+        if text and (str(value) != str(default) or name in (c.QTYPE, c.DEFBIND, c.CLROUTE)):
+            words.append(attribute_text(table, name, int(text) if type(default) is int else value))
+    shown_as = " ".join(words)
     return row["kind"], row["name"], row["qmgr"], row["cluster"], shown_as
 
 
@@ -159,7 +146,8 @@ def _not_seen(row: Row) -> tuple[str, ...]:
 
 
 def _differs(row: Row) -> tuple[str, ...]:
-    what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(row["differs"]))
+    keywords = (KEYWORDS[_TABLES[row["kind"]]].get(x, "TYPE") for x in row["differs"])
+    what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
     age = _age(row["age_seconds"])
     since = f"{row['since']}, {'at least ' if row['at_least'] else ''}{age}"
     return row["kind"], row["name"], row["qmgr"], row["cluster"], what, since

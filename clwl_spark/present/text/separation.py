@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.separation.separation import Separation
 from clwl_spark.studies.separation.sharing import (
     BESIDE,
@@ -56,15 +56,18 @@ def render(separation: Separation) -> RenderableType:
     return Group(*parts)
 
 
-def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Table:
-    head = [*(["queue manager"] if with_qmgr else []), "transmission queue", "channel", "to"]
-    table = _table([*head, "queues", "other queues", "queue names"], {"queues", "other queues"})
-    for line in lines:
-        cells = [line[c.QMGR]] if with_qmgr else []
-        cells += [_xmitq(line), line[c.CHANNEL] or _NO_CHANNEL, line[c.DEST_QMGR]]
-        cells += [f"{line[QUEUES]:,}", f"{line[BESIDE]:,}", _names(line[NAMES], line[QUEUES])]
-        table.add_row(*cells)
-    return table
+def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
+    numbers = ("queues", "other queues")
+    rows = [
+        (
+            x[c.QMGR] if with_qmgr else "",
+            *(_xmitq(x), x[c.CHANNEL] or _NO_CHANNEL, x[c.DEST_QMGR]),
+            *(f"{x[QUEUES]:,}", f"{x[BESIDE]:,}", _names(x[NAMES], x[QUEUES])),
+        )
+        for x in lines
+    ]
+    head = ("queue manager", "transmission queue", "channel", "to", *numbers, "queue names")
+    return Listing(head, rows, numbers)
 
 
 def _xmitq(line: dict[str, Any]) -> str:
@@ -74,7 +77,7 @@ def _xmitq(line: dict[str, Any]) -> str:
     return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"
 
 
-def _queues_table(queues: Sequence[dict[str, Any]]) -> Table:
+def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
     head = (
         "queue",
         "channel",
@@ -82,23 +85,17 @@ def _queues_table(queues: Sequence[dict[str, Any]]) -> Table:
         "shares a channel with",
         "shares only a transmission queue with",
     )
-    table = _table(head, set())
-    for row in queues:
-        cells = [row[c.QUEUE], ", ".join(row[CHANNELS]) or _NO_CHANNEL, ", ".join(row[XMITQS])]
-        cells += [_names(row[f"{where}_{NAMES}"], row[where]) for where in (ON_CHANNEL, ON_XMITQ)]
-        table.add_row(*cells)
-    return table
+    rows = [
+        (
+            *(x[c.QUEUE], ", ".join(x[CHANNELS]) or _NO_CHANNEL, ", ".join(x[XMITQS])),
+            *(_names(x[f"{where}_{NAMES}"], x[where]) for where in (ON_CHANNEL, ON_XMITQ)),
+        )
+        for x in queues
+    ]
+    return Listing(head, rows)
 
 
 def _names(names: Sequence[str], count: int) -> str:
     """The names, and how many there are beyond them."""
     more = f" and {count - len(names):,} more" if count > len(names) else ""
     return f"{', '.join(names)}{more}" if names else "none"
-
-
-def _table(headings: Sequence[str], numbers: set[str]) -> Table:
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in headings:
-        side = "right" if heading in numbers else "left"
-        table.add_column(heading, justify=side, overflow="fold")  # type: ignore[arg-type]
-    return table

@@ -4,9 +4,9 @@ from typing import Final
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.shared_queue.simulation import HOW, Estimate, MemberResult, SharingResult
 
 _MEANINGS: Final = {
@@ -56,14 +56,9 @@ def render(result: SharingResult) -> RenderableType:
     return Group(*parts)
 
 
-def _members(result: SharingResult) -> Table:
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    table.add_column("queue manager", overflow="fold")
-    for heading in ("getters", "share", "", *HOW, "notifications", "found empty"):
-        table.add_column(heading, justify="right", no_wrap=True)
-    for member in result.members:
-        table.add_row(*_cells(member))
-    return table
+def _members(result: SharingResult) -> Listing:
+    numbers = ("getters", "share", "", *HOW, "notifications", "found empty")
+    return Listing(("queue manager", *numbers), [*map(_cells, result.members)], numbers)
 
 
 def _cells(member: MemberResult) -> list[str]:

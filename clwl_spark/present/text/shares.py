@@ -7,7 +7,7 @@ from rich.console import RenderableType
 
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.shares.balance import Balance, alike
 from clwl_spark.studies.shares.expected import SHARE
 from clwl_spark.tables import columns as c
@@ -34,7 +34,7 @@ def render(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]
     title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
     shown: list[RenderableType] = [title, *parts]
     if rows:
-        shown += ["", listing(headings, rows, numbers)]
+        shown += ["", Listing(headings, rows, numbers)]
     if several:
         shown += ["", _sums(shares.queue_managers, "queue manager")]
         shown += ["", _sums(shares.channels, "channel")]
@@ -52,7 +52,7 @@ def render_traffic(
             for row in loads[:_SHOWN]
         ]
         headings = (heading, "expected messages", "share")
-        yield from (title, listing(headings, rows, headings[1:]))
+        yield from (title, Listing(headings, rows, headings[1:]))
         title = ""
 
 
@@ -73,7 +73,7 @@ def _sums(rows: Sequence[Row], grouping: str) -> RenderableType:
         (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
         for row in sorted(rows, key=lambda row: -row[SHARE])
     ]
-    return listing((f"all, by {grouping}", "share"), cells, {"share"})
+    return Listing((f"all, by {grouping}", "share"), cells, {"share"})
 
 
 def _notes(shares: Balance) -> list[RenderableType]:

@@ -4,10 +4,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from rich.table import Table
-
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
-from clwl_spark.present.listing import count_table, listing
+from clwl_spark.present.listing import Listing, count_table, counted
 from clwl_spark.snapshots.inspection import WRITABLE
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED
 
@@ -19,29 +17,25 @@ _LABELS: Final = {
 }
 
 
-def ingest_table(summary: Mapping[str, Any]) -> Table:
+def ingest_table(summary: Mapping[str, Any]) -> Listing:
     """Rows by table; of a change, what was added, removed and changed."""
-    table = Table(title=f"Snapshot {summary['snapshot_id']}", title_justify="left")
-    table.add_column("Table")
-    if summary["changes"]:
-        _add_changes(table, summary["changes"])
+    if changes := summary["changes"]:
+        numbers: Sequence[str] = _CHANGES
+        rows = [(_label(x), *(f"{y[z]:,}" for z in _CHANGES)) for x, y in changes.items()]
     else:
-        table.add_column("Rows", justify="right")
-        for name, count in summary["rows"].items():
-            table.add_row(_LABELS.get(name, name), f"{count:,}")
-    table.add_row("rejected records", f"{len(summary['rejects']):,}")
-    return table
+        numbers = ("rows",)
+        rows = [(_label(x), f"{y:,}") for x, y in summary["rows"].items() if y]
+    rejects = counted(len(summary["rejects"]), "rejected record")
+    return Listing(
+        ("table", *numbers), rows, numbers, f"Snapshot {summary['snapshot_id']}: {rejects}"
+    )
 
 
-def _add_changes(table: Table, changes: Mapping[str, Mapping[str, int]]) -> None:
-    """Three columns, and a line for each table that changed."""
-    for word in _CHANGES:
-        table.add_column(word.capitalize(), justify="right")
-    for name, counts in changes.items():
-        table.add_row(_LABELS.get(name, name), *(f"{counts[word]:,}" for word in _CHANGES))
+def _label(table: str) -> str:
+    return _LABELS.get(table, table)
 
 
-def snapshots_table(entries: Sequence[SnapshotEntry]) -> Table:
+def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
     """One line per snapshot; of its tables those that have rows."""
     rows = [
         (
@@ -57,8 +51,8 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Table:
         )
         for entry in entries
     ]
-    headings = ("Snapshot", "Valid from", "Status", "Base", "Rows")
-    return listing(headings, rows, title=f"{len(entries)} snapshot(s)")
+    headings = ("snapshot", "valid from", "status", "base", "rows")
+    return Listing(headings, rows, title=counted(len(entries), "snapshot"))
 
 
 def _status(entry: SnapshotEntry) -> str:
@@ -68,17 +62,15 @@ def _status(entry: SnapshotEntry) -> str:
     return f"{entry.status}{replaced}"
 
 
-def export_table(document: dict[str, Any]) -> Table:
+def export_table(document: dict[str, Any]) -> Listing:
     """Show what an export wrote."""
     counts = {x.replace("_", " "): len(document[x]) for x in ("files", "left_out")}
-    title = f"Snapshot {document['snapshot_id']} as MQSC"
-    table = count_table(title, {**counts, "rows": document["rows"]})
-    folder = {str(Path(path).parent) for path in document["files"]}
-    table.caption = f"in {', '.join(sorted(folder))}" if folder else None
-    return table
+    folders = ", ".join(sorted({str(Path(path).parent) for path in document["files"]}))
+    title = f"Snapshot {document['snapshot_id']} as MQSC{folders and f', in {folders}'}"
+    return count_table(title, {**counts, "rows": document["rows"]})
 
 
-def generated_table(summary: dict[str, Any]) -> Table:
+def generated_table(summary: dict[str, Any]) -> Listing:
     """The summary as a table."""
     counts = {x: summary[x] for x in ("snapshots", "qmgrs", "messages", "seconds")}
     return count_table(f"Generated into {summary['lake']}", counts)

@@ -3,10 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from rich.table import Table
-
 from clwl_spark.pipeline.maintenance.memory_listing import QmgrMemory
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 
 _NUMBERS: Final = (
     "Choices",
@@ -19,7 +17,7 @@ _NUMBERS: Final = (
 )
 
 
-def state_table(memories: Sequence[QmgrMemory]) -> Table:
+def state_table(memories: Sequence[QmgrMemory]) -> Listing:
     """A line per queue manager."""
     rows = []
     for one in memories:
@@ -40,4 +38,4 @@ def state_table(memories: Sequence[QmgrMemory]) -> Table:
         )
     headings = ("Queue manager", *_NUMBERS[:3], "Oldest binding", "Newest binding", *_NUMBERS[3:])
     title = f"Routing state of {len(memories)} queue manager(s)"
-    return listing(headings, rows, _NUMBERS, title)
+    return Listing(headings, rows, _NUMBERS, title)

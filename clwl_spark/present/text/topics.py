@@ -5,10 +5,10 @@ from typing import Any, Final
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.mq.vocabulary import ClusterRoute
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.topics.costs import STAYS, TopicCost
 from clwl_spark.studies.topics.design import TopicDesign
 from clwl_spark.tables import columns as c
@@ -26,6 +26,7 @@ from clwl_spark.tables.publishing import (
 
 SHOWN: Final = 20
 _ROUTES: Final = (ClusterRoute.DIRECT.value, ClusterRoute.TOPICHOST.value)
+_COSTS: Final = tuple(f"{route} {what}" for route in _ROUTES for what in ("proxies", "channels"))
 
 
 def headline(design: TopicDesign) -> str:
@@ -56,22 +57,18 @@ def render(design: TopicDesign) -> RenderableType:
     return Group(*parts)
 
 
-def _table(headings: Sequence[str], numbers: int) -> Table:
-    """A table whose last columns are numbers."""
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    for at, heading in enumerate(headings):
-        right = at >= len(headings) - numbers
-        table.add_column(heading, justify="right" if right else "left", overflow="fold")
-    return table
-
-
-def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Table:
-    table = _table(("message", "cluster", "topic", "queue manager", "attribute"), 0)
-    for row in rows:
-        setting = f"{row[ATTRIBUTE]}({row[VALUE]})"
-        cells = (_with_zos_code(row[CODE]), row[c.CLUSTER], row[c.TOPIC], row[c.QMGR], setting)
-        table.add_row(*cells)
-    return table
+def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    cells = [
+        (
+            _with_zos_code(x[CODE]),
+            x[c.CLUSTER],
+            x[c.TOPIC],
+            x[c.QMGR],
+            f"{x[ATTRIBUTE]}({x[VALUE]})",
+        )
+        for x in rows
+    ]
+    return Listing(("message", "cluster", "topic", "queue manager", "attribute"), cells)
 
 
 def _with_zos_code(code: str) -> str:
@@ -79,38 +76,30 @@ def _with_zos_code(code: str) -> str:
     return f"{code} (CSQX{code.removeprefix('AMQ9')}I)"
 
 
-def _topics_table(topics: Sequence[TopicCost]) -> Table:
-    headings = ["cluster", "topic", "CLROUTE", "members", "hosts", "strings"]
-    headings += [f"{what}, {route}" for route in _ROUTES for what in ("proxies", "channels")]
-    table = _table(headings, 7)
+def _topics_table(topics: Sequence[TopicCost]) -> Listing:
+    numbers = ("members", "hosts", "strings", *_COSTS)
+    cells = []
     for topic in topics:
         counts = [topic.members, topic.hosts, topic.strings]
         counts += [x[route][0] for route in _ROUTES for x in (topic.proxies, topic.channels)]
-        name = f"{topic.topic} {topic.topicstr}"
-        cells = (topic.cluster, name, topic.clroute, *(f"{count:,}" for count in counts))
-        table.add_row(*cells)
-    return table
+        names = (topic.cluster, topic.topic, topic.clroute)
+        cells.append((*names, *(f"{count:,}" for count in counts), topic.topicstr))
+    return Listing(("cluster", "topic", "CLROUTE", *numbers, "TOPICSTR"), cells, numbers)
 
 
-def _scopes_table(rows: Sequence[dict[str, Any]]) -> Table:
+def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
     """How far publications and subscriptions go, and the proxies that staying at home saves."""
-    headings = ["cluster", "topic", "PUBSCOPE", "SUBSCOPE", "subscribed", "kept local"]
-    headings += [*(f"saved, {route}" for route in _ROUTES), "current proxies"]
-    table = _table(headings, 5)
-    for row in rows[:SHOWN]:
-        counts = (row[x] for x in ("asked", STAYS, "saved_direct", "saved_topichost", "held"))
-        names = (row[c.CLUSTER], row[c.TOPIC], row[c.PUB_SCOPE], row[c.SUB_SCOPE])
-        table.add_row(*names, *(f"{count:,}" for count in counts))
-    return table
+    numbers = ("subscribed", "kept local", *(f"saved {x}" for x in _ROUTES), "current proxies")
+    names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
+    counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
+    cells = [(*(x[y] for y in names), *(f"{x[y]:,}" for y in counts)) for x in rows[:SHOWN]]
+    return Listing(("cluster", "topic", "PUBSCOPE", "SUBSCOPE", *numbers), cells, numbers)
 
 
-def _costs_table(rows: Sequence[dict[str, Any]]) -> Table:
+def _costs_table(rows: Sequence[dict[str, Any]]) -> Listing:
     counts = (SUBSCRIBED, DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
-    headings = ["cluster", "topic", "queue manager", "subscribed"]
-    headings += [f"{what}, {route}" for route in _ROUTES for what in ("proxies", "channels")]
-    table = _table(headings, 5)
+    numbers, cells = ("subscribed", *_COSTS), []
     for row in rows[:SHOWN]:
         qmgr = f"{row[c.QMGR]} (host)" if row[IS_HOST] else row[c.QMGR]
-        cells = (row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[count]:,}" for count in counts))
-        table.add_row(*cells)
-    return table
+        cells.append((row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[x]:,}" for x in counts)))
+    return Listing(("cluster", "topic", "queue manager", *numbers), cells, numbers)

@@ -6,12 +6,12 @@ from typing import Final
 
 from rich.console import Group, RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
 from clwl_spark.paths.model import Hop, Place, WayEnd
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.text.verdicts import dispositions_table, problem_lines, verdict_lines
 from clwl_spark.studies.trace.trace import StreamCopy, Trace
 from clwl_spark.tables import columns as c
@@ -114,18 +114,12 @@ def _put_text(place: Place, qmgr: str) -> str:
     return f"{qmgr} puts to {place.object_name}{on}"
 
 
-def _hops_table(trace: Trace) -> Table:
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in _HEADINGS:
-        right = heading in ("hop", "share", "reached by")
-        table.add_column(heading, justify="right" if right else "left", overflow="fold")
+def _hops_table(trace: Trace) -> Listing:
+    rows = []
     for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
-        lines = list(_lines(hop))
         first = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
-        for at, line in enumerate(lines):
-            head = first if at == 0 else ("", "", "", "")
-            table.add_row(*head, *line)
-    return table
+        rows += [(*(("",) * 4 if at else first), *line) for at, line in enumerate(_lines(hop))]
+    return Listing(_HEADINGS, rows, ("hop", "share", "reached by"))
 
 
 def _request_text(hop: Hop) -> str:
@@ -184,11 +178,8 @@ def _subscriptions(trace: Trace) -> RenderableType:
     """The subscriptions that get the publication; one sentence where none does."""
     if not trace.subscriptions:
         return Text("No subscription in the snapshot receives this publication.", style="dim")
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in ("subscription", "at", "topic string", "destination"):
-        table.add_column(heading, overflow="fold")
+    rows = []
     for one in trace.subscriptions:
         on = f" on {one.dest_qmgr}" if one.dest_qmgr not in ("", None, one.qmgr) else ""
-        cells = (one.sub_name, one.qmgr, one.topicstr, f"{one.dest or 'unknown'}{on}")
-        table.add_row(*cells)
-    return table
+        rows.append((one.sub_name, one.qmgr, one.topicstr, f"{one.dest or 'unknown'}{on}"))
+    return Listing(("subscription", "at", "topic string", "destination"), rows)

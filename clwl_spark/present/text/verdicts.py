@@ -3,12 +3,12 @@
 from collections.abc import Container, Iterator
 from typing import Final
 
-from rich.table import Table
 from rich.text import Text
 
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ranked
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.present.listing import Listing
 
 _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "green"}
 
@@ -20,15 +20,14 @@ def verdict_lines(assessment: Assessment) -> Iterator[Text]:
         yield Text(assessment.assumption, style="dim")
 
 
-def dispositions_table(flow: Flow) -> Table:
+def dispositions_table(flow: Flow) -> Listing:
     """Show how a flow's messages, or the copies of its publication, end."""
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="dim")
-    table.add_column("copies" if flow.is_publication else "share", justify="right", no_wrap=True)
-    table.add_column("disposition", overflow="fold")
-    for ending, share in flow.ranked():
-        amount = f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}"
-        table.add_row(amount, Text(ending.phrase))
-    return table
+    unit = "copies" if flow.is_publication else "share"
+    rows = [
+        (f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}", ending.phrase)
+        for ending, share in flow.ranked()
+    ]
+    return Listing((unit, "disposition"), rows, (unit,))
 
 
 def problem_lines(flow: Flow, shown: Container[tuple[str, int, str]] = ()) -> Iterator[str]:

@@ -1,26 +1,33 @@
 """Render the results of a what-if and of a sweep as text."""
 
-from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import floor, isclose
+from typing import Any, Final, NamedTuple
 
 from rich.console import RenderableType
+from rich.text import Text
 
+from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import Via
-from clwl_spark.paths.compare import Impact
-from clwl_spark.paths.model import Ending, Place, ranked
-from clwl_spark.present.listing import listing
+from clwl_spark.paths.compare import Comparison, Impact
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.present.listing import Listing, counted
 from clwl_spark.present.text.advise import new_host_lines
 from clwl_spark.present.text.verdicts import verdict_lines
 from clwl_spark.studies.sweep.end_to_end import SweepResult
+from clwl_spark.studies.sweep.survival import Survival
 from clwl_spark.studies.what_if.comparison import AFTER, BEFORE
 from clwl_spark.studies.what_if.new_hosts import MOST_HOSTS
 from clwl_spark.studies.what_if.result import WhatIf
 from clwl_spark.studies.what_if.workload import Basis
 from clwl_spark.tables import columns as c
 
-_WHOLE_FROM: Final = 100
-_STRANDED: Final = "by stranded"
+_WHOLE_FROM: Final = 10
+_NOTHING: Final = 0.001
+_NONE: Final = "-"
 _PUTS: Final = {
     Basis.MESSAGES: "the lake's messages",
     Basis.PUTS: "the given puts",
@@ -29,27 +36,16 @@ _PUTS: Final = {
 }
 
 
+class _Row(NamedTuple):
+    names: tuple[str, ...]
+    before: float
+    after: float
+
+
 def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
     """Return the verdict, the problems, and tables of at most `limit` rows that changed."""
-    moves = answer.moves
-    lines = ["", "At the first hop", *_sentences(answer)]
-    via = [c.VIA] if any(x[c.VIA] == Via.CLUSTER for x in moves.stranded) else []
-    tables = [
-        _compared("by queue manager", moves.by_qmgr, (c.DEST_QMGR,), limit),
-        _compared("by channel", moves.by_channel, (c.CHANNEL, c.DEST_QMGR), limit),
-        _compared(
-            "by object", moves.by_object, (c.QMGR, c.OBJECT_NAME, c.DEST_QMGR, c.CHANNEL), limit
-        ),
-        _compared("by failing", moves.by_reason, (c.QMGR, c.OBJECT_NAME, c.REASON), limit),
-        _compared("by queue without a reader", moves.unread, (c.DEST_QMGR, c.DEST_OBJECT), limit),
-        _compared(_STRANDED, moves.stranded, (c.QMGR, c.OBJECT_NAME, *via), limit),
-    ]
-    parts = [
-        *_flow_parts(answer, limit),
-        "\n".join(lines),
-        *(part for table in tables for part in table),
-    ]
-    parts += _impacts("Problems that existed before", answer.flows.old_problems, limit)
+    parts = [*_flow_parts(answer, limit), *_first_hop_parts(answer, limit)]
+    parts += _earlier([(x.ending, x.messages) for x in answer.flows.old_problems])
     if answer.plans is not None:
         parts += _commands(answer, limit)
     for x in answer.new_hosts:
@@ -62,86 +58,125 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 
 
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    flows = answer.flows
+    flows, verdict = answer.flows, answer.assessment.summary
     yield from verdict_lines(answer.assessment)
+    harms = (*flows.new_harm, *flows.unknowns)
+    shown = {(x.ending.owner, x.ending.object) for x in harms}
+    findings = [x for x in answer.findings if not (x.flows and (x.qmgr, x.object) in shown)]
+    stated = next((x for x in findings if x.summary.rstrip(".") in verdict), None)
+    yield from _finding_details(answer, stated) if stated else ()
     if others := [x for x in answer.not_simulated if x not in {y.summary for y in answer.findings}]:
         yield f"Not simulated: {'; '.join(others)}."
     yield f"What if: {'; '.join(answer.said)}"
-    if any(old != new for old, new in flows.totals().values()):
-        rows = [
-            {"end": x.replace("_", " ").lower(), BEFORE: y[0], AFTER: y[1]}
-            for x, y in flows.totals().items()
-        ]
-        yield from _compared(
-            "Expected messages at the end of their paths", rows, ["end"], len(rows)
-        )
-    yield from _impacts("New harm", flows.new_harm, limit)
-    yield from _impacts("Unknown", flows.unknowns, limit)
-    yield from _other_findings(answer, limit)
-    yield from _impacts("Repaired", flows.repaired, limit)
+    puts = _PUTS[answer.plans.basis if answer.plans else Basis.MESSAGES]
+    yield Text(f"Compared on snapshot {answer.snapshot_id}, with {puts}", "dim")
+    yield from _dispositions(flows)
+    yield from _impacts("New harm", flows.new_harm, limit, verdict)
+    yield from _impacts("Unknown", flows.unknowns, limit, verdict)
+    if findings := [x for x in findings if x is not stated]:
+        yield _title("Other findings", len(findings), limit)
+    for x in findings[:limit]:
+        yield from (f"  {x.summary}", *(f"  {y}" for y in _finding_details(answer, x)))
+    yield from _impacts("Repaired", flows.repaired, limit, verdict)
 
 
-def _other_findings(answer: WhatIf, limit: int) -> Iterator[str]:
-    """List the findings that the lists of harmed and unknown flows do not include."""
-    groups = (*answer.flows.new_harm, *answer.flows.unknowns)
-    shown = {(x.ending.owner, x.ending.object) for x in groups}
-    others = [x for x in answer.findings if not (x.flows and (x.qmgr, x.object) in shown)]
-    if others:
-        more = f" (the first {limit} of {len(others):,})" if others[limit:] else ""
-        yield f"\nOther findings{more}"
-    for x in others[:limit]:
-        is_hypothetical = x.flows and not x.messages and answer.has_traffic
-        yield f"  {x.summary}{' (no such messages are recorded)' if is_hypothetical else ''}"
-        if x.confirm or x.fix:
-            yield f"    to find out: {x.confirm}" if x.confirm else f"    fix: {x.fix}"
+def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
+    if finding.flows and not finding.messages and answer.has_traffic:
+        yield "  (no such messages are recorded)"
+    if finding.confirm or finding.fix:
+        yield f"  to find out: {finding.confirm}" if finding.confirm else f"  fix: {finding.fix}"
 
 
-def _impacts(title: str, groups: Sequence[Impact], limit: int) -> Iterator[str]:
-    return _problems(
-        title, [(x.ending, x.messages, [y.put for y in x.changes]) for x in groups], limit
-    )
+def _dispositions(flows: Comparison) -> Iterator[RenderableType]:
+    rows = [_Row((x.replace("_", " ").lower(),), *y) for x, y in flows.totals().items()]
+    if any(x.before != x.after for x in rows):
+        yield _title("Expected messages at the end of their paths")
+        yield _compared(("disposition",), rows, has_total=True)
+        puts = sum(x.messages for x in flows.changes)
+        if not all(isclose(x, puts, abs_tol=_NOTHING) for x in _sums(rows)):
+            yield Text(
+                f"These come from {_count(puts)} puts: each copy of a message counts.", "dim"
+            )
 
 
-def _problems(
-    title: str, groups: Sequence[tuple[Ending, float, Sequence[Place]]], limit: int
-) -> Iterator[str]:
+def _impacts(
+    title: str, groups: Sequence[Impact], limit: int, verdict: str
+) -> Iterator[RenderableType]:
     """List endings, each with its number of messages and the first of its puts."""
     if groups:
-        yield f"\n{title}" + (f" (the first {limit} of {len(groups):,})" if groups[limit:] else "")
-    for ending, messages, puts in groups[:limit]:
-        first, *others = dict.fromkeys(f"{x.qmgr} to {x.target}" for x in puts)
+        yield _title(title, len(groups), limit)
+    for x in groups[:limit]:
+        first, *others = dict.fromkeys(f"{y.put.qmgr} to {y.put.target}" for y in x.changes)
         more = " and other puts" if others else ""
-        unit = "message" if messages == 1 else "messages"
-        yield f"  {_count(messages)} {unit} from {first}{more}: {ending.phrase}"
-        yield f"    {ending.detail}"
-        if ending.is_unknown:
-            yield f"    to find out: {ending.fix}"
+        yield f"  - {_messages(x.messages)} from {first}{more}: {x.ending.phrase}"
+        if x.ending.detail not in verdict or groups[1:]:
+            yield f"    {x.ending.detail}"
+        if x.ending.is_unknown:
+            yield f"    to find out: {x.ending.fix}"
 
 
-def _sentences(answer: WhatIf) -> list[str]:
-    moves, plans = answer.moves, answer.plans
-    puts = _PUTS[plans.basis if plans else Basis.MESSAGES]
-    moved = f"{_count(moves.moved)} ({moves.moved / (moves.before or 1):.1%}) go elsewhere"
-    stranded = f"requests that lose their last route {len(moves.stranded):,}"
-    waiting = f"waiting for a channel that is down {_pair(moves.waiting)}"
-    lines = [
-        f"{puts} in snapshot {answer.snapshot_id}: {_count(moves.before)} outcomes, {moved}",
-        f"failed {_pair(moves.failed)}, {waiting}, {stranded}",
-    ]
-    if plans is not None:
-        lines.insert(
-            1,
-            f"counts are expected values from long-run shares; the change touches "
-            f"{plans.replanned:,} of {plans.requests:,} requests",
+def _earlier(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
+    """Count the problems that exist without the change, and name the largest."""
+    if problems:
+        ending, messages = max(problems, key=lambda x: (x[0].is_harm, x[1]))
+        harms = sum(x.is_harm for x, _ in problems)
+        doubts = f", and {len(problems) - harms:,} unconfirmed" if problems[harms:] else ""
+        yield (
+            f"\nProblems that existed before: {harms:,}{doubts} (--json lists them). The largest "
+            f"is {_messages(messages)} {ending.phrase}: {ending.detail}."
         )
+
+
+def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
+    moves = answer.moves
+    moved = f"{_count(moves.moved)} of {_messages(moves.before)}"
+    yield _title(
+        f"At the first hop, {moved} ({moves.moved / (moves.before or 1):.1%}) go elsewhere"
+    )
+    if answer.plans is not None:
+        yield Text("Counts are expected values from long-run shares.", "dim")
+    if destinations := _destinations(answer, limit):
+        yield _compared(("to", "cluster channel"), destinations, has_total=True)
+    if moves.waiting[0] != moves.waiting[1]:
+        yield f"Messages that wait for a channel that is down: {_pair(moves.waiting)}"
     if any(moves.without_reader):
-        then, now = moves.without_reader
-        shares = f"{then / (moves.before or 1):.1%} -> {now / (moves.after or 1):.1%}"
-        lines.append(f"to an instance without a reader {_pair((then, now))} ({shares})")
-    if answer.down:
-        lost = _count(moves.before - moves.after)
-        lines.append(f"no longer put on {', '.join(sorted(answer.down))}: {lost} outcomes")
-    return lines + _busiest(moves.busiest)
+        yield f"Messages to an instance without a reader: {_pair(moves.without_reader)}"
+    yield from _busiest(moves.busiest)
+    put = (c.QMGR, c.OBJECT_NAME)
+    tables = {
+        "Messages by put": (moves.by_object, (*put, c.DEST_QMGR, c.CHANNEL)),
+        "Messages whose put fails": (moves.by_reason, (*put, c.REASON)),
+        "Messages to queues without a reader": (moves.unread, (c.DEST_QMGR, c.DEST_OBJECT)),
+    }
+    for title, (found, keys) in tables.items():
+        rows = [x for x in _rows(found, keys) if x.before != x.after]
+        if rows:
+            yield _title(title, len(rows), limit)
+            yield _compared([_HEADINGS[x] for x in keys], rows[:limit])
+    if moves.stranded:
+        yield _title("Puts that lose their last route", len(moves.stranded), limit)
+    for x in moves.stranded[:limit]:
+        via = " (received over a cluster channel)" if x[c.VIA] == Via.CLUSTER else ""
+        yield f"  - {x[c.QMGR]} to {x[c.OBJECT_NAME]}{via}: {_messages(x[AFTER])}"
+
+
+def _destinations(answer: WhatIf, limit: int) -> list[_Row]:
+    """Divide all messages among the rows, so that both sides add up. Empty if nothing changes."""
+    moves = answer.moves
+    channels = _rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
+    rows = [*channels]
+    for x in _rows(moves.by_qmgr, (c.DEST_QMGR,)):
+        own = (y for y in channels if y.names[0] == x.names[0])
+        rows.append(_rest((*x.names, _NONE), x.before, x.after, own))
+    rows = [x for x in rows if not isclose(x.before, x.after, abs_tol=_NOTHING)]
+    rows = sorted(rows, key=lambda x: -abs(x.after - x.before))[:limit]
+    if not rows and moves.failed[0] == moves.failed[1]:
+        return []
+    failed = _Row(("(the put fails)", ""), *moves.failed)
+    others = _rest(("(all others)", ""), moves.before, moves.after, [*rows, failed])
+    lost = max(moves.before - moves.after, 0) if answer.down else 0
+    not_put = _Row((f"(not put: {listed(answer.down)} down)", ""), 0, lost)
+    return [*rows, *(x for x in (others, failed, not_put) if max(x.before, x.after) > _NOTHING)]
 
 
 def _commands(answer: WhatIf, limit: int) -> list[str]:
@@ -156,35 +191,35 @@ def _commands(answer: WhatIf, limit: int) -> list[str]:
     return lines
 
 
-def _busiest(sides: tuple[dict[str, Any] | None, dict[str, Any] | None]) -> list[str]:
-    """Describe the busiest channel before and after, each with both of its loads."""
+def _busiest(sides: tuple[dict[str, Any] | None, dict[str, Any] | None]) -> Iterator[str]:
+    """Describe the busiest channel before and after, unless that is unchanged."""
+    texts = [
+        f"{x[c.CHANNEL]} with {_messages(x[side])}" if x else "none"
+        for x, side in zip(sides, (BEFORE, AFTER), strict=True)
+    ]
     then, now = sides
-    if then is None and now is None:
-        return []
-    if then is not None and now is not None and _channel(then) == _channel(now):
-        return [f"busiest channel before and after: {_loads(now)}"]
-    loads = ["none" if row is None else _loads(row) for row in sides]
-    return [f"busiest channel before: {loads[0]}; after: {loads[1]}"]
+    if then and then == now and now[BEFORE] != now[AFTER]:
+        yield f"Busiest channel: {now[c.CHANNEL]}, {_pair((now[BEFORE], now[AFTER]))} messages"
+    elif texts[0] != texts[1]:
+        yield f"Busiest channel: {' -> '.join(texts)}"
 
 
-def _channel(row: dict[str, Any]) -> tuple[str, str]:
-    return row[c.CHANNEL], row[c.DEST_QMGR]
+def _title(text: str, count: int = 0, limit: int = 0) -> Text:
+    more = f" (the first {limit:,} of {count:,})" if count > limit else ""
+    return Text(f"\n{text}{more}", "bold")
 
 
-def _loads(row: dict[str, Any]) -> str:
-    loads = _pair((row[BEFORE], row[AFTER]))
-    return f"{row[c.CHANNEL]} to {row[c.DEST_QMGR]}, {loads} messages"
+def _messages(count: float) -> str:
+    return f"{_count(count)} {'message' if count == 1 else 'messages'}"
 
 
 def _pair(counts: tuple[float, float]) -> str:
     return f"{_count(counts[0])} -> {_count(counts[1])}"
 
 
-def _count(count: float, sign: str = "") -> str:
-    """Format a count. An expected count below 100 has up to two decimals."""
-    if abs(count) >= _WHOLE_FROM:
-        return f"{count:{sign},.0f}"
-    return f"{round(count, 2) + 0:{sign}g}"
+def _count(count: float) -> str:
+    """Format a count. An expected count that is small has up to two decimals."""
+    return f"{count:,.0f}" if count >= _WHOLE_FROM else f"{round(count, 2) + 0:g}"
 
 
 _HEADINGS: Final = {
@@ -194,53 +229,71 @@ _HEADINGS: Final = {
     c.DEST_OBJECT: "queue",
     c.CHANNEL: "channel",
     c.REASON: "reason",
-    c.VIA: "via",
-    "end": "disposition",
 }
 
 
-def _compared(
-    what: str, rows: Sequence[dict[str, Any]], keys: Sequence[str], limit: int
-) -> list[RenderableType]:
-    """Return a title and the rows whose counts differ."""
-    changed = [row for row in rows if row[BEFORE] != row[AFTER] or what == _STRANDED]
-    if not changed:
-        return []
-    headings = (*(_HEADINGS[key] for key in keys), BEFORE, AFTER, "change")
+def _rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_Row]:
+    return [_Row(tuple(str(x[y] or _NONE) for y in keys), x[BEFORE], x[AFTER]) for x in found]
+
+
+def _sums(rows: Iterable[_Row]) -> tuple[float, float]:
+    before, after = 0.0, 0.0
+    for x in rows:
+        before, after = before + x.before, after + x.after
+    return before, after
+
+
+def _rest(names: tuple[str, ...], before: float, after: float, rows: Iterable[_Row]) -> _Row:
+    """Return what some rows leave of the totals."""
+    taken = _sums(rows)
+    return _Row(names, max(round(before - taken[0], 4), 0), max(round(after - taken[1], 4), 0))
+
+
+def _compared(headings: Sequence[str], rows: Sequence[_Row], *, has_total: bool = False) -> Listing:
+    """Build a table in which each change, and the total, follows from the printed figures."""
+    counts = [y for x in rows for y in (x.before, x.after)]
+    digits = 2 if any(x < _WHOLE_FROM and round(x, 2) % 1 for x in counts) else 0
+
+    def units(count: float) -> int:
+        return floor(count * 10.0**digits + 0.5)
+
+    def figure(count: int, sign: str = "") -> str:
+        return f"{count / 10**digits:{sign},.{digits}f}"
+
+    pairs = [(units(x.before), units(x.after)) for x in rows]
+    if has_total:
+        # Rounding the running sums keeps the totals. Unchanged rows go first, and stay unchanged.
+        done: list[_Row] = []
+        for at, row in sorted(enumerate(rows), key=lambda x: x[1].before != x[1].after):
+            start, end = _sums(done), _sums([*done, row])
+            pairs[at] = (units(end[0]) - units(start[0]), units(end[1]) - units(start[1]))
+            done.append(row)
+        rows = [*rows, _Row(("total", *[""] * (len(headings) - 1)), *_sums(done))]
+        pairs.append((units(rows[-1].before), units(rows[-1].after)))
     cells = [
-        (
-            *("(local)" if row[key] is None else str(row[key]) for key in keys),
-            _count(row[BEFORE]),
-            _count(row[AFTER]),
-            _count(row[AFTER] - row[BEFORE], "+"),
-        )
-        for row in changed[:limit]
+        (*row.names, figure(x), figure(y), figure(y - x, "+" if y > x else ""))
+        for row, (x, y) in zip(rows, pairs, strict=True)
     ]
-    more = f" (the first {limit} of {len(changed)})" if len(changed) > limit else ""
-    return [f"\n{what}{more}", listing(headings, cells, (BEFORE, AFTER, "change"))]
+    return Listing((*headings, BEFORE, AFTER, "change"), cells, (BEFORE, AFTER, "change"))
 
 
 def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
     """Return the verdict, the `limit` worst failures, and the problems that exist without any."""
-    old = result.old_problems
     return [
         *verdict_lines(result.assessment),
-        (
-            f"snapshot {result.snapshot_id}, {len(result.cases)} cases, {result.messages:,.0f} "
-            f"messages ({_PUTS[result.basis]})"
+        Text(
+            f"Tried {counted(len(result.cases), 'failure')} on snapshot {result.snapshot_id}, with "
+            f"{_messages(result.messages)} ({_PUTS[result.basis]})",
+            "dim",
         ),
         *_cases(result, limit),
-        *_problems(
-            "Before any failure", [(*x, old.puts[x[0]]) for x in ranked(old.messages)], limit
-        ),
+        *_earlier([*result.old_problems.messages.items()]),
     ]
 
 
-def _cases(result: SweepResult, limit: int) -> list[RenderableType]:
-    headings = (
-        "failure", "verdict", "do not arrive", "not put", "rerouted", "busiest channel", "load",
-        "load before",
-    )  # fmt: skip
+def _cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
+    cases = [x for x in result.cases if x.verdict != Verdict.OK or x.survival.messages_moved]
+    numbers = ("do not arrive", "not put", "rerouted")
     rows = [
         (
             x.name,
@@ -248,12 +301,23 @@ def _cases(result: SweepResult, limit: int) -> list[RenderableType]:
             *map(
                 _count, (x.messages_harmed, x.survival.messages_not_put, x.survival.messages_moved)
             ),
-            x.survival.busiest_channel or "-",
-            f"{x.survival.busiest_after:,.0f}",
-            f"{x.survival.busiest_before:,.0f}",
+            _load(x.survival),
         )
-        for x in result.cases[:limit]
+        for x in cases[:limit]
     ]
-    more = f"; the first {limit} of {len(result.cases)}" if result.cases[limit:] else ""
-    title = f"Messages in each failure (rerouting and load are those of the first hop){more}"
-    return [f"\n{title}", listing(headings, rows, {*headings[2:5], *headings[6:]})]
+    if rows:
+        yield _title("Messages in each failure", len(cases), limit)
+        yield Listing(("failure", "verdict", *numbers, "new peak load"), rows, numbers)
+        yield Text(
+            "not put: the failed queue manager's own messages, which do not make it a single point "
+            "of failure.\nRerouting and load are those of the first hop.",
+            "dim",
+        )
+    if others := len(result.cases) - len(cases):
+        yield f"Failures that affect no messages: {others:,} (--json lists them)"
+
+
+def _load(survival: Survival) -> str:
+    """Describe the busiest channel, if it gets more messages than before."""
+    loads = (survival.busiest_before, survival.busiest_after)
+    return f"{survival.busiest_channel} {_pair(loads)}" if loads[1] > loads[0] + _NOTHING else ""

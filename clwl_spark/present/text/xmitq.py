@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 
 from rich.console import RenderableType
-from rich.table import Table
 
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.studies.switch.associations import Association
 from clwl_spark.studies.switch.beside import beside_sentences
 from clwl_spark.studies.switch.simulate import SwitchSummary
@@ -18,7 +17,7 @@ def render_channels(
     title = f"Transmission queues of {qmgr}'s cluster-sender channels, snapshot {snapshot_id}"
     headings = ("channel", "to", "now", "after the next start", "why")
     return [
-        listing(headings, [_cells(x) for x in channels], title=title),
+        Listing(headings, [_cells(x) for x in channels], title=title),
         *(x.text for x in channels if x.text is not None),
         *beside_sentences((x.channel, x.beside) for x in channels),
     ]
@@ -34,7 +33,7 @@ def _cells(x: Association) -> tuple[str, ...]:
     return x.channel, x.remote_qmgr, x.current or "(not known)", switch, x.why
 
 
-def _counts(summary: SwitchSummary) -> Table:
+def _counts(summary: SwitchSummary) -> Listing:
     names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
     rows = [(name.replace("_", " "), f"{summary.figures[name]:,}") for name in names]
-    return listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")
+    return Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")

@@ -114,8 +114,8 @@ def test_the_terminal_shows_what_was_found_and_why(report):
     shown = rendered(report_table(named), *explained(named))
     assert "[red]fair[/red]" in shown
     assert "FAILED ci/facts.yml:3: [red]fair[/red]" in shown
-    assert "why   the contract" in shown
-    assert "found the share is 33.3333%" in shown
+    assert "Why: the contract" in shown
+    assert "the share is 33.3333%" in shown
     assert "- channel TO.QM1 to QM1 stopped: 2 destinations: QM2, QM3" in shown
     assert "ERROR ci/facts.yml:5: reachable(TYPO from APP1)" in shown
     assert "PASSED ci/facts.yml" not in shown

@@ -73,7 +73,7 @@ def test_the_terminal_shows_what_failed_and_why(report):
     text = console.export_text()
     assert "FAILED" in text
     assert "WARNING" in text
-    assert "remedy Run ALTER QLOCAL('<queue>') DEFBIND(NOTFIXED)" in text
+    assert "Fix: Run ALTER QLOCAL('<queue>') DEFBIND(NOTFIXED)" in text
     assert "queue NEWS.Q, cluster K: 2 instances with DEFBIND(OPEN)" in text
 
 

@@ -10,7 +10,7 @@ from rich.text import Text
 from clwl_spark.cli.entry import main
 from clwl_spark.cli.exit_codes import WRONG_USAGE
 from clwl_spark.cli.screen import Screen, note
-from clwl_spark.present.listing import listing
+from clwl_spark.present.listing import Listing
 from clwl_spark.present.notebook import text_of
 from clwl_spark.present.printable import SafeRenderable
 from clwl_spark.present.questions.page import page
@@ -68,7 +68,7 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     assert "\ufffd[31mQ\ufffd\ufffd\ufffdR" in _page(answer)
     assert answer_document(answer)["rows"][0]["queue"] == evil
     out = StringIO()
-    Screen(out).show(Text(evil), listing(["name"], [[evil]]), "b")
+    Screen(out).show(Text(evil), Listing(["name"], [[evil]]), "b")
     assert out.getvalue().splitlines()[:2] == ["\ufffd[31mQ\ufffd", "R"]
     assert out.getvalue().endswith("b\n")
     commands = {"\x1b", "\x07", "\u202e"}
@@ -98,7 +98,7 @@ def test_nor_do_they_in_json_in_mqsc_or_in_a_traceback(capsys, tmp_path):
 
 @pytest.mark.parametrize("name", ["[/x]", "prices/[eu]/gold", "sport:tennis:live", "a\\"])
 def test_a_name_is_shown_as_it_is_in_titles_cells_and_sentences(name):
-    parts = listing(["the name in its cell"], [[name]], title=name), name
+    parts = Listing(["the name in its cell"], [[name]], title=name), name
     out = StringIO()
     Screen(out).show(*parts)
     for shown in (out.getvalue(), text_of(*parts)):

@@ -375,7 +375,7 @@ def test_puts_that_fail_are_told_first_and_with_their_reason(spark, tmp_path, ca
     assert main(["incident", "--lake", str(tmp_path), "--object", "ORDERS", "--since", AT]) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert f"{AT}: puts fail with 2051" in said
-    assert "APP1 puts to ORDERS: fails with 2051" in said
+    assert said.startswith("HARM: messages from APP1 to ORDERS are refused on APP1 with 2051")
 
 
 def test_each_channel_that_is_down_has_its_own_backlog_or_moment(spark, tmp_path):

@@ -189,4 +189,4 @@ def test_a_topic_string_that_looks_like_markup_is_shown_as_it_is():
 
 def test_the_hops_of_a_lake_are_a_row_each_with_how_ways_end_there():
     figures = [{"hop": 2, "messages": 12_000, "ends": {"QUEUE": 11_000, "LOOP": 1}}]
-    assert "│ 2 │ 12,000 │ QUEUE 11,000, LOOP 1 │" in lines(hops_table(figures))
+    assert "2 12,000 QUEUE 11,000, LOOP 1" in lines(hops_table(figures))

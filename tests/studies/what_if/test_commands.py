@@ -91,15 +91,15 @@ def test_people_are_told_in_tables(lake, capsys):
     assert "What if: STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1" in shown
     assert "go elsewhere" in shown
     busiest = " ".join(shown.split())
-    assert "busiest channel before: FREIGHT.DEPOT1 to DEPOT1, 2,028 -> 800 messages" in busiest
-    assert "after: FREIGHT.DEPOT2 to DEPOT2, 677 -> 1,905 messages" in busiest
+    assert "FREIGHT.DEPOT1 with 2,028 messages -> FREIGHT.DEPOT2 with 1,905 messages" in busiest
+    assert busiest.count("is RETRYING") == 1
 
 
 def test_a_channel_that_stays_the_busiest_is_told_once(lake, capsys):
     words = ["what-if", "--lake", lake.root, "--change", "STOP CHANNEL(FREIGHT.DEPOT2) ON SHOP1"]
     assert main(words) == 0
     shown = " ".join(capsys.readouterr().out.split())
-    assert "busiest channel before and after: FREIGHT.DEPOT1 to DEPOT1, 2,028 -> " in shown
+    assert "Busiest channel: FREIGHT.DEPOT1, 2,028 -> 2,505 messages" in shown
 
 
 @pytest.mark.parametrize(
@@ -151,8 +151,9 @@ def test_a_sweep_tells_the_worst_first(called, lake, capsys):
     assert main(["what-if", *words, "--lake", lake.root, "--limit", "2"]) == 0
     shown = capsys.readouterr().out
     assert "no single points of failure" in shown
-    assert "the first 2 of 7" in shown
-    assert "Before any failure" not in shown
+    assert "the first 2 of 4" in shown
+    assert "affect no messages: 3" in shown
+    assert "existed before" not in shown
 
 
 def test_a_sweep_tells_what_fails_anyhow(called, lake, capsys):
@@ -161,7 +162,7 @@ def test_a_sweep_tells_what_fails_anyhow(called, lake, capsys):
     assert (found["messages"], found["failing_already"]) == (10, 3)
     assert max(x["messages_waiting"] + x["messages_moved"] for x in found["cases"]) == 7
     assert main(["what-if", *words, "--lake", lake.root]) == 0
-    assert "Before any failure\n  3 messages from SHOP1" in capsys.readouterr().out
+    assert "The largest is 3 messages refused on SHOP1" in capsys.readouterr().out
 
 
 # ---- shares ------------------------------------------------------------------------------------
