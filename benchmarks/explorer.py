@@ -68,7 +68,7 @@ class Server:
 
         def load(page: Page) -> None:
             page.goto(self._url)
-            page.locator("main:has(.card) #map svg").wait_for()
+            page.locator("main:has(.card) #map svg").first.wait_for()
 
         with sync_playwright() as playwright:
             browser = playwright.chromium.launch(executable_path=chromium)
@@ -122,6 +122,8 @@ def measure(server: Server, estate: Any) -> Iterator[tuple[str, ...]]:  # noqa: 
     yield "What-if", *server.p95("what-if", ({"change": x} for x in islice(changes, WHAT_IFS)))
     queues = ({"kind": "queue", "name": x.service, "possible": True} for x in calls[:10])
     yield "Senders of a queue", *server.p95("dependents", queues)
+    maps = ({"kind": "queue", "name": x.service} for x in calls[:10])
+    yield "Map and split of a queue", *server.p95("flows", maps)
     gateways = ({"kind": "qmgr", "name": x} for x in estate.members["HUB"][-4:])
     yield "Flows through a gateway", *server.p95("dependents", gateways)
     days = {"before": "yesterday", "after": "today"}

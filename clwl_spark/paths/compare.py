@@ -227,7 +227,7 @@ class Comparison:
         text = "no messages stop arriving"
         if unread := listed(f"{y.queue} on {y.qmgr}" for x in self.changes for y in x.newly_unread):
             text += f", but nothing reads {unread}"
-        if count := len(self.old_problems):
+        if count := len({x.ending.root_cause for x in self.old_problems}):
             text += f"; {count:,} earlier {'problem remains' if count == 1 else 'problems remain'}"
         # A simulated STOP CHANNEL adds one status, which says nothing about the other channels.
         both = (y for x in self.changes for y in (x.before, x.after))

@@ -1,6 +1,6 @@
 """What the path engine works with: puts, hops, and the ways in which a path can end."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
@@ -268,6 +268,11 @@ class Ending:
     def is_unknown(self) -> bool:
         """Whether the snapshot does not show if the messages arrive."""
         return self.disposition == Disposition.UNKNOWN
+
+    @property
+    def root_cause(self) -> Hashable:
+        """What endings with one cause share, such as those on each sender of a channel."""
+        return self.cause, self.reason, self.channel or (self.owner or self.qmgr, self.object)
 
     @property
     def detail(self) -> str:

@@ -6,12 +6,10 @@ ring, where no channel hides another.
 """
 
 from collections.abc import Mapping, Sequence
-from itertools import combinations, groupby
-from math import pi
+from itertools import groupby
+from math import cos, pi, sin
 from statistics import fmean
 from typing import Any, Final
-
-import networkx as nx  # type: ignore[import-untyped]
 
 Row = dict[str, Any]
 _Group = tuple[str, ...]
@@ -57,24 +55,28 @@ def layout(
 def _cluster_order(groups: Sequence[_Group]) -> list[str]:
     """Order the clusters so that overlapping ones are close together."""
     names = sorted({x for group in groups for x in group})
-    # The nodes are numbers, because the order of a set of strings differs between processes.
-    overlaps = nx.empty_graph(len(names))
-    overlaps.add_edges_from(x for y in sorted(groups) for x in combinations(map(names.index, y), 2))
-    return [names[x] for x in nx.utils.reverse_cuthill_mckee_ordering(overlaps)]
+    overlapping = {x: {z for group in groups if x in group for z in group} for x in names}
+    names.sort(key=lambda x: len(overlapping[x]))
+    order: list[str] = []
+    for start in (x for x in names if x not in order):  # Breadth first, from the end of a chain.
+        found = [start]
+        for name in found:
+            found += [x for x in names if x in overlapping[name] and x not in found]
+        order += found
+    return order
 
 
 def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, float]]:
     has_hub = centre in names and len(names) > _SMALL_GROUP + 1
     shells = [names[:1], names[1:]] if has_hub else [names]
     radius = max(_LEAST_RADIUS * (1.2 if has_hub else 1), len(names) * _SPACING / (2 * pi))
-    unit = nx.rescale_layout_dict(nx.circular_layout(shells[-1])) if len(names) > 1 else {}
+    angles = {x: 2 * pi * at / len(shells[-1]) for at, x in enumerate(shells[-1]) if names[1:]}
+    unit = {name: (cos(x), sin(x)) for name, x in angles.items()}
     if len(names) == 2:  # noqa: PLR2004 (a pair stands upright, to leave the width to others)
         unit = {name: (0, x * -0.7) for name, (x, _) in unit.items()}
     width = 0.45 if len(names) <= _SMALL_GROUP else 1.7 if has_hub else 1.15
     points = {name: unit.get(name, (0, 0)) for name in names}
-    return {
-        name: (-float(x) * radius * width, float(y) * radius) for name, (x, y) in points.items()
-    }
+    return {name: (-x * radius * width, y * radius) for name, (x, y) in points.items()}
 
 
 def _outlines(

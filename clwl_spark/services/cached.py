@@ -1,6 +1,7 @@
 """Results that a long-lived context keeps until the tables they were read from change."""
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, TypeVar
@@ -10,12 +11,21 @@ from clwl_spark.delta.versions import states_of
 from clwl_spark.paths.model import Place
 from clwl_spark.services.context import Context
 from clwl_spark.snapshots.snapshot import Memo
-from clwl_spark.tables import MESSAGES, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS
+from clwl_spark.tables import (
+    MESSAGES,
+    RUNS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOT_CONTENT,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
 
 _Result = TypeVar("_Result")
-_MOST_RESULTS: Final = 12
+_MOST_RESULTS: Final = 16
 
 SNAPSHOT_TABLES: Final = tuple(x.name for x in (SNAPSHOTS, SNAPSHOT_CHANGES, *SNAPSHOT_CONTENT))
+TRAFFIC_TABLES: Final = (*SNAPSHOT_TABLES, MESSAGES.name, RUNS.name, XMITQ_LINKS.name)
+"""The tables that decide the paths of a lake's messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +48,7 @@ def cached(
     return latest.get(states, compute)
 
 
-def recorded_puts(context: Context) -> Mapping[Place, float]:
+def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Place]:
     """Count the lake's messages by put, whether or not they have been routed."""
-    count = partial(puts_in, context.source, by_persistence=False)
-    return cached(context, "puts", [MESSAGES.name], count)
+    count = partial(puts_in, context.source, by_persistence=by_persistence)
+    return cached(context, ("puts", by_persistence), [MESSAGES.name], count)

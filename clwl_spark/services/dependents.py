@@ -1,7 +1,7 @@
 """Find the flows that use a queue, a channel or a queue manager, at any hop."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -72,6 +72,22 @@ def dependents(
             This is also done if no recorded put uses the object.
     """
     paths, recorded = paths_in(context, snapshot), recorded_puts(context)
+    flows, possible, not_followed = flows_through(paths, recorded, kind, name, possible=possible)
+    fates = _fates(paths, flows, Outage(_OUTAGES[kind], name)) if kind in _OUTAGES else {}
+    rows = [
+        _row(paths, y) | {"messages": recorded.get(x, 0), "outage": fates.get(x)}
+        for x, y in flows.items()
+    ]
+    rows.sort(
+        key=lambda x: (_FATES.index(x["outage"]), -x["messages"], x["state"] != "harm", x[c.QMGR])
+    )
+    return Dependents(rows, possible, not_followed)
+
+
+def flows_through(
+    paths: Paths, recorded: Iterable[Place], kind: str, name: str, *, possible: bool = False
+) -> tuple[dict[Place, Flow], bool, int]:
+    """Return an object's flows, whether possible puts were followed, and how many were not."""
     scope = scope_through(paths.network, kind, name)
 
     def users(puts: Sequence[Place]) -> dict[Place, Flow]:
@@ -83,15 +99,7 @@ def dependents(
         points = entry_points(paths.network, select=scope.senders_to)
         others = [x for x in points if x.request("") not in known]
         flows |= users(others[:_MOST_PUTS])
-    fates = _fates(paths, flows, Outage(_OUTAGES[kind], name)) if kind in _OUTAGES else {}
-    rows = [
-        _row(paths, y) | {"messages": recorded.get(x, 0), "outage": fates.get(x)}
-        for x, y in flows.items()
-    ]
-    rows.sort(
-        key=lambda x: (_FATES.index(x["outage"]), -x["messages"], x["state"] != "harm", x[c.QMGR])
-    )
-    return Dependents(rows, possible, len(others[_MOST_PUTS:]))
+    return flows, possible, len(others[_MOST_PUTS:])
 
 
 def _all_steps(paths: Paths, flow: Flow) -> Sequence[Step]:

@@ -3,12 +3,13 @@
 Logs, dead letters and reason codes need no engine, so `diagnose_estate` is imported only on demand.
 """
 
+import re
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from clwl_spark.checks.diagnosis.calls import call_findings, reason_finding
 from clwl_spark.checks.diagnosis.failures import Failure, browsed_failures, failure_findings
@@ -49,9 +50,11 @@ class DiagnoseOptions:
     def __post_init__(self) -> None:
         _ = self.asked or self.failures()
 
-    def files(self) -> AbstractContextManager[EvidenceFiles]:
-        """Read the files."""
-        return evidence_files(self.paths, self.observer, self.encoding, self.member or ())
+    def files(
+        self, uploads: Sequence[tuple[str, bytes]] = ()
+    ) -> AbstractContextManager[EvidenceFiles]:
+        """Read the files, and any uploaded ones."""
+        return evidence_files(self.paths, self.observer, self.encoding, self.member or (), uploads)
 
     @property
     def asked(self) -> Place | None:
@@ -102,6 +105,38 @@ def diagnose(context: "Context", options: DiagnoseOptions = DiagnoseOptions()) -
     return cached_diagnosis(context, snapshot_id, compute)
 
 
+@dataclass(frozen=True, slots=True)
+class UploadDiagnosis:
+    """A diagnosis of a lake together with the uploaded files that have these names."""
+
+    diagnosis: Diagnosis
+    names: tuple[str, ...]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the diagnosis, with `in_upload` on each cause that the files have evidence of."""
+        document = self.diagnosis.to_json()
+        # A member of an archive has the archive's name and a separator before its own.
+        own = re.compile(rf"(?:{'|'.join(map(re.escape, self.names))})(?![\w.-])")
+        for row, cause in zip(document["causes"], self.diagnosis.causes, strict=True):
+            row["in_upload"] = any(own.match(x.file) for x in cause.evidence)
+        return document
+
+
+def diagnose_uploads(
+    context: "Context", uploads: Sequence[tuple[str, bytes]], options: DiagnoseOptions
+) -> UploadDiagnosis:
+    """Diagnose a lake's snapshot and traffic, with evidence that is given as names and content."""
+    from clwl_spark.services.diagnose_estate import examine  # noqa: PLC0415
+
+    snapshot_id = context.snapshot(options.snapshot, options.at)
+    with options.files(uploads) as files:
+        estate = examine(context, snapshot_id, files, options.observer)
+        # Otherwise the snapshot's own verdict would pass for one on the evidence.
+        _check_recognized(files, estate)
+        diagnosis = _diagnose(estate, snapshot_id, files, options)
+    return UploadDiagnosis(diagnosis, tuple(name for name, _ in uploads))
+
+
 def diagnose_files(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
     """Diagnose evidence without a lake. Logs and dead letters need no engine either."""
     if options.snapshot or options.at:
@@ -123,6 +158,15 @@ def diagnose_files(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
             return _diagnose(estate, None, files, options)
 
 
+def _check_recognized(files: EvidenceFiles, estate: Estate) -> None:
+    if not (files.recognized or files.readings or estate.has_traffic):
+        why = "; ".join(map(str, [*files.damage.listed, *files.skipped.listed][:3]))
+        raise InputError(
+            f"nothing can be diagnosed ({why or 'the input is empty'}). Provide error logs, "
+            "amqsbcg or dmpmqmsg output, definitions or DISPLAY output"
+        )
+
+
 def _diagnose(
     estate: Estate, snapshot_id: str | None, files: EvidenceFiles, options: DiagnoseOptions
 ) -> Diagnosis:
@@ -132,17 +176,8 @@ def _diagnose(
             f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
             "failed, add its --reason"
         )
-    if not (
-        snapshot_id or options.reason or files.recognized or files.readings or estate.has_traffic
-    ):
-        why = (
-            "; ".join(map(str, [*files.damage.listed, *files.skipped.listed][:3]))
-            or "the input is empty"
-        )
-        raise InputError(
-            f"nothing can be diagnosed ({why}). Provide error logs, amqsbcg or dmpmqmsg output, "
-            "definitions or DISPLAY output"
-        )
+    if not (snapshot_id or options.reason):
+        _check_recognized(files, estate)
     found, paths = estate.found, estate.paths
     refused = [*options.failures(), *estate.failures]
     failed = failure_findings([*refused, *browsed_failures(files.browsed)], paths)

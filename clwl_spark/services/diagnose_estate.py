@@ -12,7 +12,7 @@ from clwl_spark.checks.diagnosis.result import Diagnosis, Examined
 from clwl_spark.checks.diagnosis.snapshot import snapshot_findings, usage_of
 from clwl_spark.checks.diagnosis.sources import Estate
 from clwl_spark.checks.diagnosis.split import split_findings, split_of
-from clwl_spark.checks.diagnosis.traffic import event_findings, failed_puts, puts_in, puts_in_files
+from clwl_spark.checks.diagnosis.traffic import event_findings, failed_puts, puts_in_files
 from clwl_spark.checks.findings import ranked
 from clwl_spark.checks.quality.judge import risk_findings
 from clwl_spark.delta.lake import Lake
@@ -23,12 +23,12 @@ from clwl_spark.paths.model import Place
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.verdicts import assumption_of
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
-from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
+from clwl_spark.services.cached import TRAFFIC_TABLES, cached, recorded_puts
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.files import SNAPSHOT_ID
 from clwl_spark.snapshots.in_memory import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.tables import MESSAGES, RUNS, SNAPSHOTS, XMITQ_LINKS
+from clwl_spark.tables import SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.options import reading_of
@@ -43,8 +43,7 @@ def cached_diagnosis(
 ) -> Diagnosis:
     """Reuse the diagnosis of a lake until its snapshots or its traffic change."""
     key = ("diagnose", snapshot_id, context.settings.exit, context.settings.algorithm)
-    tables = (*SNAPSHOT_TABLES, MESSAGES.name, RUNS.name, XMITQ_LINKS.name)
-    return cached(context, key, tables, compute)
+    return cached(context, key, TRAFFIC_TABLES, compute)
 
 
 def examine(
@@ -56,7 +55,8 @@ def examine(
 ) -> Estate:
     """Follow the puts of the lake and the files through the definitions of both."""
     loaded = _read_traffic(context, files, observer) if files.traffic else []
-    traffic = puts_in(context.source) + puts_in_files(context.source.spark, loaded)
+    recorded = recorded_puts(context, by_persistence=True)
+    traffic = recorded + puts_in_files(context.source.spark, loaded)
     estate = Estate(
         Diagnosis((), Examined(messages=traffic.total())),
         events=[*event_findings(loaded)],

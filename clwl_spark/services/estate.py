@@ -65,6 +65,11 @@ def estate(context: Context, snapshot: str | None = None) -> Estate:
     objects = inventory(context, snapshot)
     network = paths_in(context, objects.snapshot_id).network
     findings = diagnose(context, DiagnoseOptions(snapshot=objects.snapshot_id)).findings
+    return marked_estate(objects, network, findings)
+
+
+def marked_estate(objects: Inventory, network: Network, findings: Sequence[Finding]) -> Estate:
+    """Return the estate of a snapshot that the caller has opened and diagnosed."""
     senders = _senders(network)
     # The findings are ranked, so the worst one of each name is the last to be entered.
     meaning = {x.object: _DOWN_STATES.get(x.impact, "warn") for x in reversed(findings)}

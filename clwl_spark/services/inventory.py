@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.delta.versions import states_of
-from clwl_spark.mq.vocabulary import STATUS_TIERS, ObjectType, QmType
+from clwl_spark.mq.vocabulary import STATUS_TIERS, QmType
 from clwl_spark.paths.readers import ReaderState, readers_at
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
@@ -25,7 +25,6 @@ from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     GATE_RESULTS,
-    MESSAGE_CHANNELS,
     MESSAGES,
     OUTCOMES,
     QUEUE_MANAGERS,
@@ -237,44 +236,6 @@ def overview(context: Context, snapshot: str | None = None) -> Overview:
 
 def _once(rows: list[Row], column: str) -> list[Row]:
     return list({(x[c.QMGR], x[column]): x for x in rows}.values())
-
-
-@dataclass(frozen=True)
-class Matches(Document):
-    """Names that contain a text, best match first, each with its kind."""
-
-    matches: list[Row]
-
-
-def search(context: Context, text: str, snapshot: str | None = None, kind: str = "") -> Matches:
-    """Find queue managers, queues, topic strings, channels and clusters, ignoring letter case."""
-    objects, wanted = inventory(context, snapshot), text.upper()
-    published = [x for x in traffic(context).puts if x[c.OBJECT_TYPE] == ObjectType.TOPIC]
-    ends = objects.table(MESSAGE_CHANNELS).select([c.CHANNEL, c.QMGR]).to_pydict().values()
-    owners = dict(zip(*ends, strict=True))
-    owners |= {x[c.CHANNEL]: qmgr for qmgr, rows in objects.receivers.items() for x in rows}
-    names = {
-        c.QMGR: objects.receivers,
-        c.QUEUE: pc.unique(objects.table(QUEUES)[c.QUEUE]).to_pylist(),
-        c.TOPIC: {*objects.table(TOPICS)[c.TOPICSTR].to_pylist()}.union(
-            x[c.OBJECT_NAME] for x in published
-        ),
-        c.CLUSTER: objects.members,
-        c.CHANNEL: owners,
-    }
-    found = sorted(
-        (name.upper() != wanted, not name.upper().startswith(wanted), rank, name, its_kind)
-        for rank, (its_kind, its_names) in enumerate(names.items())
-        if kind in ("", its_kind)
-        for name in its_names
-        if name and wanted in name.upper()
-    )
-    return Matches(
-        [
-            {"kind": x, "name": name} | ({c.QMGR: owners[name]} if x == c.CHANNEL else {})
-            for *_, name, x in found[:_MOST_MATCHES]
-        ]
-    )
 
 
 @dataclass(frozen=True)

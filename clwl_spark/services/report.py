@@ -1,19 +1,33 @@
-"""Write an HTML report on the routed messages."""
+"""Write the HTML report: the explorer's documents about the routed messages, in one file."""
 
 import time
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.checks.diagnosis.traffic import puts_in
+from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.checks.findings import Finding
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Place
+from clwl_spark.pipeline.hops.dispositions import amount
+from clwl_spark.present.output_files import write_whole
 from clwl_spark.present.report.data import ReportData
-from clwl_spark.present.report.surprises import surprise_json
-from clwl_spark.present.report.writing import refuse_file, write_report
+from clwl_spark.present.report.page import conformity_section, first_hop_document, page
+from clwl_spark.present.report.reading import read_report
+from clwl_spark.present.report.surprises import surprise_json, surprises
+from clwl_spark.present.report.words import counted
 from clwl_spark.routing.options import route_options
+from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.diagnose_estate import diagnose_paths
+from clwl_spark.services.estate import marked_estate
+from clwl_spark.services.flow_map import FlowMap, all_flows, flows_of_cause
+from clwl_spark.services.inventory import Inventory
 from clwl_spark.services.skipped import skipped_text, watching_skipped
+from clwl_spark.services.traffic import Traffic, WholePaths
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import (
     OBSERVED_ROUTES,
@@ -24,9 +38,13 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 
+Row = dict[str, Any]
+
 FOOTPRINT: Final = Footprint(
     (*ROUTED, ROUTE_PLANS.name, ROUTE_CANDIDATES.name, OBSERVED_ROUTES.name), needs=OUTCOMES.name
 )
+_MOST_CAUSES: Final = 20
+"""The causes that have their own map in the file, and are listed without JavaScript."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +54,12 @@ class ReportOptions:
     out: Path
 
     def __post_init__(self) -> None:
-        refuse_file(self.out)
+        existing = next(x for x in (self.out, *self.out.absolute().parents) if x.exists())
+        if not existing.is_dir():
+            raise UsageError(
+                f"cannot write the report into {self.out}, because {existing} is a file. Specify "
+                "a folder with --out"
+            )
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,16 +68,22 @@ class ReportResult:
 
     file: Path
     data: ReportData
+    traffic: WholePaths
     surprises: list[Finding]
     seconds: float
 
-    def to_json(self) -> dict[str, Any]:
+    @property
+    def causes(self) -> list[Finding]:
+        """The ranked causes, as `clwl diagnose` lists them."""
+        return self.traffic.diagnosis.causes if self.traffic.diagnosis else []
+
+    def to_json(self) -> Row:
         """Return the document of `clwl report --json`."""
         found, counts = self.data.conformity, ("seen", "compared", "agree")
         return {
             **self.data.dispositions.to_json(),
-            **self.data.assessment.to_json(),
-            "causes": [x.to_json() for x in self.data.causes],
+            **self.traffic.assessment.to_json(),
+            "causes": [x.to_json() for x in self.causes],
             "report": str(self.file),
             "outcomes": self.data.head.outcomes,
             "surprises": [*map(surprise_json, self.surprises)],
@@ -75,11 +104,55 @@ def report(context: Context, options: ReportOptions) -> ReportResult:
         if context.lake.exists(SNAPSHOTS.name):
             snapshot_catalog(context.lake).note_skipped()
         warning = skipped_text(context, found) if (found := skipped()) else ""
-    file, data, surprises = write_report(
-        context.lake,
-        options.out,
-        route_options(context.settings),
-        lambda paths: diagnose_paths(paths, puts_in(context.lake)),
-        warning,
+    data = read_report(context.lake, route_options(context.settings))
+    head, first_hop, diagnosis = data.head, surprises(data), None
+    puts = recorded_puts(context, by_persistence=True)
+    lake = {"has_messages": bool(puts), "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}}
+    documents: dict[str, Row] = {
+        "lake": lake,
+        "report": first_hop_document(data, first_hop, warning),
+    }
+    if data.paths:
+        diagnosis = diagnose_paths(data.paths, puts)
+        documents |= _snapshot_documents(context, data.paths, puts, diagnosis)
+    first_hops = Traffic(
+        head.outcomes, head.failed, data.timeline, puts=data.puts, failures=data.failures
     )
-    return ReportResult(file, data, surprises, round(time.monotonic() - started, 3))
+    traffic = WholePaths(first_hops, data.dispositions, diagnosis)
+    documents["traffic"] = traffic.to_json()
+    verdict, causes = traffic.assessment, diagnosis.causes[:_MOST_CAUSES] if diagnosis else []
+    lead = [verdict.sentence, verdict.assumption, warning, totals_text(data)]
+    lead += (f"{at}. {x.summary} {x.fix}" for at, x in enumerate(causes, 1))
+    title, file = f"Routing report: {Path(head.lake).name}", options.out / "report.html"
+    html = page(title, documents, [*filter(None, lead)], conformity_section(data))
+    write_whole(file, html, "report")
+    return ReportResult(file, data, traffic, first_hop, round(time.monotonic() - started, 3))
+
+
+def _snapshot_documents(
+    context: Context, paths: Paths, puts: Mapping[Place, float], diagnosis: Diagnosis
+) -> dict[str, Row]:
+    """Return the documents of the explorer's first page, by their requests."""
+    network, traffic = paths.network, paths.merged_by_persistence(puts)
+    objects = Inventory(context.source, network.snapshot_id)
+    selections = {"flows": all_flows(paths, traffic)} | {
+        f"flows?kind=cause&name={at}": flows_of_cause(paths, traffic, x)
+        for at, x in enumerate(diagnosis.causes[:_MOST_CAUSES], 1)
+    }
+    return {
+        "diagnose": diagnosis.to_json(),
+        "estate": marked_estate(objects, network, diagnosis.findings).to_json(),
+        **{x: FlowMap.of(paths, y).to_json() for x, y in selections.items()},
+    }
+
+
+def totals_text(data: ReportData) -> str:
+    """Return the number of messages, and of their final dispositions, in a sentence or two."""
+    head, ends = data.head, data.dispositions
+    text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
+    if totals := [f"{amount(y)} {x.value.replace('_', ' ')}" for x, y in ends.totals.items()]:
+        kind = "Expected final" if ends.is_expected else "Final"
+        text += f" {kind} dispositions: {', '.join(totals)}."
+    if head.rejected:
+        text += f" Routing rejected {counted(head.rejected, 'message')}."
+    return text

@@ -1,27 +1,31 @@
 """Summarise the routed messages: over time, by channel, by put and by failure."""
 
 from collections import Counter
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
 from pyspark.sql import functions as F
 
+from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.delta.lake import Lake
+from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.present.report.aggregate import COUNT, NothingRoutedError, aggregated
 from clwl_spark.present.report.data import FlowSeries
 from clwl_spark.present.report.findings import Failures
-from clwl_spark.present.report.traffic import failures, outcome_counts, timeline
+from clwl_spark.present.report.reading import LISTED_PUTS, latest_snapshot
+from clwl_spark.present.report.traffic import busiest_puts, failures, outcome_counts, timeline
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
+from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, REJECTED_MESSAGES, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.moments import SECOND, moment_at, moment_text
+from clwl_spark.text.lists import listed
 
 Row = dict[str, Any]
 
 _MOST_PUTS: Final = 10_000
-_PUTS_LISTED: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +61,7 @@ class Traffic:
                 {"from": moment_text(moment_at(start)), c.DEST_QMGR: dest, "messages": count}
                 for (start, dest), count in counts
             ],
-            "puts": list(self.puts[:_PUTS_LISTED]),
+            "puts": list(self.puts[:LISTED_PUTS]),
             "failures": [asdict(x) for x in self.failures.rows],
         }
 
@@ -70,15 +74,38 @@ def traffic(context: Context) -> Traffic:
 
 @dataclass(frozen=True, slots=True)
 class WholePaths:
-    """The lake's outcomes, with how the messages finally end, as the report counts them."""
+    """The lake's outcomes, how their messages finally end, and the latest snapshot's diagnosis.
+
+    The explorer, the report and the demo all take their verdict on traffic from here.
+    """
 
     first_hops: Traffic
     dispositions: DispositionCounts
+    diagnosis: Diagnosis | None = None
+
+    @property
+    def _ranked(self) -> DispositionCounts:
+        causes = self.diagnosis.causes if self.diagnosis else []
+        return replace(self.dispositions, backlogs={x.object: x.held for x in reversed(causes)})
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict on the routed messages, unless only the latest snapshot shows harm."""
+        routed = self._ranked.assessment_with(self.first_hops.failures.rejected)
+        if self.diagnosis and self.diagnosis.assessment.verdict == Verdict.HARM != routed.verdict:
+            now, name = self.diagnosis.assessment, self.diagnosis.snapshot_id
+            return replace(now, summary=f"in the latest snapshot, {name}, {now.summary}")
+        return routed
 
     def to_json(self) -> Row:
         """Return the traffic with the verdict, `dispositions` and `problems`."""
-        verdict = self.dispositions.assessment_with(self.first_hops.failures.rejected)
-        return self.first_hops.to_json() | self.dispositions.to_json() | verdict.to_json()
+        by_cause = [
+            x[0][0].to_json()
+            | {"messages": sum(n for _, n in x), "qmgrs": listed(y.qmgr for y, _ in x)}
+            for x in self._ranked.by_cause
+        ]
+        counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
+        return self.first_hops.to_json() | counts | self.assessment.to_json()
 
 
 def whole_paths(context: Context) -> WholePaths:
@@ -91,7 +118,9 @@ def whole_paths(context: Context) -> WholePaths:
     counts = cached(
         context, key, tables, lambda: count_dispositions(context.lake, context.ladder())
     )
-    return WholePaths(first_hops, counts)
+    latest = latest_snapshot(context.lake)
+    diagnosis = diagnose(context, DiagnoseOptions(snapshot=latest)) if latest else None
+    return WholePaths(first_hops, counts, diagnosis)
 
 
 def _summarise(lake: Lake) -> Traffic:
@@ -104,14 +133,12 @@ def _summarise(lake: Lake) -> Traffic:
     messages = F.sum(COUNT).alias("messages")
     sent = aggregate.rows.where(F.col(c.CHANNEL).isNotNull() & ~F.col(c.IS_LOCAL))
     channels = sent.groupBy(c.QMGR, c.CHANNEL, c.DEST_QMGR).agg(messages).collect()
-    put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
-    puts = aggregate.rows.groupBy(*put).agg(messages).orderBy(F.desc("messages"), *put)
     outcomes, failed = outcome_counts(aggregate)
     return Traffic(
         outcomes,
         failed,
         timeline(aggregate),
         Counter({(qmgr, channel, dest): count for qmgr, channel, dest, count in channels}),
-        tuple(x.asDict() for x in puts.limit(_MOST_PUTS).collect()),
+        busiest_puts(aggregate, _MOST_PUTS),
         failures(lake, aggregate, failed),
     )

@@ -270,6 +270,11 @@ def changed_snapshot(context: Context, options: WhatIfOptions) -> Sides:
     return _change(context, _version(context), options)[0]
 
 
+def change_effect(context: Context, options: WhatIfOptions) -> Effect:
+    """Return the effect of a change on flows. A long-lived context shares it with `what_if`."""
+    return _change(context, _version(context), options)[1]
+
+
 def _version(context: Context) -> LakeVersion:
     cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     return cached or LakeVersion(snapshot_catalog(context.source))

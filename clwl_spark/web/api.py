@@ -20,13 +20,15 @@ from clwl_spark.services.actions import ActionOptions, actions
 from clwl_spark.services.cluster_map import MapOptions, cluster_map
 from clwl_spark.services.context import Context
 from clwl_spark.services.dependents import dependents
-from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
+from clwl_spark.services.diagnose import DiagnoseOptions, diagnose, diagnose_uploads
 from clwl_spark.services.diff import diff
 from clwl_spark.services.estate import channel, estate
 from clwl_spark.services.explain import explain
 from clwl_spark.services.findings import findings
+from clwl_spark.services.flow_map import selected_flows
 from clwl_spark.services.path import put_path
 from clwl_spark.services.review import review_snapshots, review_text
+from clwl_spark.services.search import explain_code, search
 from clwl_spark.services.skipped import skipped_json, watching_skipped
 from clwl_spark.services.trace import trace
 from clwl_spark.services.traffic import whole_paths
@@ -131,6 +133,26 @@ async def get_diagnosis(app: _App, query: Annotated[q.InSnapshot, Query()]) -> R
     return await app.answer(lambda x: diagnose(x, DiagnoseOptions(snapshot=query.snapshot)))
 
 
+@router.post("/diagnose", responses=responses("diagnose"))
+async def post_diagnosis(app: _App, evidence: q.Evidence) -> Response:
+    """Diagnose the snapshot with further evidence. `in_upload` marks the causes that it shows."""
+    files = [(x.name, x.content) for x in evidence.files]
+    options = DiagnoseOptions(snapshot=evidence.snapshot, observer=evidence.qmgr or None)
+    return await app.answer(lambda x: diagnose_uploads(x, files, options))
+
+
+@router.get("/flows", responses=responses("flows"))
+async def get_flows(app: _App, query: Annotated[q.Flows, Query()]) -> Response:
+    """Return flows as senders, queues and hosts, with the amount and disposition of each link."""
+    return await app.answer(lambda x: selected_flows(x, **query.model_dump()))
+
+
+@router.get("/code", responses=responses("code"))
+async def get_code(app: _App, query: Annotated[q.Code, Query()]) -> Response:
+    """Explain a reason code, or the ID of a message in an error log."""
+    return await app.answer(lambda _: explain_code(query.name))
+
+
 @router.get("/estate", responses=responses("estate"))
 async def get_estate(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """Return all queue managers in groups, with their health and the channels between them."""
@@ -177,8 +199,8 @@ async def get_map(app: _App, query: Annotated[q.MapArea, Query()]) -> Response:
 
 @router.get("/search", responses=responses("search"))
 async def get_search(app: _App, query: Annotated[q.Search, Query()]) -> Response:
-    """Find queue managers, queues, topic strings, channels and clusters by name."""
-    return await app.answer(lambda x: inventory.search(x, query.text, query.snapshot, query.kind))
+    """Find objects, host names, reason codes, log message IDs and the IDs of routed messages."""
+    return await app.answer(lambda x: search(x, query.text, query.snapshot, query.kind))
 
 
 @router.get("/queue-manager", responses=responses("queue-manager"))

@@ -15,7 +15,11 @@ from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 MOST_URL_BYTES: Final = 32_768
-_MOST_SCRIPT_BYTES: Final = 2**20
+_BODIES: Final = {
+    "/api/review": ("a script", 2**20, "review"),
+    "/api/diagnose": ("evidence", 2**25, "diagnose"),
+}
+"""The endpoints that take a body: what it is, its limit, and the command for larger ones."""
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d+)?")
 _HEADERS: Final = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
@@ -134,9 +138,9 @@ def _check_size(request: Request) -> Response | None:
         message = f"the URL is longer than {MOST_URL_BYTES:,} bytes; use clwl what-if --script"
         return error_response(414, message)
     most, message = 0, "this endpoint takes no request body; use query parameters"
-    if (request.method, request.scope["path"]) == ("POST", "/api/review"):
-        most = _MOST_SCRIPT_BYTES
-        message = f"a script needs a Content-Length of at most {most:,} bytes; use clwl review"
+    if request.method == "POST" and (body := _BODIES.get(request.scope["path"])):
+        what, most, command = body
+        message = f"{what} needs a Content-Length of at most {most:,} bytes; use clwl {command}"
     if (
         int(request.headers.get("content-length", 0)) > most
         or "transfer-encoding" in request.headers

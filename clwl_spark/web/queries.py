@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Base64Bytes, BaseModel, ConfigDict, Field
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.services.explain import ExplainOptions
@@ -30,8 +30,8 @@ class Search(InSnapshot):
     """A search by name."""
 
     text: str = Field("", description="Text that the names contain, in any letter case.")
-    kind: Literal["", "qmgr", "queue", "topic", "channel", "cluster"] = Field(
-        "", description="Return only names of this kind."
+    kind: Literal["", "qmgr", "queue", "topic", "channel", "cluster", "host", "code", "message"] = (
+        Field("", description="Return only names of this kind.")
     )
 
 
@@ -104,6 +104,36 @@ class Used(Named):
     possible: bool = Field(
         default=False, description="Include puts that have no recorded messages."
     )
+
+
+class Flows(_AfterChanges):
+    """The flows to draw."""
+
+    kind: Literal["", "queue", "topic", "channel", "qmgr", "cluster", "reason", "cause"] = Field(
+        "", description="Kind of the selection. Default: all flows, or all that the changes move."
+    )
+    name: str = Field("", description="Its name, its reason code, or its rank among the causes.")
+    unfold: bool = Field(default=False, description="Name up to 150 nodes in each column.")
+
+
+class Code(_Query):
+    """A code that MQ reports."""
+
+    name: str = Field(description="Reason code, such as 2085, or message ID, such as AMQ9202E.")
+
+
+class Upload(_Query):
+    """One file."""
+
+    name: str = Field(min_length=1, max_length=255, description="Label for the file's evidence.")
+    content: Base64Bytes = Field(description="The file's bytes, in Base64.")
+
+
+class Evidence(InSnapshot):
+    """Logs, stack traces, dead letters or anything else that clwl diagnose reads."""
+
+    files: list[Upload] = Field(min_length=1, max_length=200, description="The evidence.")
+    qmgr: str = Field("", description="Queue manager of the files that do not name theirs.")
 
 
 class Changeable(_AfterChanges):

@@ -28,6 +28,7 @@ def _all(shape: object, names: str) -> _Shape:
 
 _VERDICT: _Shape = {"verdict": {*Verdict}, "verdict_text": str, "assumption?": str}
 _STATE: _Shape = {"state": {*STATES}}
+_AMOUNT: _Shape = _STATE | {"disposition": {*Disposition}, "amount": float}
 _PUT = _all(str, "qmgr object_name object_qmgr? object_type")
 _FULL_PUT = _PUT | {"via": str, "bind": str, "length": int}
 _ENDING = _all(str, "qmgr queue cause object owner channel detail fix text") | {
@@ -116,7 +117,7 @@ _CAUSE: _Shape = {
     **_all(str, "kind qmgr object summary fix confirm retry?"),
     "impact": {x.name.lower() for x in Impact},
     "certainty": {"established", "likely"},
-    "may_be_deliberate": bool,
+    **_all(bool, "may_be_deliberate in_upload?"),
     **_all(int, "messages flow_count"),
     "counts": _COUNTS,
     "flows": [_PUT | _all(float, "share messages")],
@@ -185,6 +186,30 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "links": [_all(str, "from to") | _STATE | {"senders": int, "down": [_SENDER]}],
         "channels": [_SENDER],
     },
+    "flows": {
+        "snapshot_id": str,
+        "unit": {"message", "flow"},
+        **_all(int, "flow_count not_followed"),
+        "has_before": bool,
+        "columns": [
+            [
+                _all(str, "id name object_type disposition state cluster")
+                | _all(float, "amount before")
+                | {"size": int}
+            ]
+        ],
+        "links": [_AMOUNT | _all(str, "from to")],
+        "totals": [_AMOUNT],
+        "split": [
+            {
+                "qmgr": str,
+                **_all(float, "amount share"),
+                "channels": [{"channel": str, "clwlwght": int}],
+                "eliminated": [{"rule": int, "why": str, "senders": str}],
+            }
+        ],
+    },
+    "code": _all(str, "title meaning fix") | {"reason?": int},
     "map": {
         "snapshot_id": str,
         "total": int,
@@ -193,7 +218,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "clusters": [_all(float, "x y width height") | {"cluster": str}],
         "channels": [_CHANNEL | {"messages": int}],
     },
-    "search": {"matches": [_all(str, "kind name qmgr?")]},
+    "search": {"matches": [_all(str, "kind name qmgr? channel?")]},
     "queue-manager": _OBJECTS | {"qmgr": str, "receivers": [_RECEIVER], "senders": [_STATUS]},
     "instances": _OBJECTS | {"name": str, "senders": [{"qmgr": str, "messages": int}]},
     "channel": {
@@ -257,6 +282,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "dispositions": [{"disposition": {*Disposition}, "messages": float}],
         "dispositions_expected": bool,
         "problems": [_ENDING | {"messages": float}],
+        "problems_by_cause": [_ENDING | {"messages": float, "qmgrs": str}],
         "rejected": {"*": int},
         "bucket_seconds": float,
         "destinations": [str],

@@ -25,6 +25,7 @@ from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.estate import estate
 from clwl_spark.services.explain import ExplainOptions, explain
+from clwl_spark.services.flow_map import selected_flows
 from clwl_spark.services.inventory import inventory
 from clwl_spark.services.path import paths_in
 from clwl_spark.services.what_if import WhatIfOptions, what_if
@@ -91,6 +92,8 @@ def _warm_up(context: Context) -> None:
     """Diagnose and plan the latest snapshot ahead of the first requests."""
     with suppress(Exception):  # a request that meets the same problem reports it
         estate(context)
+        if recorded_puts(context, by_persistence=True):
+            selected_flows(context)
         paths_in(context, None).explore(recorded_puts(context))
         qmgr = next(iter(inventory(context, None).receivers))
         explain(context, ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))

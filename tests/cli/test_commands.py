@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 import pytest
+from reports import saved_documents
 from screens import lines_of
 from worlds import World, put_rows
 
@@ -232,7 +233,7 @@ def test_report_covers_every_routed_message(capsys, tmp_path):
     assert main(["generate", *lake, *SIZES]) == main(["route", *lake]) == 0
     found = document(capsys, ["report", *lake, "--out", str(tmp_path)])
     assert (found["outcomes"], found["report"]) == (300, str(tmp_path / "report.html"))
-    assert "<svg" in (tmp_path / "report.html").read_text("utf-8")
+    assert saved_documents(tmp_path / "report.html")["traffic"]["outcomes"] == 300
 
 
 @pytest.mark.usefixtures("spark")

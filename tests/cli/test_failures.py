@@ -160,8 +160,8 @@ def test_executors_that_lack_a_library_have_a_remedy():
 def test_java_that_is_gone_and_a_library_that_is_missing_have_a_remedy():
     assert "JVM exited" in failure(Py4JNetworkError("gone"))[0]
     assert "clwl doctor" in failure(ImportError("No module named 'numba'"))[0]
-    lacking = ImportError("No module named 'networkx'", name="networkx.utils")
-    assert failure(lacking)[0].endswith("not installed; run: pip install 'networkx>=3.4,<4'")
+    lacking = ImportError("No module named 'pyarrow'", name="pyarrow.compute")
+    assert failure(lacking)[0].endswith("not installed; run: pip install 'pyarrow>=18'")
 
 
 def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):

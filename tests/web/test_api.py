@@ -4,11 +4,13 @@ import signal
 import subprocess
 import sys
 import threading
+from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 
 import jsonschema
 import pytest
 import served_lakes
+from evidence_texts import attempt
 
 from clwl_spark import cli
 from clwl_spark.web import api
@@ -167,6 +169,8 @@ def test_a_request_cannot_name_an_exit_or_a_file(client, tmp_path):
         ("api/review", {"method": "POST", "json": {"text": "x" * 2**20}}, 413),
         ("api/review", {"method": "POST", "json": {"text": " "}}, 400),
         ("api/review", {"method": "POST", "data": "{"}, 400),
+        ("api/diagnose", {"method": "POST", "json": {"files": []}}, 400),
+        ("api/diagnose", {"method": "POST", "json": {"paths": ["AMQERR01.LOG"]}}, 400),
         ("docs", {}, 404),
     ],
 )
@@ -242,16 +246,30 @@ def test_the_openapi_document_describes_every_endpoint(client):
     assert "object_name" in {x["name"] for x in paths["/api/explain"]["get"]["parameters"]}
 
 
-@pytest.mark.parametrize("path", [x.path for x in api.router.routes])
+@pytest.mark.parametrize("path", sorted({x.path for x in api.router.routes}))
 def test_a_response_matches_its_schema(client, path):
-    ((method, operation),) = client.get("openapi.json")["paths"][path].items()
-    name = {"/api/queue-manager": "QM2", "/api/instances": "ORDERS"}.get(path, "TO.QM3")
-    values = ORDERS | {"change": FIX, "name": name, "kind": "channel", "message": "QM1:3"}
+    operations = client.get("openapi.json")["paths"][path]
+    for method, operation in operations.items():
+        check_schema(client, path, method, operation)
+
+
+def check_schema(client, path, method, operation):
+    names = {"/api/queue-manager": "QM2", "/api/instances": "ORDERS", "/api/code": "2085"}
+    values = ORDERS | {"change": FIX, "name": "TO.QM3", "kind": "channel", "message": "QM1:3"}
     values |= {"before": "monday", "after": "monday", "reply_to": "BROKEN"}
-    names = {x["name"] for x in operation.get("parameters", [])}
-    body = {"text": "DELETE QLOCAL(ORDERS)", "qmgr": "QM2"} if "requestBody" in operation else None
+    values |= {"name": names[path]} if path in names else {}
+    values |= {"kind": "queue", "name": "ORDERS"} if path == "/api/flows" else {}
+    known = {x["name"] for x in operation.get("parameters", [])}
+    body = {"text": "DELETE QLOCAL(ORDERS)", "qmgr": "QM2"}
+    if path == "/api/diagnose":
+        body = {
+            "files": [{"name": "log", "content": b64encode(attempt("AMQ9202E").encode()).decode()}]
+        }
     response = client.send(
-        path[1:], method, params={x: y for x, y in values.items() if x in names}, json=body
+        path[1:],
+        method,
+        params={x: y for x, y in values.items() if x in known},
+        json=body if "requestBody" in operation else None,
     )
     assert response.ok, response.text
     schema = operation["responses"]["200"]["content"][response.headers["content-type"]]["schema"]
@@ -322,12 +340,3 @@ def test_an_outage_keeps_own_puts_and_lost_readers_apart(spark, tmp_path):
         flows = client.get("dependents", kind="qmgr", name="QM2")["flows"]
     fates = {x["qmgr"]: x["outage"] for x in flows if x["object_name"] == "ORDERS"}
     assert (fates["QM1"], fates["QM2"]) == ("unread", "not_put")
-
-
-def test_traffic_has_the_counts_and_verdict_of_the_report(client, lake, tmp_path, capsys):
-    capsys.readouterr()
-    served_lakes.run(lake, "report", "--out", tmp_path, "--json")
-    report, traffic = json.loads(capsys.readouterr().out), client.get("traffic")
-    keys = ("verdict", "verdict_text", "dispositions", "problems")
-    assert [traffic[x] for x in keys] == [report[x] for x in keys]
-    assert traffic["verdict"] == "harm"

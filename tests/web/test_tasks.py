@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 import pytest
 import served_lakes
 from estates import Estate
+from evidence_texts import amqsbcg, header
 from playwright.sync_api import expect
 from served_lakes import HOSTILE, LONG_NAMES, MARKUP
 
@@ -43,12 +44,20 @@ def tab_to(page, target, most):
     pytest.fail(f"{target} is more than {most} presses of Tab away")
 
 
+def flow_nodes(page, column):
+    return page.locator(".flows").get_by_role("group", name=column).locator(".node")
+
+
 def assert_readable(page):
-    """No name became markup, nothing in a drawing overlaps, and axe finds nothing serious."""
     expect(page.locator("footer code")).to_be_visible()
+    assert_accessible(page)
+
+
+def assert_accessible(page):
+    """No name became markup, nothing in a drawing overlaps, and axe finds nothing serious."""
     expect(page.locator(".loading:visible")).to_have_count(0)
     expect(page.locator("main img, main script")).to_have_count(0)
-    for sheet in page.locator(".sheet:visible").all():
+    for sheet in page.locator(".sheet:visible, .stack:visible").all():
         boxes = sheet.locator("> div").evaluate_all(
             "xs => xs.map(x => x.getBoundingClientRect().toJSON())"
         )
@@ -69,7 +78,7 @@ def assert_readable(page):
 @pytest.fixture
 def home(page, estate):
     page.goto(estate.url)
-    expect(page.locator("#map .graph")).to_be_visible()
+    expect(page.locator("#map .flows")).to_be_visible()
     expect(page.locator(".loading")).to_have_count(0)
     return page
 
@@ -87,7 +96,75 @@ def test_what_is_broken_and_what_is_worst(home):
     assert_readable(home)
 
 
+def test_the_map_follows_the_selected_cause_queue_and_change(home):
+    hosts = flow_nodes(home, "Where messages end")
+    expect(hosts.first).to_have_text("Z1B1 90 waiting")
+    expect(flow_nodes(home, "Queues and topics").filter(has_text=HOSTILE)).to_have_count(1)
+    for node in home.locator(".node").all():
+        expect(node).to_be_in_viewport(ratio=0.99)
+    home.locator("summary", has_text="PAY.IN on Z1G1").click()
+    expect(hosts).to_have_text(
+        ["Z1G1 40 dead-lettered", "HUBS1 20 delivered", "HUBS2 20 delivered"]
+    )
+    home.reload()
+    flow_nodes(home, "Queues and topics").get_by_role("link", name="PAY.IN").click()
+    expect(rows(home, "Split")).to_have_text([re.compile(rf"Z1G{x}50%.*CLWLWGHT 50") for x in "12"])
+    home.get_by_label("What if").fill("ALTER QALIAS(PAY.IN) TARGET(PAY) ON Z1G1")
+    home.keyboard.press("Enter")
+    expect(hosts.filter(has_text="Z1G1")).to_have_text("Z1G1 40 → 0 dead-lettered")
+    assert_readable(home)
+
+
+def test_why_a_pasted_error_or_a_dropped_dead_letter_failed(home):
+    home.get_by_role("link", name="Diagnose").click()
+    home.keyboard.insert_text("good morning")
+    home.keyboard.press("Control+Enter")
+    expect(home.get_by_role("alert")).to_contain_text("pasted text")
+    home.get_by_label("Paste an error log").fill(
+        "com.ibm.msg.client.jms.DetailedInvalidDestinationException: JMSWMQ2008: Failed to open MQ "
+        "queue 'PAY.INN'.\nCaused by: com.ibm.mq.MQException: JMSCMQ0001: IBM MQ call failed with "
+        "compcode '2' ('MQCC_FAILED') reason '2085' ('MQRC_UNKNOWN_OBJECT_NAME')."
+    )
+    home.get_by_label("Taken on").fill("Z1A1")
+    home.keyboard.press("Enter")
+    own = region(home, "Causes in your evidence")
+    expect(own).to_contain_text(re.compile(r"PAY.INN.*similar name is PAY.IN\."))
+    assert "PAY" not in home.url
+
+    home.get_by_label("Paste an error log").fill("")
+    expect(own).to_have_count(0)
+    home.get_by_role("link", name="Overview").click()
+    dropped = home.evaluate_handle(
+        "([name, text]) => { const x = new DataTransfer(); "
+        "x.items.add(new File([text], name)); return x }",
+        [MARKUP, amqsbcg(header("PAY.IN", "Z1G1", 2082), qmgr="Z1G1")],
+    )
+    home.dispatch_event("body", "drop", {"dataTransfer": dropped})
+    expect(own).to_contain_text(re.compile(r"PAY.IN on Z1G1.*1 message seen undelivered.*PYA"))
+    expect(home.locator("#chosen")).to_contain_text(MARKUP)
+    assert_readable(home)
+
+
+def test_what_a_code_or_a_host_name_means_here(home, estate):
+    search(home, "2082")
+    expect(region(home, "Problems here")).to_contain_text("PAY.IN on Z1G1")
+    expect(flow_nodes(home, "Senders")).to_have_text(["Z1A1 80"])
+    assert_readable(home)
+    search(home, "AMQ9202E")
+    expect(region(home, "Answer")).to_contain_text("listener")
+    address = estate.get("queue-manager", name="Z1S2")["receivers"][0]["conname"]
+    search(home, address.partition("(")[0].upper())
+    expect(home.get_by_role("heading", level=1)).to_have_text("Queue manager Z1S2")
+
+
+def test_a_message_is_found_from_the_search_box(page, client):
+    page.goto(client.url)
+    search(page, "QM1:3")
+    expect(region(page, "The message's hops")).to_contain_text("TO.QM2")
+
+
 def test_what_the_estate_looks_like(home):
+    home.get_by_role("button", name="Estate", exact=True).click()
     drawing = home.get_by_role("group", name="Map of the estate")
     expect(drawing.locator(".dot")).to_have_count(62)
     for kind, count in (("cluster", 3), ("gateway", 2), ("outside", 2)):
@@ -127,7 +204,7 @@ def test_a_hop_names_its_deciding_rule(home):
 
 def test_a_publication_appears_as_copies(home):
     home.locator("summary", has_text="NEWS.IN on Z1S1").click()
-    home.get_by_role("link", name=HOSTILE).click()
+    region(home, "Answer").get_by_role("link", name=HOSTILE).click()
     expect(hop(home, "Z1S1")).to_contain_text("1 copy dead-lettered")
     expect(hop(home, "Z1S2")).to_contain_text("1 copy delivered")
     expect(home.locator(".label", has_text=MARKUP)).to_have_count(2)
@@ -150,6 +227,7 @@ def test_what_depends_on_a_channel_or_a_queue_manager(home):
     search(home, "Z1.Z1S2")
     expect(rows(home, "Dependent flows")).to_have_text([f"Z1A2{HOSTILE}10would stop"])
     assert_readable(home)
+    home.get_by_role("button", name="Estate", exact=True).click()
     home.get_by_role("link", name="Queue manager Z1G2").click()
     expect(rows(home, "Dependent flows").filter(has_text="PAY.IN")).to_contain_text("would stop")
     expect(rows(home, "Dependent flows").filter(has_text="REPLIES")).to_contain_text("rerouted")
@@ -190,12 +268,12 @@ def test_what_changed_since_yesterday(home):
 def test_the_keyboard_reaches_a_flow_and_the_map_in_a_few_presses(home, estate):
     tab_to(home, home.get_by_role("button", name="Skip to the answer"), 1)
     home.keyboard.press("Enter")
-    tab_to(home, home.get_by_role("link", name="TO.PAY"), 2)
+    tab_to(home, region(home, "Answer").get_by_role("link", name="TO.PAY"), 2)
     home.keyboard.press("Enter")
     expect(hop(home, "Z1B1")).to_contain_text("100% waiting")
     tab_to(home, home.get_by_label("Reply queue", exact=True), 2)
 
-    home.goto(estate.url)
+    home.goto(f"{estate.url}?map=estate")
     expect(home.locator("#map .graph")).to_be_visible()
     tab_to(home, home.get_by_role("button", name="Skip to the map"), 2)
     for key in ("Enter", "Enter", "ArrowRight"):

@@ -131,6 +131,8 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     for x in network.rows(MESSAGE_CHANNELS, ending.qmgr, c.CHANNEL, ending.channel):
         evidence += evidence_in(x, f"{x[c.CHLTYPE]} channel {ending.channel} on {ending.qmgr}")
     shown = "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
+    # The finding about a stray queue's definition has its depth, and absorbs this one.
+    is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE"
     found = Finding(
         ending.cause.lower().replace("_", "-"),
         owner,
@@ -140,7 +142,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         confirm=f"{commands.display(shown, name or '*', 'ALL')} on {owner}",
         evidence=tuple(evidence)
         or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
-        held=(status.get(c.CURDEPTH) or 0) if ending.has_arrived else 0,
+        held=(status.get(c.CURDEPTH) or 0) if is_held else 0,
         depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
         subjects=tuple(subjects),
     )

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from io import BytesIO
 from itertools import chain
 from pathlib import Path
 from tempfile import NamedTemporaryFile, TemporaryDirectory
@@ -106,8 +107,11 @@ def evidence_files(
     observer: str | None = None,
     encoding: str | None = None,
     member: Sequence[str] = (),
+    uploads: Sequence[tuple[str, bytes]] = (),
 ) -> Iterator[EvidenceFiles]:
     """Read files, folders, archives and `-`. Unpacked traffic is deleted when the block ends.
+
+    `uploads` are names with their content. Such a name is only a label, and never opened.
 
     Raises:
         InputError: a path does not exist, or a file exceeds a limit.
@@ -121,6 +125,8 @@ def evidence_files(
             sorter.add_paths(named)
         if len(named) < len(paths):
             sorter.add_standard_input()
+        for name, content in uploads:
+            sorter.add_upload(name, content)
         yield sorter.finished(member)
 
 
@@ -155,6 +161,9 @@ class _Sorter:
             self._add_path(self._copy(head, sys.stdin.buffer), "standard input")
         else:
             self._add(head, sys.stdin.buffer, "standard input", None)
+
+    def add_upload(self, name: str, content: bytes) -> None:
+        self._add_path(self._copy(content, BytesIO()), name)
 
     def finished(self, member: Sequence[str]) -> EvidenceFiles:
         """Name the queue manager of pasted output, which is better than rejecting it."""

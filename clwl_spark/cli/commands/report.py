@@ -19,11 +19,10 @@ class ReportWords:
 
 
 def report(common: Common, options: ReportWords) -> int:
-    """Write an HTML report on the routed messages, with key findings and charts.
+    """Write an HTML report on the routed messages: the verdict, its causes and a map of the flows.
 
-    The report shows the shares per object, the rules that eliminated candidates, a map of the
-    cluster, traffic over time and failures. It works offline without JavaScript and can be printed.
-    Every chart has a table of its numbers.
+    The report is a saved copy of the explorer's views, with the shares and rules of the first hop.
+    It is one file that works offline and can be printed.
 
     [bold]Examples[/bold]
 
@@ -31,7 +30,4 @@ def report(common: Common, options: ReportWords) -> int:
 
     clwl report --lake build/lake --out build/report --json
     """
-    from clwl_spark.present.report.renderer import renderer_ahead  # noqa: PLC0415
-
-    with renderer_ahead():  # before the command's imports, which leave a core idle
-        return run_command("report", common, options)
+    return run_command("report", common, options)

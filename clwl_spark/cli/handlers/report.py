@@ -5,9 +5,8 @@ from typing import Final
 from clwl_spark.cli.commands.report import ReportWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.report.page import sentence
 from clwl_spark.present.text.verdicts import verdict_lines
-from clwl_spark.services.report import FOOTPRINT, ReportOptions, report
+from clwl_spark.services.report import FOOTPRINT, ReportOptions, report, totals_text
 
 _SHOWN: Final = 5
 
@@ -18,11 +17,10 @@ def run(common: Common, words: ReportWords) -> int:
     with at_work("report", common, uses=FOOTPRINT) as work:
         result = report(work.context, options)
         work.screen.document(result.to_json())
-        data = result.data
-        texts = [x.summary for x in data.causes or result.surprises]
+        texts = [x.summary for x in result.causes or result.surprises]
         work.screen.show(
-            *verdict_lines(data.assessment),
-            sentence(data, result.surprises),
+            *verdict_lines(result.traffic.assessment),
+            totals_text(result.data),
             *(f"  {at}. {x}" for at, x in enumerate(texts[:_SHOWN], 1)),
             f"Report: {result.file}",
         )

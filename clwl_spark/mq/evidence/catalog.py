@@ -90,6 +90,12 @@ def reason_code(code: int) -> ReasonCode:
     return ReasonCode(code, *_catalog()["reasons"].get(code, ()))
 
 
+def codes() -> dict[str, str]:
+    """Return each known reason code and message ID, with the text under which it is found."""
+    reasons = {str(x): f"{x} {name}" for x, (name, *_) in _catalog()["reasons"].items()}
+    return reasons | {x: x for x in _meanings()}
+
+
 def reason_named(text: str) -> int:
     """Return the code for a name, with or without its prefix; 0 = unknown."""
     reasons = _catalog()["reasons"].items()

@@ -6,7 +6,7 @@ the others, the first hop is the routed one and the later hops have their expect
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final, NamedTuple
 
@@ -59,6 +59,8 @@ class DispositionCounts:
 
     counts: Sequence[EndingCount] = ()
     is_expected: bool = False
+    backlogs: Mapping[str, int] = field(default_factory=dict)
+    """The messages that were seen undelivered, by the object at fault. They only rank causes."""
 
     @cached_property
     def endings(self) -> list[tuple[Ending, float]]:
@@ -107,25 +109,26 @@ class DispositionCounts:
             )
         lost = amount(sum(y for x, y in self.problems if x.is_harm))
         verb = "are not expected to arrive" if self.is_expected else "do not arrive"
-        (worst, count), *alike = self._largest_cause()
+        (worst, count), *alike = self.by_cause[0]
         why = ": ".join(filter(None, (worst.phrase, worst.detail)))
         text = f"{lost} of {total} messages {verb}; {amount(count)} are {why}"
         if alike:
             text += f". {amount(sum(y for _, y in alike))} more have the same cause elsewhere"
         return Assessment(verdict, f"{text}.")
 
-    def _largest_cause(self) -> list[tuple[Ending, float]]:
-        """Return the harmful endings that share the cause with the most messages.
-
-        A channel that is down holds messages on each of its senders, which are separate endings.
-        """
+    @property
+    def by_cause(self) -> list[list[tuple[Ending, float]]]:
+        """The problems, grouped by cause: harm first, then by size, as `clwl diagnose` ranks."""
         groups: dict[object, list[tuple[Ending, float]]] = defaultdict(list)
         for x, messages in self.problems:
-            if x.is_harm:
-                groups[(x.cause, x.reason, x.channel or (x.owner or x.qmgr, x.object))].append(
-                    (x, messages)
-                )
-        return max(groups.values(), key=lambda group: sum(y for _, y in group))
+            groups[x.is_harm, x.root_cause].append((x, messages))
+
+        def size(group: list[tuple[Ending, float]]) -> tuple[bool, float]:
+            first = group[0][0]
+            backlog = self.backlogs.get(first.channel or first.object, 0)
+            return first.is_harm, max(backlog, sum(y for _, y in group))
+
+        return sorted(groups.values(), key=size, reverse=True)
 
     def assessment_with(self, rejected: Mapping[str, int]) -> Assessment:
         """Return the verdict, given the counts of messages that routing rejected, by error."""

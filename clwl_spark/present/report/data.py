@@ -5,13 +5,12 @@ put, or waits on a transmission queue that a definition names.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Any
 
-from clwl_spark.checks.diagnosis.result import Diagnosis
-from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.present.report.findings import ChannelStory, Deviation, Failures, TrafficShift
 from clwl_spark.present.report.publications import Publication
@@ -66,64 +65,6 @@ class Head:
     algorithm: Algorithm = Algorithm.V9
     snapshots: tuple[SnapshotUse, ...] = ()
     newest: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class MapNode:
-    """A queue manager, or a name that a transmission queue leads to.
-
-    Attributes:
-        qmgr: its name.
-        sent: messages put there that leave it.
-        received: messages that come to it from others.
-        kept: messages put there that stay.
-    """
-
-    qmgr: str
-    sent: int
-    received: int
-    kept: int = 0
-
-    @property
-    def messages(self) -> int:
-        """All that it has to do with."""
-        return self.sent + self.received + self.kept
-
-
-@dataclass(frozen=True, slots=True)
-class Edge:
-    """A channel from one queue manager to another, which may have carried nothing.
-
-    Attributes:
-        qmgr: queue manager that sends.
-        dest_qmgr: queue manager at the other end.
-        channel: None = a transmission queue that a definition names.
-        status: as routing last saw it; None = it never looked.
-        messages: carried.
-    """
-
-    qmgr: str
-    dest_qmgr: str
-    channel: str | None
-    status: str | None
-    messages: int
-
-
-@dataclass(frozen=True, slots=True)
-class ClusterMap:
-    """The busiest queue managers and the channels among them, both busiest first.
-
-    Attributes:
-        nodes: at most `reading.MAP_NODES`.
-        edges: at most `reading.MAP_EDGES`.
-        nodes_in_all: queue managers that messages were put on or went to.
-        edges_in_all: channels, to and from those that are left out too.
-    """
-
-    nodes: tuple[MapNode, ...] = ()
-    edges: tuple[Edge, ...] = ()
-    nodes_in_all: int = 0
-    edges_in_all: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +142,7 @@ class ReportData:
 
     Attributes:
         head: what it is about.
-        cluster: the map.
+        puts: the busiest combinations of sender and object.
         shares: the busiest pairs of sender and object, at most `reading.TOP_OBJECTS`.
         pairs: how many such pairs there are.
         paired: messages of all of them.
@@ -216,12 +157,11 @@ class ReportData:
         conformity: predictions beside records of where messages went; None = there are no records.
         publications: those with most outcomes, followed to their subscriptions.
         dispositions: how the messages end.
-        diagnosis: of the latest snapshot with the lake's traffic.
-        warning: names a newer snapshot that was not used; blank = there is none.
+        paths: the path engine of the latest valid snapshot, if there is one.
     """
 
     head: Head
-    cluster: ClusterMap = ClusterMap()
+    puts: tuple[dict[str, Any], ...] = ()
     shares: tuple[ObjectShares, ...] = ()
     pairs: int = 0
     paired: int = 0
@@ -236,21 +176,4 @@ class ReportData:
     conformity: Conformity | None = None
     publications: tuple[Publication, ...] = ()
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
-    diagnosis: Diagnosis | None = None
-    warning: str = ""
-
-    @property
-    def causes(self) -> list[Finding]:
-        """The ranked causes, as `clwl diagnose` lists them."""
-        return self.diagnosis.causes if self.diagnosis else []
-
-    @property
-    def assessment(self) -> Assessment:
-        """The verdict on the routed messages, unless only the latest snapshot shows harm."""
-        routed = self.dispositions.assessment_with(self.failures.rejected)
-        now = self.diagnosis.assessment if self.diagnosis else routed
-        if now.verdict == Verdict.HARM != routed.verdict:
-            return replace(
-                now, summary=f"in the latest snapshot, {self.head.newest}, {now.summary}"
-            )
-        return routed
+    paths: Paths | None = None

@@ -7,7 +7,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.present.report.aggregate import COUNT, Aggregate
-from clwl_spark.present.report.data import Edge, Funnel, MapNode
+from clwl_spark.present.report.data import Funnel
 from clwl_spark.present.report.findings import ChannelStory
 from clwl_spark.rules.recently_used import keep_most_recently_used
 from clwl_spark.snapshots.table_source import TableSource
@@ -24,7 +24,6 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-MAP_EDGES: Final = 400
 TOP_FINDINGS: Final = 50
 ROUTE: Final = -1
 """Stands for the rule where none eliminated a candidate: rule 0 is one."""
@@ -102,20 +101,6 @@ def funnel(routing: LadderTraffic) -> Funnel:
     plans = routing.judged.select(c.PLAN_ID, _MESSAGES).distinct()
     ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return Funnel(candidates, by_rule, round(messages))
-
-
-def edges_among(routing: LadderTraffic, nodes: tuple[MapNode, ...]) -> tuple[tuple[Edge, ...], int]:
-    """The busiest channels between some queue managers, and how many channels there are."""
-    names = [node.qmgr for node in nodes]
-    inside = F.col(c.QMGR).isin(names) & F.col(c.DEST_QMGR).isin(names)
-    rows = (
-        routing.channels.where(inside)
-        .orderBy(F.desc(_CARRIED), *_LINK)
-        .limit(MAP_EDGES)
-        .select(*_LINK, c.STATUS, _CARRIED)
-        .collect()
-    )
-    return tuple(Edge(*row) for row in rows), routing.channels.count()
 
 
 def idle_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:

@@ -1,216 +1,135 @@
-"""The report as one HTML page: charts and styles within it, no script, nothing fetched."""
+"""Build the report's one file from the explorer's scripts and styles, and saved documents."""
 
-from dataclasses import dataclass
-from typing import Final
-
-from jinja2 import Environment, PackageLoader, StrictUndefined
-from markupsafe import Markup
+import json
+import re
+from base64 import b64encode
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
+from hashlib import sha256
+from html import escape
+from importlib.resources import files
+from typing import Any, Final
 
 from clwl_spark.checks.findings import Finding
-from clwl_spark.paths.model import HARMFUL
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.pipeline.hops.dispositions import EXPECTED_NOTE, DispositionCounts, amount
+from clwl_spark.mq.algorithm.ladder import BY_NUMBER, EXIT, ORDER
 from clwl_spark.pipeline.ledger.own_opens import own_opens_notes
-from clwl_spark.present.conformity import parts as parts_seen
-from clwl_spark.present.report.data import Head, ReportData
-from clwl_spark.present.report.figure import Figure, headings
-from clwl_spark.present.report.figures.cluster import cluster_figure
-from clwl_spark.present.report.figures.flows import flows
-from clwl_spark.present.report.figures.missing import failure_figures
-from clwl_spark.present.report.figures.publishing import publication_figures
-from clwl_spark.present.report.figures.rules import funnel_figure
-from clwl_spark.present.report.figures.shares import share_figures
-from clwl_spark.present.report.publications import Publication
-from clwl_spark.present.report.surprises import MOST, surprises
-from clwl_spark.present.report.words import count, counted, joined, moment, named, percent
-from clwl_spark.studies.conform.model import Conformity
+from clwl_spark.present import conformity
+from clwl_spark.present.printable import printable
+from clwl_spark.present.report.data import ReportData
+from clwl_spark.present.report.surprises import surprise_json
 from clwl_spark.studies.conform.wording import summary
 
-_PAGES: Final = Environment(
-    loader=PackageLoader("clwl_spark.present.report"),
-    autoescape=True,
-    undefined=StrictUndefined,
-    trim_blocks=True,
-    lstrip_blocks=True,
-)
-_NAMED_SNAPSHOTS: Final = 5
-_MOST_CAUSES: Final = 20
+Row = dict[str, Any]
+
+_STATIC: Final = files("clwl_spark") / "web" / "static"
+_IMPORT: Final = re.compile(r'^(import .* from ")\./(.*)(";)$', re.MULTILINE)
+_ENTRY: Final = "report.js"
 
 
-@dataclass(frozen=True, slots=True)
-class PageSection:
-    """One section of the page.
+def page(title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = "") -> str:
+    """Return the HTML file. Its security policy lets it run its own scripts and load nothing.
 
-    Attributes:
-        key: the section's id.
-        title: its heading.
-        lead: a sentence below it; blank = none.
-        figures: its charts.
-        nothing: what stands there if it has none.
-        html: what else stands there, as Markup.
+    Args:
+        title: the page's title.
+        documents: what the explorer would request, by path and query.
+        lead: the paragraphs that are shown where scripts do not run, as in a mail preview.
+        html: a last section, which the caller has escaped.
     """
-
-    key: str
-    title: str
-    lead: str
-    figures: tuple[Figure, ...]
-    nothing: str = ""
-    html: str = ""
-
-
-def page(data: ReportData) -> str:
-    """The whole page."""
-    findings = surprises(data)
-    return _PAGES.get_template("report.html").render(
-        data=data,
-        title=f"Routing report: {named(_last_part(data.head.lake))}",
-        sentence=sentence(data, findings),
-        tiles=_tiles(data),
-        verdict=data.assessment,
-        causes=data.causes[:_MOST_CAUSES],
-        problems=_problems(data.dispositions),
-        problem_headings=headings("Disposition", "Why", "Put", "Snapshot", "Messages", numbers=1),
-        expected_note=EXPECTED_NOTE if data.dispositions.is_expected else "",
-        counted=counted,
-        facts=_facts(data.head),
-        surprises=findings[:MOST],
-        more=_more(findings[MOST:]),
-        parts=_parts(data),
-        count=count,
-        named=named,
-        safe_svg=Markup,
+    style = (_STATIC / "explorer.css").read_text(encoding="utf-8")
+    modules = json.dumps({"imports": _modules()})
+    start = f'import "clwl/{_ENTRY}";'
+    policy = (
+        f"default-src 'none'; script-src data: {_hashed(modules)} {_hashed(start)}; "
+        f"style-src {_hashed(style)}; img-src data:; base-uri 'none'; form-action 'none'"
     )
+    # Without a "<", no name can end the script element.
+    saved = json.dumps(documents, default=str, separators=(",", ":")).replace("<", "\\u003c")
+    icon = _data_url("image/svg+xml", (_STATIC / "icon.svg").read_text(encoding="utf-8"))
+    paragraphs = "".join(f"<p>{escape(printable(x))}</p>" for x in lead)
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="{policy}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{escape(printable(title))}</title>
+<link rel="icon" href="{icon}">
+<style>{style}</style>
+<script type="importmap">{modules}</script>
+<script type="module">{start}</script>
+</head>
+<body class="report">
+<header><span class="brand"><img src="{icon}" alt="" width="24" height="24">clwl</span>
+<h1>{escape(printable(title))}</h1></header>
+<main>
+<div id="summary">{paragraphs}<p class="muted">The map and the tables need JavaScript.</p></div>
+<div id="content"></div>
+<div id="stage" hidden><section id="panel" aria-label="Causes" tabindex="0"></section>
+<section id="canvas" aria-label="Map"></section></div>
+<div id="page"></div>
+{html}
+</main>
+<script type="application/json" id="saved">{saved}</script>
+</body>
+</html>
+"""
 
 
-def sentence(data: ReportData, findings: list[Finding]) -> str:
-    """Summarize the report in a few sentences."""
+def _modules() -> dict[str, str]:
+    """Return an import map with the report's script and those that it imports.
+
+    A browser does not import files from a page on disk, and a data URL has no relative paths.
+    """
+    names, urls = [_ENTRY], {}
+    for name in names:
+        source = _STATIC.joinpath(*name.split("/")).read_text(encoding="utf-8")
+        names += sorted({x[2] for x in _IMPORT.finditer(source)}.difference(names))
+        urls[f"clwl/{name}"] = _data_url("text/javascript", _IMPORT.sub(r"\1clwl/\2\3", source))
+    return urls
+
+
+def _data_url(media_type: str, text: str) -> str:
+    return f"data:{media_type};base64,{b64encode(text.encode()).decode()}"
+
+
+def _hashed(text: str) -> str:
+    return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
+
+
+def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: str) -> Row:
+    """Return what only the report shows: its period, and the shares and rules of the first hop."""
     head = data.head
-    totals = data.dispositions.totals
-    ends = joined([f"{amount(y)} {x.value.replace('_', ' ')}" for x, y in totals.items()])
-    parts = [f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."]
-    if totals:
-        kind = "Expected final" if data.dispositions.is_expected else "Final"
-        parts.append(f"{kind} dispositions: {ends}.")
-    if head.rejected:
-        parts.append(f"Routing rejected {counted(head.rejected, 'message')}.")
-    if data.dispositions.problems or data.causes:
-        return " ".join(parts)
-    if findings:
-        most = findings[0]
-        parts.append(
-            f"The largest finding is about {most.object} ({counted(most.messages, 'message')})."
-        )
-    else:
-        parts.append("Nothing unusual was found.")
-    return " ".join(parts)
+    return {
+        "head": asdict(head),
+        "warning": warning,
+        "notes": [*own_opens_notes(head.own_opens)],
+        "surprises": [*map(surprise_json, surprises)],
+        "shares": [*map(asdict, data.shares)],
+        "pairs": data.pairs,
+        "rules": _rules(data),
+        "publications": [*map(asdict, data.publications)],
+    }
 
 
-def _last_part(lake: str) -> str:
-    """What people call a lake: the last part of its folder or catalog schema."""
-    return lake.rstrip("/").rsplit("/", 1)[-1]
+def _rules(data: ReportData) -> list[Row]:
+    """Return the candidates that each step of the algorithm eliminates, and those that remain."""
+    left = data.funnel.candidates
+    rows = [{"rule": "all candidates", "eliminated": None, "remaining": left}]
+    for numbers in ORDER[data.head.algorithm]:
+        first = BY_NUMBER[numbers[0]]
+        span = "-".join(map(str, dict.fromkeys((numbers[0], numbers[-1]))))
+        name = first.name if first.number == EXIT else f"{span} {first.step or first.name}"
+        gone = sum(data.funnel.eliminated.get(x, 0) for x in numbers)
+        rows.append({"rule": name, "eliminated": gone, "remaining": (left := left - gone)})
+    return rows if data.funnel.candidates else []
 
 
-def _tiles(data: ReportData) -> list[tuple[str, str, str]]:
-    """Return the figure, label and tone of each tile."""
-    head, ends = data.head, data.dispositions
-    note = " (expected)" if ends.is_expected else ""
-    tiles = [
-        (amount(y), x.value.replace("_", " ") + note, "no" if x in HARMFUL else "")
-        for x, y in ends.totals.items()
-    ]
-    rejected = (count(head.rejected), "rejected", "no" if head.rejected else "dim")
-    return [(count(head.messages), "messages", ""), *tiles, rejected]
-
-
-def _problems(ends: DispositionCounts) -> list[tuple[str, ...]]:
-    """Return a table row for each of the largest problems of the routed messages."""
-    rows = []
-    for ending, messages in ends.problems[:_MOST_CAUSES]:
-        own = [x for x in ends.counts if x.ending == ending]
-        puts = [x.put for x in own if x.put]
-        names = (listed(x.target for x in puts), listed(x.qmgr for x in puts))
-        sent = " from ".join(names) if puts else ""
-        cells = (ending.phrase, ending.detail, sent, listed(x.snapshot_id or "" for x in own))
-        rows.append((*(x and named(x, 500) for x in cells), amount(messages) if messages else ""))
-    return rows
-
-
-def _facts(head: Head) -> list[tuple[str, str]]:
-    """(name, value) of the head."""
-    snapshots = [
-        f"{named(x.snapshot_id)} ({counted(x.outcomes, 'outcome')}, since {moment(x.valid_from)})"
-        for x in head.snapshots[:_NAMED_SNAPSHOTS]
-    ]
-    if more := head.snapshots[_NAMED_SNAPSHOTS:]:
-        snapshots.append(f"{count(len(more))} more")
-    return [
-        ("Lake", named(head.lake, 300)),
-        ("Put times", f"{moment(head.first)} to {moment(head.last)}"),
-        ("Snapshots", joined(snapshots) or "none"),
-        ("Algorithm", str(head.algorithm)),
-        *(("Opens", x) for x in own_opens_notes(head.own_opens)),
-    ]
-
-
-def _more(rest: list[Finding]) -> str:
-    """What is left out of the list."""
-    if not rest:
+def conformity_section(data: ReportData) -> str:
+    """Return the comparison with MQ's own records, as `clwl conform --html` shows it."""
+    if not data.conformity:
         return ""
+    lead = escape(printable(summary(data.conformity)))
     return (
-        f"{count(len(rest))} more, each affecting at most {counted(rest[0].messages, 'message')}; "
-        "clwl report --json lists them. Only the largest findings of each kind are kept."
+        f'<details id="conformity"><summary><strong>Predicted and observed routes</strong>: {lead}'
+        f"</summary>{conformity.parts(data.conformity)}</details>"
     )
-
-
-def _parts(data: ReportData) -> list[PageSection]:
-    """The sections with charts, in the page's order."""
-    head, shared = data.head, sum(x.messages for x in data.shares)
-    lead = ""
-    if (more := data.pairs - len(data.shares)) > 0:
-        lead = (
-            f"The {len(data.shares)} busiest of {count(data.pairs)} object and sender pairs. "
-            f"{counted(more, 'other pair')} had {counted(data.paired - shared, 'message')}, "
-            f"{percent((data.paired - shared) / max(data.paired, 1))} of the total."
-        )
-    if any(share.expected is not None for one in data.shares for share in one.shares):
-        lead += " Solid bars show routed shares. Hollow bars and brackets show expected shares."
-    return [
-        PageSection("map", "Cluster map", "", (cluster_figure(data.cluster),)),
-        PageSection(
-            "shares", "Shares", lead.strip(), tuple(share_figures(data.shares)),
-            "No message has a destination.",
-        ),
-        PageSection("rules", "Rules", "", (funnel_figure(data.funnel, head.algorithm),)),
-        PageSection("flows", "Traffic over time", "", (flows(head, data.timeline),)),
-        PageSection(
-            "failures", "First-hop failures", "", tuple(failure_figures(head, data.failures)),
-            "Every put has a route, and nothing was rejected.",
-        ),
-        *_followed(data.publications),
-        *_seen(data.conformity),
-    ]  # fmt: skip
-
-
-def _followed(publications: tuple[Publication, ...]) -> list[PageSection]:
-    """The section on publications; none where there are none."""
-    if not publications:
-        return []
-    lead = (
-        "The paths of the busiest publications, through topic hosts to their subscriptions. "
-        "A topic host forwards each publication to every subscribing queue manager."
-    )
-    return [
-        PageSection("publications", "Publications", lead, tuple(publication_figures(publications)))
-    ]
-
-
-def _seen(conformity: Conformity | None) -> list[PageSection]:
-    """The section on records of where messages went; none where there are no records."""
-    if conformity is None:
-        return []
-    lead = summary(conformity)
-    html = Markup(parts_seen(conformity, 3))  # noqa: S704  (all names are escaped there)
-    return [
-        PageSection("conformity", "Predicted and observed routes", lead[0].upper() + lead[1:] + ".",
-                    (), html=html)
-    ]  # fmt: skip

@@ -7,19 +7,17 @@ from collections.abc import Callable
 from shlex import quote
 from typing import Any, Final
 
-from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.pipeline.ledger.own_opens import own_opens
 from clwl_spark.planning.plans import Ladder
 from clwl_spark.present.report import ladder as steps
 from clwl_spark.present.report.aggregate import Aggregate, aggregated
-from clwl_spark.present.report.data import ClusterMap, Head, ReportData
+from clwl_spark.present.report.data import Head, ReportData
 from clwl_spark.present.report.expecting import expected_ways
 from clwl_spark.present.report.publications import publications
 from clwl_spark.present.report.traffic import (
-    busiest_nodes,
+    busiest_puts,
     failures,
     outcome_counts,
     snapshots_used,
@@ -43,24 +41,20 @@ from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.tables import OBSERVED_ROUTES, SNAPSHOTS
 
 _DEFAULTS: Final = RouteOptions()
-MAP_NODES: Final = 40
+LISTED_PUTS: Final = 100
 LOOKED_INTO: Final = 10
 """Queue managers whose first disagreement is explained; clwl conform does more of them."""
 _OF_HEAD: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
-Diagnose = Callable[[Paths], Diagnosis]
 Row = dict[str, Any]
 """Parts of a report by their names in `ReportData` and `Head`; `routed` are messages."""
 
 
-def read_report(
-    lake: Lake, options: RouteOptions = _DEFAULTS, diagnose: Diagnose | None = None
-) -> ReportData:
+def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     """Sum up what was routed.
 
     Args:
         lake: with outcomes; its session is used as it is.
         options: how it was routed, for its exit and `binding_ttl`; the semantics are the lake's.
-        diagnose: finds the causes in the latest snapshot.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
@@ -70,7 +64,7 @@ def read_report(
     ladder = Ladder(semantics_of(lake), load_exit(options.exit_function))
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
-        lambda: _path_fields(lake, aggregate, ladder, diagnose),  # the longest
+        lambda: _path_fields(lake, aggregate, ladder),  # the longest
         lambda: _count_fields(lake, aggregate),
         lambda: _plan_fields(lake, aggregate),
         lambda: _share_fields(lake, aggregate),
@@ -81,7 +75,7 @@ def read_report(
     head = Head(
         lake=lake.root,
         own_opens=own_opens(lake),
-        newest=_newest(lake),
+        newest=latest_snapshot(lake),
         place=f"{lake.option} {quote(lake.root)}",
         first=aggregate.first,
         last=aggregate.last,
@@ -92,20 +86,18 @@ def read_report(
     return ReportData(head, **shown)
 
 
-def _path_fields(
-    lake: Lake, aggregate: Aggregate, ladder: Ladder, diagnose: Diagnose | None
-) -> Row:
+def _path_fields(lake: Lake, aggregate: Aggregate, ladder: Ladder) -> Row:
     """Return the parts that share the path engine's plans."""
-    paths_of, newest = paths_by_snapshot(lake, ladder), _newest(lake)
+    paths_of, newest = paths_by_snapshot(lake, ladder), latest_snapshot(lake)
     return {
-        "diagnosis": diagnose(paths_of(newest)) if diagnose and newest else None,
+        "paths": paths_of(newest) if newest else None,
         "dispositions": count_dispositions(lake, ladder, paths_of=paths_of),
         "publications": publications(aggregate, paths_of),
     }
 
 
-def _newest(lake: Lake) -> str:
-    """The last valid snapshot; blank where there is none, or none any more."""
+def latest_snapshot(lake: Lake) -> str:
+    """Return the name of the latest valid snapshot, or an empty string."""
     valid = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
     return snapshot_catalog(lake).chosen(None) if valid else ""
 
@@ -129,19 +121,17 @@ def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
         "failures": missing,
         "moves": moves(aggregate, used),
         "timeline": timeline(aggregate),
+        "puts": busiest_puts(aggregate, LISTED_PUTS),
     }
 
 
 def _plan_fields(lake: Lake, aggregate: Aggregate) -> Row:
     """What the plans say of the messages."""
     plans = steps.ladder(lake, aggregate)
-    nodes, nodes_in_all = busiest_nodes(lake, aggregate, MAP_NODES)
-    edges, edges_in_all = steps.edges_among(plans, nodes)
     holding, waiting = steps.holding_channels(lake, aggregate, plans)
     return {
         "routed": steps.messages_routed(plans),
         "algorithm": semantics_of(lake).algorithm,
-        "cluster": ClusterMap(nodes, edges, nodes_in_all, edges_in_all),
         "idle": steps.idle_channels(plans),
         "avoided": steps.avoided_channels(plans),
         "held": holding,

@@ -13,8 +13,6 @@ from clwl_spark.present.report.data import ReportData
 from clwl_spark.present.report.findings import ChannelStory, Deviation, FailedPuts, TrafficShift
 from clwl_spark.present.report.words import count, counted, named, percent, reason, request, way
 
-MOST: Final = 15
-
 
 class SurpriseKind(StrEnum):
     """What sort of surprise it is."""

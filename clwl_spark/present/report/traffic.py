@@ -1,25 +1,22 @@
-"""Sums of the aggregate: the head, the queue managers, the flows over time, and the failures."""
+"""Sums of the aggregate: the head, the busiest puts, the flows over time, and the failures."""
 
 from collections import Counter
-from typing import Final
+from typing import Any, Final
 
 from pyspark.sql import Window
 from pyspark.sql import functions as F
 
 from clwl_spark.present.report.aggregate import COUNT, FIRST, OUT_OF_ORDER, Aggregate, moment_of
-from clwl_spark.present.report.data import FlowSeries, MapNode, SnapshotUse
+from clwl_spark.present.report.data import FlowSeries, SnapshotUse
 from clwl_spark.present.report.findings import FailedPuts, Failures
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.aggregates import greatest_by
-from clwl_spark.tables import CLUSTER_CHANNELS, REJECTED_MESSAGES, SNAPSHOTS
+from clwl_spark.tables import REJECTED_MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
 TOP_DESTINATIONS: Final = 7
 TOP_FAILURES: Final = 20
 TOP_SENDERS: Final = 20
-_SENT: Final = "sent"
-_RECEIVED: Final = "received"
-_KEPT: Final = "kept"
 _ALL: Final = "in_all"
 _VALID: Final = "valid"
 
@@ -49,43 +46,11 @@ def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
     return outcomes, failed
 
 
-def busiest_nodes(
-    lake: TableSource, aggregate: Aggregate, most: int
-) -> tuple[tuple[MapNode, ...], int]:
-    """The queue managers with most messages, and how many queue managers there are.
-
-    Those of the snapshots' clusters that have nothing to do with any message come last.
-    """
-    here = F.coalesce(c.IS_LOCAL, F.lit(False))
-    arrived = aggregate.rows.where(F.col(c.DEST_QMGR).isNotNull())
-    sums = arrived.groupBy(c.QMGR, c.DEST_QMGR).agg(
-        F.sum(F.when(here, F.col(COUNT)).otherwise(0)).alias(_KEPT),
-        F.sum(F.when(here, 0).otherwise(F.col(COUNT))).alias(_SENT),
-    )
-    zero = F.lit(0)
-    put = sums.select(c.QMGR, _SENT, zero.alias(_RECEIVED), _KEPT)
-    got = sums.select(
-        F.col(c.DEST_QMGR).alias(c.QMGR),
-        zero.alias(_SENT),
-        F.col(_SENT).alias(_RECEIVED),
-        zero.alias(_KEPT),
-    )
-    names = (_SENT, _RECEIVED, _KEPT)
-    asking = aggregate.rows.select(c.QMGR, *(zero.alias(x) for x in names)).distinct()
-    used = aggregate.rows.select(c.SNAPSHOT_ID).distinct()
-    members = lake.read_or_empty(CLUSTER_CHANNELS.name).join(F.broadcast(used), c.SNAPSHOT_ID)
-    quiet = members.select(c.QMGR, *(zero.alias(x) for x in names)).distinct()
-    nodes = (
-        put.unionByName(got)
-        .unionByName(asking)
-        .unionByName(quiet)
-        .groupBy(c.QMGR)
-        .agg(*(F.sum(x).alias(x) for x in names))
-    )
-    total = F.col(_SENT) + F.col(_RECEIVED) + F.col(_KEPT)
-    rows = nodes.orderBy(total.desc(), c.QMGR).limit(most).collect()
-    busiest = tuple(MapNode(x[c.QMGR], x[_SENT], x[_RECEIVED], x[_KEPT]) for x in rows)
-    return busiest, len(busiest) if len(busiest) < most else nodes.count()
+def busiest_puts(aggregate: Aggregate, most: int) -> tuple[dict[str, Any], ...]:
+    """Return the combinations of sender and object that have the most outcomes."""
+    put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
+    puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
+    return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(most).collect())
 
 
 def timeline(aggregate: Aggregate) -> FlowSeries:

@@ -1,13 +1,9 @@
-"""How the report writes names, numbers and moments. Whatever a name holds is text here."""
+"""How the report writes names and numbers. Whatever a name holds is text here."""
 
-from collections import Counter
-from collections.abc import Sequence
-from datetime import datetime
 from typing import Final
 
 from clwl_spark.mq.vocabulary import reason_text
 from clwl_spark.present.printable import printable
-from clwl_spark.tables.moments import DAY, HOUR, MILLISECOND, MINUTE, SECOND
 
 LONG: Final = 80
 """Names in sentences are cut here; MQ's have at most 48 characters, topic strings 10,240."""
@@ -52,46 +48,6 @@ def percent(share: float) -> str:
     return f"{share:.1%}"
 
 
-def moment(at: datetime | None) -> str:
-    """A moment in UTC, to the second."""
-    return "(unknown)" if at is None else f"{at:%Y-%m-%d %H:%M:%S} UTC"
-
-
 def reason(code: int) -> str:
     """An MQRC with its name, where that is known."""
     return reason_text(code)
-
-
-def lasting(microseconds: int) -> str:
-    """The length of a bucket: '5 minutes'."""
-    for unit, length in _UNITS:
-        if microseconds % length == 0:
-            return counted(microseconds // length, unit)
-    return counted(microseconds, "microsecond")
-
-
-def joined(parts: Sequence[str]) -> str:
-    """Parts of a sentence: 'a, b and c'."""
-    if len(parts) <= 1:
-        return "".join(parts)
-    return f"{', '.join(parts[:-1])} and {parts[-1]}"
-
-
-_UNITS: Final = (
-    ("day", DAY),
-    ("hour", HOUR),
-    ("minute", MINUTE),
-    ("second", SECOND),
-    ("millisecond", MILLISECOND),
-)
-
-
-def told_apart(names: Sequence[str | None], most: int) -> list[str]:
-    """Names cut to so many characters, and numbered where that leaves two of them alike."""
-    counts: Counter[str] = Counter()
-    labels = []
-    for name in names:
-        short = named(name, most)
-        counts[short] += 1
-        labels.append(short if counts[short] == 1 else f"{short} ({counts[short]})")
-    return labels

@@ -1,6 +1,6 @@
 // Fetch documents. Views call `use` while they draw, and are drawn again when a document arrives.
 
-import { query, redraw } from "./state.js";
+import { SAVED, query, redraw } from "./state.js";
 
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
@@ -27,6 +27,7 @@ export async function post(path, body) {
 /** Return {data} or {error}, or neither while loading. Old data stays visible while it is refreshed. */
 export function use(path, parameters = {}) {
   const key = `${path}?${query(parameters)}`;
+  if (SAVED) return { data: SAVED[key.replace(/\?$/, "")], error: "This view was not saved in the report. Run clwl serve to see it." };
   const entry = entries.get(key) ?? {};
   entries.delete(key);
   entries.set(key, entry);

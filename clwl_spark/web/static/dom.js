@@ -2,8 +2,11 @@
 
 export const byId = (id) => document.getElementById(id);
 
+/** Control characters and direction marks could make one name look like another. */
+const visible = (text) => text.replace(/(?![\t\r\n])[\p{Cc}\p{Cf}]/gu, "\ufffd");
+
 /** Flatten nested children and drop the ones that a failed condition left behind. */
-const nodes = (children) => children.flat(Infinity).filter(Boolean);
+const nodes = (children) => children.flat(Infinity).filter(Boolean).map((x) => (typeof x === "string" ? visible(x) : x));
 
 function build(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
@@ -59,7 +62,11 @@ export function roving(group) {
   return group;
 }
 
+/** Handle a form in the page. Ctrl+Enter submits it from a text area too. */
 export function onSubmit(form, handle) {
+  form.addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && event.target.matches("textarea")) form.requestSubmit();
+  });
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     handle(Object.fromEntries(new FormData(form)));

@@ -1,27 +1,31 @@
 // The main view: the answer for the selection, next to the map. A put's path takes the whole width.
 
 import { use } from "./api.js";
+import { causeSelection, drawCanvas } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
-import { drawMap } from "./map.js";
+import { codePanel } from "./evidence.js";
 import { channelPanel, objectPanel, overviewTables, qmgrPanel } from "./objects.js";
 import { problemsPanel } from "./problems.js";
 import { routesPanel } from "./routes.js";
 import { changeList, effectPanel, useEffect } from "./what_if.js";
 import { command } from "./widgets.js";
 
-/** Return the side panel, and the queue managers to highlight on the map. */
-function selection(now, snapshot) {
+/** Return the side panel, and the selection that the map shows. */
+function selected(now, snapshot) {
   const inputs = { now, snapshot, effect: useEffect(now, snapshot)?.data, changes: effectPanel(now, snapshot) };
+  const selection = (kind, name, word, qmgrs) => ({ kind, name, title: `${word} ${name}`, qmgrs });
   if (now.object) {
-    const entry = use("instances", { name: now.object, snapshot });
-    return [objectPanel(entry, inputs), entry.data?.[now.type === "TOPIC" ? "topics" : "queues"].slice(0, 24).map((x) => x.qmgr)];
+    const [entry, kind] = [use("instances", { name: now.object, snapshot }), now.type === "TOPIC" ? "topic" : "queue"];
+    return [objectPanel(entry, inputs), selection(kind, now.object, "to", entry.data?.[`${kind}s`].slice(0, 24).map((x) => x.qmgr))];
   }
   if (now.channel) {
     const entry = use("channel", { name: now.channel, snapshot });
-    return [channelPanel(entry, inputs), entry.data?.definitions.filter((x) => x.chltype !== "CLUSSDR").map((x) => x.qmgr)];
+    return [channelPanel(entry, inputs), selection("channel", now.channel, "over", entry.data?.definitions.filter((x) => x.chltype !== "CLUSSDR").map((x) => x.qmgr))];
   }
-  if (now.qmgr) return [qmgrPanel(inputs), [now.qmgr]];
-  return [[inputs.changes, h("h1", {}, "Do messages arrive?"), problemsPanel(snapshot), overviewTables(inputs)]];
+  if (now.qmgr) return [qmgrPanel(inputs), selection("qmgr", now.qmgr, "of", [now.qmgr])];
+  if (now.code) return codePanel(now, snapshot);
+  const overview = [inputs.changes, h("h1", {}, "Do messages arrive?"), problemsPanel(snapshot), overviewTables(inputs)];
+  return [overview, now.cluster && !now.cause ? selection("cluster", now.cluster, "of cluster") : causeSelection(now, snapshot)];
 }
 
 function equivalentCommand(now, snapshot) {
@@ -38,11 +42,11 @@ function equivalentCommand(now, snapshot) {
 /** Draw the view, and return its equivalent command. */
 export function drawExplore(now, snapshot) {
   const isPut = Boolean(now.from && now.object);
-  const [panel, selected = []] = isPut ? [routesPanel(now, snapshot)] : selection(now, snapshot);
+  const [panel, selection] = isPut ? [routesPanel(now, snapshot)] : selected(now, snapshot);
   byId("canvas").hidden = isPut;
   byId("panel").className = isPut ? "whole" : now.object || now.channel || now.qmgr ? "half" : "";
   fill(byId("panel"), panel);
-  if (!isPut) drawMap(use("estate", { snapshot }), now, selected);
+  if (!isPut) drawCanvas(now, snapshot, selection);
   fill(byId("changes"), changeList(now.change));
   byId("undo").disabled = !now.change.length;
   return equivalentCommand(now, snapshot);

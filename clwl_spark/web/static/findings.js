@@ -2,6 +2,7 @@
 
 import { use } from "./api.js";
 import { h } from "./dom.js";
+import { worstCause } from "./problems.js";
 import { count, counted } from "./text.js";
 import { channelLink, column, command, firstRows, loaded, notice, objectLink, qmgrLink, section, servesFiles } from "./widgets.js";
 
@@ -41,6 +42,7 @@ export function findingsPage(snapshot) {
     return [
       h("h1", {}, `Snapshot ${snapshot} has ${counted(failed("error"), "error")} and ${counted(failed("warn"), "warning")}`),
       !findings.is_validated && notice("info", "This snapshot has not been validated, so only lint findings are shown. To run all gates", servesFiles() ? ", first create a lake: " : ": ", h("code", {}, command("validate", "--snapshot", snapshot))),
+      worstCause(snapshot),
       section("Findings", COLUMNS, findingsOn(findings, () => true), h("div.cards", {}, findings.gates.map((x) => card(x, x.rows)))),
     ];
   });

@@ -3,6 +3,7 @@
 import { lake, use, watchLake } from "./api.js";
 import { diffPage } from "./diff.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
+import { evidencePage, startEvidence } from "./evidence.js";
 import { drawExplore } from "./explore.js";
 import { findingsPage } from "./findings.js";
 import { reviewPage, startReview } from "./review.js";
@@ -12,7 +13,7 @@ import { count, duration, time } from "./text.js";
 import { trafficPage } from "./traffic.js";
 import { codeBlock, command, copyButton, link, servesFiles } from "./widgets.js";
 
-const VIEWS = { "": "Overview", review: "Review a change", changes: "What changed", findings: "Findings", traffic: "Traffic" };
+const VIEWS = { "": "Overview", diagnose: "Diagnose", review: "Review a change", changes: "What changed", findings: "Findings", traffic: "Traffic" };
 const FRESH_MINUTES = 60;
 
 function emptyLake() {
@@ -76,6 +77,7 @@ function draw() {
   const snapshot = lake.latest && (now.snapshot || lake.latest);
   const pages = new Map([
     ["findings", () => findingsPage(snapshot)],
+    ["diagnose", () => evidencePage(snapshot)],
     ["review", () => reviewPage(snapshot)],
     ["traffic", () => trafficPage(now)],
     ["changes", () => diffPage(now, snapshot)],
@@ -88,6 +90,7 @@ function draw() {
   byId("page").hidden = !page;
   byId("lookup").hidden = !(snapshot && now.view === "traffic" && lake.has_outcomes);
   byId("script").hidden = !(snapshot && now.view === "review");
+  byId("evidence").hidden = !(snapshot && now.view === "diagnose");
   fill(byId("content"), page?.body);
   const line = page ? page.command : drawExplore(now, snapshot);
   // A shared link names its snapshot, so that it still shows the same after the next ingest.
@@ -111,7 +114,7 @@ function navigated(event) {
 }
 
 function focusAnswer() {
-  (!byId("script").hidden ? byId("script").elements.text : byId(byId("page").hidden ? "panel" : "page")).focus();
+  (document.querySelector(".paste:not([hidden]) textarea") ?? byId(byId("page").hidden ? "panel" : "page")).focus();
 }
 
 function startTheme() {
@@ -131,14 +134,14 @@ onSubmit(byId("change"), ({ mqsc }) => {
   addChange(mqsc);
 });
 byId("undo").addEventListener("click", () => go({ change: state().change.slice(0, -1) }));
-byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "" }));
-byId("as-table").addEventListener("click", () => go({ table: state().table ? "" : "1" }));
+byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "", cause: "" }));
 byId("skip").addEventListener("click", focusAnswer);
 byId("skip-to-map").addEventListener("click", () => byId("map").querySelector("[tabindex='0']")?.focus());
 setInterval(drawAge, 30_000);
 addEventListener("popstate", navigated);
 addEventListener("redraw", draw);
 startTheme();
+startEvidence();
 startReview();
 startSearch();
 navigated();

@@ -1,15 +1,14 @@
 // The whole estate: a box for each group of queue managers, and the links between the groups.
 
-import { byId, fill, h } from "./dom.js";
+import { h } from "./dom.js";
 import { graph } from "./graph.js";
-import { go } from "./state.js";
+import { show } from "./state.js";
 import { count, counted } from "./text.js";
-import { channelColumn, channelLink, column, loaded, qmgrColumn, qmgrLink, statusColumn, table } from "./widgets.js";
+import { channelColumn, channelLink, column, qmgrColumn, qmgrLink, statusColumn, table } from "./widgets.js";
 
 const SMALL_ESTATE = 24;
 const SMALL_GROUP = 4;
 const STATES = { harm: "stops messages", warn: "needs a look", affected: "affected", unknown: "unknown", ok: "healthy" };
-let drawn = {};
 
 const dot = (state) => h(`i.dot.${state}`);
 const titleOf = ({ kind, clusters }) => ({ cluster: clusters[0], gateway: "Gateways", outside: "No cluster", partner: "Not ingested" })[kind];
@@ -22,7 +21,8 @@ function chip(member, selected) {
   link.prepend(dot(member.state));
   link.append(isRepository ? " ★" : "");
   link.className = `chip ${member.state}${selected.includes(member.qmgr) ? " selected" : ""}`;
-  link.title = link.ariaLabel = `Queue manager ${member.qmgr}${isRepository ? ", full repository" : ""}: ${STATES[member.state]}`;
+  link.title = `Queue manager ${member.qmgr}${isRepository ? ", full repository" : ""}: ${STATES[member.state]}`;
+  if (link.href) link.ariaLabel = link.title;
   return link;
 }
 
@@ -41,7 +41,7 @@ function box(group, estate, now, selected, rootId) {
   const opensItself = estate.total <= SMALL_ESTATE || members.length <= SMALL_GROUP || id === `cluster:${now.cluster}`;
   const isToggled = now.toggle.includes(id);
   const isOpen = opensItself !== isToggled;
-  const onclick = () => go({ toggle: isToggled ? now.toggle.filter((x) => x !== id) : [...now.toggle, id] });
+  const onclick = () => show({ toggle: isToggled ? now.toggle.filter((x) => x !== id) : [...now.toggle, id] });
   const named = members.filter((x, at) => isOpen || selected.includes(x.qmgr) || (x.state === "harm" && at < SMALL_GROUP));
   const inside = estate.links.find((x) => x.from === id && x.to === id);
   return h(`div.box.${group.kind}${named.length > 12 ? ".wide" : estate.groups.length > 3 && id === rootId ? ".root" : ""}`, {},
@@ -64,7 +64,8 @@ function outwards(groups, links) {
   return [...order];
 }
 
-function drawing(estate, now, selected) {
+/** Draw the document of /api/estate, with some queue managers highlighted. */
+export function estateDrawing(estate, now, selected) {
   const links = estate.links.filter((x) => x.from !== x.to);
   const order = outwards(estate.groups, links);
   const nodes = order.map((id) => ({ id, element: box(estate.groups.find((x) => x.id === id), estate, now, selected, order[0]) }));
@@ -78,26 +79,18 @@ function drawing(estate, now, selected) {
   return graph("Map of the estate", nodes, edges, { gap: 44, fitsHeight: true });
 }
 
-function tables(estate) {
+export function estateTables(estate) {
   const members = estate.groups.flatMap((group) => group.members.map((x) => ({ ...x, group: nameOf(group) })));
-  return h("div.tables", {},
+  return [
     table("Channels on the map", [channelColumn, qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], estate.channels),
     table("Queue managers on the map", [
       qmgrColumn("Queue manager", "qmgr"), column("Group", "group"), column("State", (x) => STATES[x.state]),
       column("Full repository of", (x) => x.repository_of.join(", ")),
-    ], members, { most: 100 }));
+    ], members, { most: 100 }),
+  ];
 }
 
-/** Draw the document of /api/estate, with some queue managers highlighted. */
-export function drawMap(entry, now, selected) {
-  const estate = entry.data;
-  const key = JSON.stringify([now, selected]);
-  if (estate && !now.table && drawn.estate === estate && drawn.key === key) return;
-  drawn = { estate, key };
-  const clusters = estate?.groups.filter((x) => x.kind === "cluster").length;
-  fill(byId("map-title"), estate ? `${counted(estate.total, "queue manager")} in ${counted(clusters, "cluster")}` : "Estate", now.change.length > 0 && ", before your changes");
-  fill(byId("as-table"), now.table ? "Map" : "Table");
-  fill(byId("legend"), Object.entries(STATES).map(([state, text]) => h("li", {}, dot(state), text)), h("li", {}, "★ full repository"));
-  fill(byId("map"), loaded(entry, () => (now.table ? tables(estate) : drawing(estate, now, selected))));
-  queueMicrotask(() => (byId("map").querySelector(":focus") ?? byId("map").querySelector(".selected"))?.closest(".box")?.scrollIntoView({ block: "nearest", inline: "nearest" }));
-}
+export const estateTitle = (estate) =>
+  (estate ? `${counted(estate.total, "queue manager")} in ${counted(estate.groups.filter((x) => x.kind === "cluster").length, "cluster")}` : "Estate");
+
+export const estateLegend = () => [Object.entries(STATES).map(([state, text]) => h("li", {}, dot(state), text)), h("li", {}, "★ full repository")];

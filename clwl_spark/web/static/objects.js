@@ -2,9 +2,11 @@
 
 import { openChannelActions, openQmgrActions, tryButton } from "./actions.js";
 import { lake, use } from "./api.js";
+import { useFlows } from "./canvas.js";
 import { dependentsPanel, sendersPanel } from "./dependents.js";
 import { h } from "./dom.js";
 import { findingsPanel } from "./findings.js";
+import { splitTable } from "./flows.js";
 import { problemsOf } from "./problems.js";
 import { NO_SELECTION, selectPut } from "./state.js";
 import { count } from "./text.js";
@@ -92,7 +94,7 @@ export function objectPanel(entry, { now, snapshot, effect, changes }) {
     loaded(entry, (details) => [
       isTopic
         ? table("Senders", [column("Publish from", "qmgr", (x) => link({ from: x.qmgr }, x.qmgr)), numberColumn("Messages", "messages")], details.senders)
-        : sendersPanel(now.object, snapshot),
+        : [loaded(useFlows(now, snapshot, { kind: "queue", name: now.object }), splitTable), sendersPanel(now.object, snapshot)],
       problemsOf(snapshot, (x) => x.object === now.object),
       definitions(details, effect),
       findingsPanel(snapshot, (x) => x.queue === now.object),

@@ -73,7 +73,4 @@ export function startReview() {
     last = null;
     redraw();
   });
-  form.addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) form.requestSubmit();
-  });
 }

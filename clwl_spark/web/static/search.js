@@ -5,12 +5,15 @@ import { byId, fill, h, onSubmit } from "./dom.js";
 import { NO_SELECTION, selectPut, state } from "./state.js";
 import { link } from "./widgets.js";
 
-const KINDS = { qmgr: "queue manager", queue: "queue", topic: "topic", channel: "channel", cluster: "cluster" };
+const KINDS = { qmgr: "queue manager", queue: "queue", topic: "topic", channel: "channel", cluster: "cluster", host: "host", code: "code", message: "find this message" };
 
 const find = (text, kind) =>
   get("search", { text, kind, snapshot: state().snapshot || lake.latest }).then((x) => x.matches, () => []);
 
-function target({ kind, name }) {
+function target({ kind, name, qmgr, channel }) {
+  if (kind === "host") return { ...NO_SELECTION, qmgr, channel };
+  if (kind === "code") return { ...NO_SELECTION, code: name.split(" ")[0] };
+  if (kind === "message") return { ...NO_SELECTION, view: "traffic", message: name };
   if (["cluster", "qmgr", "channel"].includes(kind)) return { ...NO_SELECTION, [kind]: name };
   return selectPut({ object_name: name, object_type: kind.toUpperCase() });
 }
@@ -22,7 +25,7 @@ function startSearchBox() {
     const text = input.value;
     const matches = text ? await find(text.trim()) : [];
     if (text !== input.value) return;
-    fill(list, matches.map((x) => link(target(x), h("span", {}, x.name), h("span.muted", {}, KINDS[x.kind]))), !matches.length && h("p.muted", {}, "No match"));
+    fill(list, matches.map((x) => link(target(x), h("span", {}, x.name), h("span.muted", {}, KINDS[x.kind], x.kind === "host" && ` of ${x.qmgr ?? x.channel}`))), !matches.length && h("p.muted", {}, "No match"));
     list.hidden = !text;
   };
   input.addEventListener("input", update);
@@ -61,7 +64,7 @@ function suggest(input, kind) {
 export function startSearch() {
   const fields = byId("put").elements;
   startSearchBox();
-  suggest(byId("script").elements.qmgr, () => "qmgr");
+  for (const form of ["script", "evidence"]) suggest(byId(form).elements.qmgr, () => "qmgr");
   suggest(fields.from, () => "qmgr");
   suggest(fields.object_qmgr, () => "qmgr");
   suggest(fields.object, () => (fields.type.value ? "topic" : "queue"));

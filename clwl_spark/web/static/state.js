@@ -1,13 +1,19 @@
 // The URL is the only state of a view, so that every view can be shared and reloaded.
 
-const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible"];
-const KEYS = [...SELECTION, "snapshot", "base", "message", "table"];
+const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold"];
+const KEYS = [...SELECTION, "snapshot", "base", "message", "table", "map"];
+
+/** In a report, the documents that were saved with it, by request. In the explorer, null. */
+export const SAVED = JSON.parse(document.getElementById("saved")?.textContent ?? "null");
+
+// A report can be in a frame or an attachment whose URL cannot be changed.
+let savedQuery = "";
 
 /** Merge this into an update to leave the current selection. Changes and the snapshot stay. */
 export const NO_SELECTION = Object.fromEntries(SELECTION.map((key) => [key, ""]));
 
 export function state() {
-  const parameters = new URLSearchParams(location.search);
+  const parameters = new URLSearchParams(SAVED ? savedQuery : location.search);
   const values = Object.fromEntries(KEYS.map((key) => [key, parameters.get(key) ?? ""]));
   return { ...values, change: parameters.getAll("change"), toggle: parameters.getAll("toggle") };
 }
@@ -22,9 +28,20 @@ export const href = (update) => `?${query({ ...state(), ...update })}`;
 
 export const redraw = () => dispatchEvent(new Event("redraw"));
 
+function record(update) {
+  if (SAVED) savedQuery = href(update);
+  else history.pushState(null, "", href(update));
+}
+
 export function go(update) {
-  history.pushState(null, "", href(update));
+  record(update);
   dispatchEvent(new Event("popstate"));
+}
+
+/** Change what the map shows. Unlike `go`, this keeps the scroll position and the focus. */
+export function show(update) {
+  record(update);
+  redraw();
 }
 
 export const addChange = (mqsc) => go({ change: [...state().change, mqsc] });

@@ -1,8 +1,9 @@
 // Format numbers, and quote names for the places they are pasted into.
 
 export const count = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 });
-export const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
-export const percent = (share) => `${+(100 * share).toFixed(1)}%`;
+export const counted = (n, noun) => `${count(n)} ${noun}${count(n) === "1" ? "" : "s"}`;
+/** A little is not rounded to none, nor nearly all to all. */
+export const percent = (share) => (share > 1e-6 && share < 0.0005 ? "<0.1%" : share >= 0.9995 && share < 1 - 1e-6 ? ">99.9%" : `${+(100 * share).toFixed(1)}%`);
 export const time = (iso) => (iso ? `${iso.slice(0, 19).replace("T", " ")} UTC` : "");
 /** Start a clause with a capital, unless its first word could be a name. */
 export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|messages|no|nothing|some|the) /, (x) => x[0].toUpperCase() + x.slice(1));

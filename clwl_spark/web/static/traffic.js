@@ -2,14 +2,15 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
+import { worstCause } from "./problems.js";
 import { count, counted, time } from "./text.js";
 import { DISPOSITIONS, codeBlock, column, command, figure, link, loaded, notice, numberColumn, operands, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table, verdict } from "./widgets.js";
 import { selectPut } from "./state.js";
 
-const HARMLESS = ["delivered", "no_subscriber"];
+const TONES = { delivered: "", no_subscriber: "", no_reader: "warn", unknown: "unknown" };
 
 /** One labelled row of bars per destination, on a common scale. */
-function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
+function chart({ over_time: rows, destinations, bucket_seconds: seconds }, snapshots) {
   if (!rows.length) return null;
   const slot = (row) => Math.round((Date.parse(row.from) - Date.parse(rows[0].from)) / (1000 * seconds));
   const slots = slot(rows.at(-1)) + 1;
@@ -26,10 +27,12 @@ function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
       h("span.number", {}, count(own.reduce((sum, x) => sum + x.messages, 0))),
     ];
   };
+  const during = snapshots.filter((x) => x.valid_from && slot({ from: x.valid_from }) > 0 && slot({ from: x.valid_from }) < slots);
   const width = seconds < 120 ? `${seconds} s` : seconds < 7200 ? `${seconds / 60} min` : `${seconds / 3600} h`;
-  return section("Messages over time, by destination", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
+  return section("Messages over time, by first destination", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
     h("div.chart", {}, [...destinations, null].map(series),
-      h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))));
+      h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))),
+    during.length > 0 && h("p.source", {}, `New snapshots in this period: ${during.slice(0, 10).map((x) => `${x.snapshot_id} at ${time(x.valid_from)}`).join(", ")}`, during.length > 10 && ", and more", "."));
 }
 
 function messageCard(message) {
@@ -41,6 +44,40 @@ function messageCard(message) {
     h("ul.notes", {}, advice.map((x) => h("li", {}, x))));
 }
 
+const rejections = (traffic) => Object.entries(traffic.rejected).map(([error, messages]) => ({ error, messages }));
+
+/** The verdict on the routed messages, and how they end. */
+export function trafficSummary(traffic) {
+  const rejected = rejections(traffic).reduce((sum, x) => sum + x.messages, 0);
+  const total = traffic.dispositions.reduce((sum, x) => sum + x.messages, 0);
+  // A queue that will not get a reader is harm, and counts in the verdict's number.
+  const unreadable = traffic.problems.filter((x) => x.disposition === "no_reader").reduce((sum, x) => sum + x.messages, 0);
+  const ends = traffic.dispositions.map((x) => [DISPOSITIONS[x.disposition], x.messages - (x.disposition === "no_reader" ? unreadable : 0), TONES[x.disposition] ?? "worse"]);
+  return [
+    verdict(traffic, traffic.dispositions.some((x) => x.disposition === "no_reader")),
+    h("div.figures", {},
+      figure("messages, in all snapshots", count(total)),
+      [...ends, ["unreadable", unreadable, "worse"]].map(([label, messages, tone]) => messages > 1e-6 && figure(label, count(messages), tone)),
+      rejected > 0 && figure("more rejected as invalid", count(rejected), "unknown")),
+    h("p.source", {}, "Each subscriber's copy counts as a message. ",
+      traffic.dispositions_expected && ["Counts after the first hop are expected shares; ", h("code", {}, "clwl route --hops 10"), " routes every hop."]),
+  ];
+}
+
+export function trafficDetails(traffic) {
+  const where = (x) => `${DISPOSITIONS[x.disposition]} on ${x.qmgrs}${x.reason ? ` with ${reasonText(x.reason)}` : ""}`;
+  return [
+    table("Messages that may not arrive", [column("Result", where, (x) => h("p.long", {}, where(x))), column("Why", "detail"), column("Fix", "fix"), numberColumn("Messages", "messages")], traffic.problems_by_cause, { most: 5 }),
+    chart(traffic, lake.snapshots),
+    h("div.cards", {},
+      (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
+        table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,
+          { most: 5, note: "Puts that the sending queue manager refused." }),
+        table("Rejected messages", [column("Error", "error"), numberColumn("Messages", "messages")], rejections(traffic))),
+      table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], traffic.puts, { most: 6 })),
+  ];
+}
+
 export function trafficPage(now) {
   if (!lake.has_outcomes) {
     const steps = servesFiles()
@@ -50,24 +87,7 @@ export function trafficPage(now) {
   }
   const body = [
     now.message && loaded(use("where", { message: now.message }), (x) => (x.length ? x.map(messageCard) : notice("warn", "No such message."))),
-    loaded(use("traffic"), (traffic) => {
-      const rejected = Object.entries(traffic.rejected).map(([error, messages]) => ({ error, messages }));
-      return [
-        verdict(traffic),
-        h("div.figures", {},
-          figure("messages routed, in all snapshots", count(traffic.outcomes)),
-          traffic.dispositions.map((x) => figure(DISPOSITIONS[x.disposition], count(Math.round(x.messages)), HARMLESS.includes(x.disposition) ? "" : "worse")),
-          figure("rejected as invalid", count(rejected.reduce((sum, x) => sum + x.messages, 0)))),
-        traffic.dispositions_expected && h("p.source", {}, "Counts after the first hop are expected shares. ", h("code", {}, "clwl route --hops 10"), " routes every hop."),
-        table("Messages that may not arrive", [column("Result", "text"), column("Why", "detail"), column("Fix", "fix"), numberColumn("Messages", (x) => Math.round(x.messages))], traffic.problems),
-        chart(traffic),
-        h("div.cards", {},
-          h("div", {},
-            table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures),
-            table("Rejected messages", [column("Error", "error"), numberColumn("Messages", "messages")], rejected)),
-          table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], traffic.puts)),
-      ];
-    }),
+    loaded(use("traffic"), (x) => [trafficSummary(x), worstCause(lake.latest), trafficDetails(x)]),
   ];
   return { body, command: now.message ? command("where", ...operands(now.message)) : command("report", "--out", "report") };
 }

@@ -2,7 +2,7 @@
 
 import { forgetErrors, lake } from "./api.js";
 import { h, roving } from "./dom.js";
-import { NO_SELECTION, go, href, redraw, selectPut, selectQmgr } from "./state.js";
+import { NO_SELECTION, SAVED, go, href, redraw, selectPut, selectQmgr } from "./state.js";
 import { capitalised, count, csv, shellWord } from "./text.js";
 
 export const DISPOSITIONS = {
@@ -10,7 +10,9 @@ export const DISPOSITIONS = {
   blocking: "blocking a channel", discarded: "discarded", no_subscriber: "no subscriber", looping: "looping", unknown: "unknown",
 };
 
+/** A link to another view. A report has no other views, so there it is only text. */
 export function link(update, ...children) {
+  if (SAVED) return h("span", {}, children);
   const onclick = (event) => {
     if (event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
@@ -57,6 +59,7 @@ export const notice = (kind, ...children) => h(`div.notice.${kind}`, {}, childre
 export function loaded(entry, draw, waiting = "Working…") {
   if (entry.data) return draw(entry.data);
   if (!entry.error) return h("p.loading", { "aria-busy": "true" }, waiting);
+  if (SAVED) return h("p.hint", {}, entry.error);
   const retry = () => {
     forgetErrors();
     redraw();
@@ -146,7 +149,7 @@ export function firstRows(title, rows, most, draw) {
 export function table(title, columns, rows, { most = 8, action, note, name = title } = {}) {
   if (!rows.length) return null;
   const kind = (x) => (x.isNumber ? ".number" : "");
-  const cell = (x, row) => h(`td${kind(x)}`, {}, x.draw ? x.draw(row) : String(x.value(row) ?? ""));
+  const cell = (x, row) => h(`td${kind(x)}${/^\S{1,16}$/.test(x.value(row)) ? ".short" : ""}`, {}, x.draw ? x.draw(row) : String(x.value(row) ?? ""));
   const line = (row) => h("tr", {}, columns.map((x) => cell(x, row)), action && h("td.number", {}, action(row)));
   const head = h("tr", {}, columns.map((x) => h(`th${kind(x)}`, { scope: "col" }, x.name)), action && h("td"));
   const draw = (shown) => roving(h("table", {}, h("thead", {}, head), h("tbody", {}, shown.map(line))));

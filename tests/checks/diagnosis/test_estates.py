@@ -102,6 +102,8 @@ def test_each_fault_is_one_cause_and_the_largest_comes_first(estate):
         ("unshared-instance", "YARD", "PRIVATE"),
         ("dead-letter-queue", "FR1", "HELD"),
     ]
+    seen = {x["object"]: x["counts"]["undelivered_messages"] for x in result.causes}
+    assert [seen[x] for x in ("SHOP.BANK", "STRAY", "UNREAD")] == [20, 7, 4]
     assert all(x["evidence"][0]["line"] and x["fix"] and x["confirm"] for x in result.causes)
 
 

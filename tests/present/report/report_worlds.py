@@ -1,14 +1,11 @@
-"""Hand-made report data: a day of a parcel service, and clusters of any size."""
+"""Hand-made report data: a day of a parcel service."""
 
 from datetime import UTC, datetime, timedelta
 
 from clwl_spark.present.report.data import (
-    ClusterMap,
-    Edge,
     FlowSeries,
     Funnel,
     Head,
-    MapNode,
     ObjectShares,
     ReportData,
     Share,
@@ -26,9 +23,6 @@ from clwl_spark.studies.conform.model import Conformity, Disagreement
 FIRST = datetime(2026, 9, 14, 8, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 STEP = 600_000_000
-SCRIPT = "<script>alert(1)</script>"
-LONG = "VERY.LONG/" * 400
-BIDI = "a\u202eb\x00c"
 
 
 def parcels() -> ReportData:
@@ -47,21 +41,7 @@ def parcels() -> ReportData:
                 SnapshotUse("noon", FIRST + 2 * HOUR, 2_300),
             ),
         ),
-        ClusterMap(
-            (
-                MapNode("SHOP1", 2_500, 0), MapNode("DEPOT1", 0, 1_700, 60),
-                MapNode("DEPOT2", 100, 800), MapNode("HUB1", 700, 300, 40),
-            ),
-            (
-                Edge("SHOP1", "DEPOT1", "FREIGHT.DEPOT1", "RUNNING", 1_200),
-                Edge("HUB1", "DEPOT1", "FREIGHT.DEPOT1", "INACTIVE", 500),
-                Edge("SHOP1", "DEPOT2", "FREIGHT.DEPOT2", "STARTING", 500),
-                Edge("HUB1", "DEPOT2", None, None, 200),
-                Edge("DEPOT2", "DEPOT1", "FREIGHT.DEPOT1", "STOPPED", 0),
-                Edge("SHOP1", "DEPOT1", "FREIGHT.DEPOT1.SAT", "RETRYING", 0),
-            ),
-            4, 6,
-        ),
+        (),
         (
             ObjectShares(
                 "SHOP1", "PARCEL.IN", 1_400,
@@ -98,56 +78,6 @@ def parcels() -> ReportData:
             4, {"NO_SNAPSHOT": 5, "UNKNOWN_BIND": 2}, {"SHOP3": 12},
         ),
     )  # fmt: skip
-
-
-def one_outcome() -> ReportData:
-    """A lake with a single message, put at one moment."""
-    at = int(FIRST.timestamp()) * 1_000_000
-    return ReportData(
-        Head("lake", FIRST, FIRST, 1, 1, 0, 0, snapshots=(SnapshotUse("s", FIRST - HOUR, 1),)),
-        ClusterMap((MapNode("QM1", 0, 0, 1),), (), 1, 0),
-        (ObjectShares("QM1", "Q", 1, (Share("QM1", None, 1),), 0, 1),), 1, 1,
-        timeline=FlowSeries(1_000, ("QM1",), {(at, "QM1"): 1}),
-    )  # fmt: skip
-
-
-def nasty(name: str) -> ReportData:
-    """The same name in every place that a name can have."""
-    at = int(FIRST.timestamp()) * 1_000_000
-    return ReportData(
-        Head(name, FIRST, FIRST + HOUR, 9, 9, 1, 1, snapshots=(
-            SnapshotUse(name, FIRST, 9), SnapshotUse(f"{name}2", FIRST + HOUR / 2, 9),
-        )),
-        ClusterMap(
-            (MapNode(name, 5, 0), MapNode(f"{name}2", 0, 5)),
-            (Edge(name, f"{name}2", name, name, 5),), 2, 1,
-        ),
-        (ObjectShares(name, name, 9, (
-            Share(name, name, 5, 0.5), Share(f"{name}2", name, 4, 0.5)
-        ), 0, 2),), 1, 9,
-        (Deviation(name, name, 9, 9, name, name, 1.0, 0.5),),
-        (TrafficShift(name, name, name, 9, 9, name, name, 0.0, 1.0),),
-        (ChannelStory(name, name, name, name, name, 9),),
-        (ChannelStory(name, name, name, name, name, 9, 9),),
-        Funnel(9, {1: 3}, 3),
-        FlowSeries(60_000_000, (name, f"{name}2"), {
-            (at, name): 1, (at, f"{name}2"): 1, (at + 3_600_000_000, name): 1,
-        }),
-        Failures((FailedPuts(name, name, name, 2085, 1, 1),), 0, {name: 1}, {name: 1}),
-        conformity=seen(name),
-    )  # fmt: skip
-
-
-def crowd(size: int) -> ReportData:
-    """A ring of queue managers with spokes; the busiest 40 of `size` are in the map."""
-    nodes = tuple(MapNode(f"QM{at:03d}", 4_000 - 7 * at, 10 * at) for at in range(min(size, 40)))
-    edges = tuple(
-        Edge(one.qmgr, nodes[(at * step + step) % len(nodes)].qmgr, f"TO.{at}.{step}",
-             ("RUNNING", "INACTIVE", "RETRYING")[at % 3], 5_000 // (at + step))
-        for at, one in enumerate(nodes) for step in (1, 3)
-    )  # fmt: skip
-    base = parcels()
-    return ReportData(base.head, ClusterMap(nodes, edges, size, 2 * size), base.shares)
 
 
 def seen(name: str = "APP1") -> Conformity:

@@ -10,6 +10,7 @@ import pytest
 from deltalake import DeltaTable
 from lakes import lake_with
 from orders_worlds import TOLD
+from reports import saved_documents
 from small_worlds import NOON, at, message, qmgr, queue, rcvr, sender, snapshot, tables
 from waiting_worlds import routed_lake
 from worlds import put_rows
@@ -82,13 +83,8 @@ def check_figures(routed):
     } == ways
     assert (data.pairs, data.paired) == (2, 65)
 
-    links = Counter((x["dest_qmgr"], x["channel"]) for x in good if not x["is_local"])
-    carried = {(x.dest_qmgr, x.channel): x.messages for x in data.cluster.edges if x.messages}
-    assert carried == links
-    slow = next(x for x in data.cluster.edges if x.channel == "SLOW.QM1")
-    assert (slow.status, slow.messages) == ("RETRYING", 0)
-    nodes = {x.qmgr: (x.sent, x.received, x.kept) for x in data.cluster.nodes}
-    assert nodes == {"GATE": (60, 0, 5), "QM1": (0, 40, 0), "QM2": (0, 20, 0)}
+    puts = Counter(x["object_name"] for x in outcomes)
+    assert [(x["object_name"], x["messages"]) for x in data.puts] == puts.most_common()
 
     by_dest = Counter()
     for (_, dest), count in data.timeline.counts.items():
@@ -190,6 +186,8 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
     assert "--object NOWHERE --snapshot S2 --lake" in found[SurpriseKind.FAILS].confirm
     shutil.rmtree(tmp_path / "lake" / "snapshots")
     assert read_report(lake).head.newest == ""
+    assert main(["report", "--lake", lake.root, "--out", str(tmp_path), "--quiet"]) == 0
+    assert saved_documents(tmp_path / "report.html")["traffic"]["verdict"] != "ok"
 
 
 def test_the_command_writes_the_page_and_says_where(routed, tmp_path, capsys):
@@ -239,7 +237,6 @@ def test_what_waits_is_one_number(spark, tmp_path, capsys):
     assert data.head.waiting == expected
     assert sum(x.messages for x in surprises(data) if x.kind == SurpriseKind.HELD) == expected
     assert f"--object Q --object-qmgr QM1 --lake {lake.root}" in surprises(data)[0].confirm
-    assert {x.qmgr for x in data.cluster.nodes} == {"GATE", "QM1", "QM2", "QM3"}
     words = ["--lake", lake.root, "--json"]
     capsys.readouterr()
     change = "ALTER QLOCAL(Q) CLWLPRTY(1) ON QM2"

@@ -16,7 +16,6 @@ sys.exit(main(sys.argv[1:]))
 """
 OF_EXTRA = {
     "gates": ["great_expectations", "scipy"],
-    "report": ["vl_convert", "networkx"],
     "lineage": ["openlineage"],
 }
 
@@ -41,10 +40,9 @@ def without(extra, *words):
     )
 
 
-@pytest.mark.parametrize("extra", ["gates", "report"])
-def test_what_needs_no_extra_goes_without(lake, extra):
+def test_what_needs_no_extra_goes_without(lake):
     for words in (["route"], ["explain", "--from", "QM1", "--object", "Q1"]):
-        done = without(extra, *words, "--lake", lake)
+        done = without("gates", *words, "--lake", lake)
         assert done.returncode == 0, done.stderr
 
 
@@ -52,12 +50,11 @@ def test_what_needs_no_extra_goes_without(lake, extra):
     ("extra", "words"),
     [
         ("gates", ["validate"]),
-        ("report", ["report", "--out", "{lake}-report"]),
         ("lineage", ["snapshots", "--set", "lineage=true"]),
     ],
 )
 def test_what_needs_one_names_it(lake, extra, words):
-    done = without(extra, *(x.format(lake=lake) for x in words), "--lake", lake)
+    done = without(extra, *words, "--lake", lake)
     assert done.returncode == 3
     assert install_command(OF_EXTRA[extra][0]) in done.stderr.splitlines()[-1]
     assert OF_EXTRA[extra][0] in done.stderr

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from reports import saved_documents
 from small_worlds import proxy, qmgr, rcvr, tables, topic
 from studies.trace.test_journeys import put
 from studies.trace.way_files import definitions, lake_of
@@ -10,7 +11,6 @@ from studies.trace.way_files import definitions, lake_of
 from clwl_spark.cli import main
 from clwl_spark.paths.model import Place
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.present.report.page import page
 from clwl_spark.present.report.reading import read_report
 from clwl_spark.studies.topics.design import TopicQuestion, design_of
 from clwl_spark.studies.trace.trace import TraceRequest, trace
@@ -111,9 +111,6 @@ def test_the_report_follows_publications_to_their_subscriptions(lake):
             for reader in ("READER1", "READER2")
         },
     }
-    shown = page(read_report(lake))
-    assert "40 outcomes through 2 topic hosts for 3 subscriptions." in shown
-    assert "OWN on PUBLISH itself: delivered locally" in shown
 
 
 def not_to(destinations, name):
@@ -124,7 +121,8 @@ def not_to(destinations, name):
 def test_in_the_report_topic_hosts_ask_the_exit_of_the_settings(lake, tmp_path):
     words = ["report", "--lake", lake.root, "--out", str(tmp_path)]
     assert main([*words, "--set", f"exit={__name__}:not_to:READER2"]) == 0
-    assert "through 2 topic hosts for 2 subscriptions." in (tmp_path / "report.html").read_text()
+    (found,) = saved_documents(tmp_path / "report.html")["report"]["publications"]
+    assert {x["dest_qmgr"] for x in found["copies"]} == {"HOST1", "HOST2", "READER1"}
 
 
 def test_topics_count_the_subscriptions_that_go_to_others(lake):

@@ -1,0 +1,65 @@
+// The map next to an answer: the flows of the selection, or the whole estate, or both as tables.
+
+import { lake, use } from "./api.js";
+import { byId, fill, h } from "./dom.js";
+import { flowDrawing, flowTable, result } from "./flows.js";
+import { estateDrawing, estateLegend, estateTables, estateTitle } from "./map.js";
+import { SAVED, show } from "./state.js";
+import { count, counted } from "./text.js";
+import { loaded, notice } from "./widgets.js";
+
+let drawn = [];
+
+/** Request the flows of a selection, which is {kind, name}. */
+export const useFlows = (now, snapshot, { kind, name } = {}) => use("flows", { kind, name, snapshot, change: now.change, unfold: now.unfold && "true" });
+
+function flowsBody(flows, now, selection) {
+  const incomplete = flows.not_followed > 0 && notice("unknown", `This map is incomplete: ${counted(flows.not_followed, "more possible put")} were not followed.`);
+  const none = now.change.length && !selection.kind ? "No known flow ends differently after your changes." : "There are no known flows for this selection.";
+  return [incomplete, flows.links.length ? flowDrawing(flows, selection.name) : h("p.hint", {}, none)];
+}
+
+const flowsLegend = (flows) => [
+  h("li", {}, flows.unit === "flow" ? "Possible flows, for lack of recorded messages:" : "Long-run estimate for the loaded messages:"),
+  flows.totals.map((x) => h("li", {}, h(`i.dot.${x.state}`), `${count(x.amount)} ${result(x)}`)),
+];
+
+/**
+ * Draw the map of a selection, which is {kind, name, title, qmgrs}, or {} for everything.
+ * Without traffic or a selection, the estate says more than its possible flows do.
+ */
+export function drawCanvas(now, snapshot, selection) {
+  const mode = now.table ? "table" : now.map || (lake.has_messages || selection.kind || now.change.length ? "flows" : "estate");
+  const flows = mode !== "estate" && useFlows(now, snapshot, selection);
+  const estate = mode !== "flows" && use("estate", { snapshot });
+  const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error];
+  if (mode !== "table" && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
+  drawn = inputs;
+  const button = (label, update, isOn) => h("button.small", { onclick: () => show(update), "aria-pressed": isOn == null ? null : String(isOn) }, label);
+  const subject = selection.title ?? (now.change.length ? "that move" : "");
+  const title = mode === "estate"
+    ? [estateTitle(estate.data), now.change.length > 0 && ", before your changes"]
+    : [flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
+  const isFolded = flows.data?.columns.flat().some((x) => !x.name);
+  const body = {
+    flows: () => loaded(flows, (x) => flowsBody(x, now, selection), "Following the flows…"),
+    estate: () => loaded(estate, (x) => estateDrawing(x, now, selection.qmgrs ?? [])),
+    table: () => h("div.tables", {}, loaded(flows, flowTable), loaded(estate, estateTables)),
+  }[mode]();
+  fill(byId("canvas"),
+    h("div.heading", {}, h("h2", {}, title), h("div.modes", {},
+      selection.kind === "cause" && button("Clear selection", { cause: "" }),
+      !SAVED && mode !== "estate" && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
+      button("Flows", { map: "flows", table: "" }, mode === "flows"),
+      button("Estate", { map: "estate", table: "" }, mode === "estate"),
+      button("Table", { table: now.table ? "" : "1" }, mode === "table"))),
+    h("div", { id: "map" }, body),
+    mode !== "table" && h("ul", { id: "legend", "aria-label": "Legend" }, mode === "estate" ? estateLegend() : flows.data && flowsLegend(flows.data)));
+  queueMicrotask(() => (byId("map").querySelector(":focus") ?? byId("map").querySelector(".selected"))?.closest(".box")?.scrollIntoView({ block: "nearest", inline: "nearest" }));
+}
+
+/** The selection for the cause that the URL names, if any. */
+export function causeSelection(now, snapshot) {
+  const cause = now.cause && use("diagnose", { snapshot }).data?.causes[now.cause - 1];
+  return cause ? { kind: "cause", name: now.cause, title: `of cause ${count(Number(now.cause))}`, qmgrs: [cause.qmgr] } : {};
+}

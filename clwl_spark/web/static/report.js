@@ -1,0 +1,74 @@
+// Start the report: the explorer's first page and its traffic, drawn from the documents in the file.
+
+import { lake } from "./api.js";
+import { causeSelection, drawCanvas } from "./canvas.js";
+import { byId, fill, h } from "./dom.js";
+import { rankedCauses } from "./problems.js";
+import { SAVED, state } from "./state.js";
+import { count, counted, percent, time } from "./text.js";
+import { trafficDetails, trafficSummary } from "./traffic.js";
+import { bar, column, disclosure, firstRows, notice, numberColumn, section, table, tag, verdict } from "./widgets.js";
+
+const { report, traffic, diagnose } = SAVED;
+const { head } = report;
+const shareColumn = (name, share, text = (x) => percent(share(x))) => column(name, share, (x) => h("span.share", {}, bar(share(x)), text(x)));
+
+function facts() {
+  const snapshots = head.snapshots.slice(0, 5).map((x) => `${x.snapshot_id} (${counted(x.outcomes, "outcome")}${x.valid_from ? `, since ${time(x.valid_from)}` : ""})`);
+  if (head.snapshots.length > 5) snapshots.push(`${count(head.snapshots.length - 5)} more`);
+  return h("p.source", {}, `Lake ${head.lake}. `, head.first && `Put from ${time(head.first)} to ${time(head.last)}. `,
+    snapshots.length > 0 && `Snapshots: ${snapshots.join(", ")}. `, `Algorithm ${head.algorithm}. `, report.notes.join(" "));
+}
+
+function surprises() {
+  const line = (x) => h("li", {}, tag("idle", x.kind), " ", x.sentence, x.ask && h("p", {}, h("code.muted", {}, x.ask)));
+  const [title, rows] = ["Findings at the first hop", report.surprises];
+  return section(title, ["kind", "about", "messages", "sentence", "ask"].map((x) => column(x, x)), rows,
+    rows.length ? firstRows(title, rows, 5, (shown) => h("ol.plain.lines", {}, shown.map(line))) : h("p", {}, "Every put took its expected first hop."));
+}
+
+function shares(one) {
+  const name = `${one.object_name} from ${one.qmgr}`;
+  return table(name, [
+    column("Destination", "dest_qmgr"), column("Channel", (x) => x.channel ?? (x.dest_qmgr === one.qmgr ? "local" : "transmission queue")),
+    numberColumn("Messages", "messages"), shareColumn("Share", (x) => x.messages / one.messages), numberColumn("Expected", "expected", percent),
+  ], one.shares, { note: one.others > 0 && `${counted(one.others, "message")} took ${counted(one.ways - one.shares.length, "other route")}.` });
+}
+
+const rules = () => table(`Candidates after each rule, in ${head.algorithm} order`, [
+  column("Rule", "rule"), numberColumn("Eliminated", "eliminated"),
+  column("Remaining", "remaining", (x) => h("span.share", {}, bar(x.remaining / report.rules[0].remaining), count(x.remaining))),
+], report.rules, {
+  most: Infinity,
+  note: "A candidate is a queue instance and a channel to it. Each counts once per message, including bound messages. Rule 15 uses the history after the last batch.",
+});
+
+function publication(one) {
+  const names = (subscriptions) => subscriptions.map((x) => `${x.sub_name}${x.dest ? ` into ${x.dest}` : ""}`).join(", ");
+  return table(`${one.topic} from ${one.qmgr}, snapshot ${one.snapshot_id}`, [
+    column("From", "at_qmgr"), column("To", "dest_qmgr"), column("Channel", (x) => x.channel ?? "local"),
+    column("Subscriptions", (x) => names(x.subscriptions) || (x.is_sent_on ? "forwarded" : "")), numberColumn("Copies", "messages"),
+  ], one.copies, { note: one.own.length > 0 && `Delivered on ${one.qmgr} itself, without balancing: ${names(one.own)}.` });
+}
+
+const part = (title, note, rows, body) => rows.length > 0 && disclosure(title, false, [h("strong", {}, title), ": ", note], body);
+
+function draw() {
+  const now = state();
+  byId("summary").hidden = true;
+  fill(byId("content"), trafficSummary(traffic), report.warning && notice("warn", report.warning), facts());
+  byId("stage").hidden = !diagnose;
+  if (diagnose) {
+    fill(byId("panel"), h("h1", {}, h("span.muted", {}, "Latest snapshot: "), diagnose.snapshot_id), !diagnose.causes.length && verdict(diagnose), rankedCauses(diagnose, 6));
+    drawCanvas(now, undefined, causeSelection(now));
+  }
+  fill(byId("page"), trafficDetails(traffic), surprises(),
+    part("Shares at the first hop", `the ${count(report.shares.length)} busiest of ${counted(report.pairs, "pair")} of sender and object`, report.shares, h("div.cards", {}, report.shares.map(shares))),
+    part("Rules", "the candidates that each one eliminates", report.rules, rules()),
+    part("Publications", "the busiest, through their topic hosts to the subscriptions", report.publications, report.publications.map(publication)));
+}
+
+Object.assign(lake, SAVED.lake, { snapshots: head.snapshots });
+for (const event of ["popstate", "redraw"]) addEventListener(event, draw);
+addEventListener("beforeprint", () => document.querySelectorAll("details").forEach((x) => (x.open = true)));
+draw();
