@@ -171,7 +171,7 @@ def _select(
     return replace(every, flows=[x for x in every.flows if is_selected(x[0])])
 
 
-def _sample(puts: Sequence[Place]) -> tuple[Mapping[Place, float], int]:
+def _sample(puts: Sequence[Place]) -> tuple[dict[Place, float], int]:
     """Return evenly spaced puts, each with the weight 1, and the number of the others."""
     count = min(len(puts), _MOST_POSSIBLE)
     return {puts[at * len(puts) // count]: 1.0 for at in range(count)}, len(puts) - count

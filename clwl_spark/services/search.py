@@ -113,7 +113,7 @@ def explain_code(name: str) -> Code:
         title, text = f"{reason.code} {reason.name}".strip(), meaning[0].upper() + meaning[1:]
         return Code(title, f"{text}.", catalog.fill(reason.fix, names), reason.code)
     known = catalog.meaning_of(word)
-    if known in (None, catalog.UNKNOWN) or not (known and known.summary):
+    if not known or known is catalog.UNKNOWN or not known.summary:
         text = "clwl does not report this message as a cause."
         return Code(word, text, catalog.fill(catalog.UNKNOWN.fix, {"id": word}))
     return Code(word, catalog.fill(known.summary, names), catalog.fill(known.fix, names))

@@ -242,7 +242,8 @@ def test_whether_a_change_is_safe(home):
     expect(verdict).to_contain_text(re.compile(r"HARM.*NEWS.IN on Z1S2"))
     expect(region(home, "Effects")).to_contain_text(MARKUP)
     with home.expect_download() as download:
-        home.get_by_role("button", name="Download the back-out for Z1S2").click()
+        # The topic string has $(id), which could be a template variable that was never filled.
+        home.get_by_role("button", name="Download the incomplete back-out for Z1S2").click()
     assert f"DEFINE SUB('{MARKUP}')" in download.value.path().read_text()
     assert "DELETE" not in home.url
     assert_readable(home)

@@ -93,6 +93,14 @@ def _similar(network: Network, qmgr: str, name: str) -> str:
     return "" if name in names else "".join(get_close_matches(name, near, 1, 0.85))
 
 
+def spelling_hint(network: Network, ending: Ending) -> str:
+    """Return a sentence to append if a put fails on a missing name that resembles another."""
+    owner, name = ending.owner or ending.qmgr, ending.object
+    is_missing = ending.reason and not network.queue(owner, name)
+    similar = _similar(network, owner, name) if is_missing else ""
+    return similar and f" A similar name is {similar}."
+
+
 def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
     """Describe one ending of a flow, with the definitions on its path as evidence."""
     owner, name = ending.owner or ending.qmgr, ending.object
@@ -113,8 +121,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         # A name that exists nowhere, or that fails alike for many applications, is one cause.
         if not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [name]):
             subjects.append(("name", name))
-        if similar := _similar(network, owner, name):
-            summary += f" A similar name is {similar}."
+        summary += spelling_hint(network, ending)
         referrer = next((x for x in reversed(path) if name in (x[y] for y in LEADS_TO)), None)
         if referrer and referrer[c.QMGR] == owner:
             name = referrer[c.QUEUE]

@@ -145,16 +145,17 @@ def _failed(failure: Failure, code: int) -> Finding:
 def with_definitions(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
     """Repeat the put in the snapshot, to find the fault and the outcome of a retry."""
     # Without definitions, a diagnosis must not import the path engine.
-    from clwl_spark.checks.diagnosis.dead_ends import ending_finding  # noqa: PLC0415
+    from clwl_spark.checks.diagnosis.dead_ends import ending_finding, spelling_hint  # noqa: PLC0415
 
     harms = [x for x in flow.problems if x.is_harm]
     if same := next((x for x in harms if x.reason == (failure.reason or 0)), None):
         fault = ending_finding(network, flow, same)
         if failure.reason is None:
             return replace(fault, evidence=(*found.evidence, *fault.evidence), held=found.held)
+        detail = sentence(same.detail) + spelling_hint(network, same)
         return replace(
             fault,
-            summary=f"{found.summary} {sentence(same.detail)} A retry would fail again.",
+            summary=f"{found.summary} {detail} A retry would fail again.",
             evidence=(*found.evidence, *fault.evidence),
             held=found.held,
             depth=Depth.CONFIRMED,
