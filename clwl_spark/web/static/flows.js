@@ -12,10 +12,10 @@ const COLUMNS = [["Senders", "sender"], ["Queues and topics", "name"], ["Where m
 
 const sum = (values) => values.reduce((a, b) => a + b, 0);
 
-/** A disposition in words. Messages that should arrive are not called delivered if that rests on an assumption. */
+/** A disposition in words. A delivery that rests on an assumption says so. */
 export function result({ disposition, state }) {
   if (state === "harm" && disposition === "no_reader") return "unreadable";
-  return state === "unknown" && disposition !== "unknown" ? "not confirmed" : DISPOSITIONS[disposition];
+  return state === "unknown" && disposition !== "unknown" ? "delivered, unconfirmed" : DISPOSITIONS[disposition];
 }
 
 const nameOf = (node, at) =>

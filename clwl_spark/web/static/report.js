@@ -5,9 +5,9 @@ import { causeSelection, drawCanvas } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
 import { rankedCauses } from "./problems.js";
 import { SAVED, state } from "./state.js";
-import { count, counted, percent, time } from "./text.js";
+import { capitalised, count, counted, percent, time } from "./text.js";
 import { trafficDetails, trafficSummary } from "./traffic.js";
-import { bar, column, disclosure, firstRows, notice, numberColumn, section, table, tag, verdict } from "./widgets.js";
+import { bar, column, disclosure, firstRows, notice, numberColumn, section, table, tag } from "./widgets.js";
 
 const { report, traffic, diagnose } = SAVED;
 const { head } = report;
@@ -59,7 +59,9 @@ function draw() {
   fill(byId("content"), trafficSummary(traffic), report.warning && notice("warn", report.warning), facts());
   byId("stage").hidden = !diagnose;
   if (diagnose) {
-    fill(byId("panel"), h("h1", {}, h("span.muted", {}, "Latest snapshot: "), diagnose.snapshot_id), !diagnose.causes.length && verdict(diagnose), rankedCauses(diagnose, 6));
+    // The page has one verdict. Harm in the snapshot is already part of it.
+    const remark = diagnose.verdict !== "harm" && notice(diagnose.verdict === "ok" ? "idle" : "unknown", capitalised(diagnose.verdict_text));
+    fill(byId("panel"), h("h1", {}, h("span.muted", {}, "Latest snapshot: "), diagnose.snapshot_id), remark, rankedCauses(diagnose, 6));
     drawCanvas(now, undefined, causeSelection(now));
   }
   fill(byId("page"), trafficDetails(traffic), surprises(),
