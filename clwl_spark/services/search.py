@@ -106,7 +106,7 @@ def explain_code(name: str) -> Code:
         UsageError: the name is neither.
     """
     word = name.strip().upper().partition(" ")[0]
-    names = {"channel": "CHANNEL", "queue": "the queue"}
+    names = {x: f"<{x}>" for x in (c.CHANNEL, c.QUEUE, "name")}
     if not _LOG_ID.fullmatch(word):
         reason = catalog.reason_code(catalog.parse_reason(word))
         meaning = reason.meaning or "clwl does not interpret this reason code"
@@ -116,4 +116,6 @@ def explain_code(name: str) -> Code:
     if not known or known is catalog.UNKNOWN or not known.summary:
         text = "clwl does not report this message as a cause."
         return Code(word, text, catalog.fill(catalog.UNKNOWN.fix, {"id": word}))
+    # Some fixes come from the reason code in the entry.
+    names["remedy"] = "Look up the reason code in the log entry."
     return Code(word, catalog.fill(known.summary, names), catalog.fill(known.fix, names))

@@ -10,6 +10,9 @@ import served_lakes
 from estates import Estate
 from evidence_texts import amqsbcg, attempt, header
 
+from clwl_spark.mq.evidence.catalog import codes
+from clwl_spark.services.search import explain_code
+
 
 def column(flows, at):
     return {x["name"]: x["amount"] for x in flows["columns"][at]}
@@ -109,6 +112,11 @@ def test_a_code_is_explained_or_rejected(client):
     assert "listener" in client.get("code", name="AMQ9202E")["fix"]
     assert "AMQ7234I" in client.get("code", name="AMQ7234I")["fix"]
     assert client.send("api/code", params={"name": "nonsense"}).status_code == 400
+
+
+def test_every_known_code_has_a_complete_explanation():
+    for code in map(explain_code, codes()):
+        assert "not named" not in code.meaning + code.fix, code
 
 
 def upload(client, files, **fields):

@@ -43,6 +43,7 @@ OF_ONE_RUN: Final = frozenset(
         "router_id",
         "run_id",
         "seconds",
+        "snapshot_loaded_at",
         "started_at",
         "validation_id",
         "versions",
