@@ -36,9 +36,10 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
 
 def _failures(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
     total = sum(x["failed"] for x in rows)
-    subject = f"{counted(total, 'message')} {'is' if total == 1 else 'are'}"
-    verb = "not expected to arrive" if any(x["is_expected"] for x in rows) else "not delivered"
-    text = f"{'more than ' if has_more else ''}{subject} {verb}."
+    verbs = ("does not arrive", "do not arrive")
+    if any(x["is_expected"] for x in rows):
+        verbs = ("is not expected to arrive", "are not expected to arrive")
+    text = f"{'more than ' if has_more else ''}{counted(total, 'message')} {verbs[total != 1]}."
     yield from verdict_lines(Assessment(Verdict.HARM, text))
     yield ""
     for row in rows:

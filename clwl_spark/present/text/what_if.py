@@ -308,11 +308,12 @@ def _cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
     if rows:
         yield _title("Messages in each failure", len(cases), limit)
         yield Listing(("failure", "verdict", *numbers, "new peak load"), rows, numbers)
-        yield Text(
-            "not put: the failed queue manager's own messages, which do not make it a single point "
-            "of failure.\nRerouting and load are those of the first hop.",
-            "dim",
+        yield Text("Rerouting and load are those of the first hop.", "dim")
+    if any(x.survival.messages_not_put for x in cases[:limit]):
+        text = (
+            "A queue manager's own messages ('not put') do not make it a single point of failure."
         )
+        yield Text(text, "dim")
     if others := len(result.cases) - len(cases):
         yield f"Failures that affect no messages: {others:,} (--json lists them)"
 

@@ -8,8 +8,9 @@ from present.questions.asking import comparable, duck, rows_of, select_all, with
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.paths.model import UNREADABLE
 from clwl_spark.present.questions.running import reads_hops
-from clwl_spark.present.questions.texts import all_questions, all_views, views_of
+from clwl_spark.present.questions.texts import all_questions, all_views, question_named, views_of
 from clwl_spark.tables import TABLES
 
 ESTATE = """\
@@ -150,3 +151,13 @@ def test_paths_are_whole_only_once_the_hop_limit_is_high_enough(spark, tmp_path)
         plans = rows_of(in_duckdb(lake), select_all("plan_traffic"))
     has_later_plans = any(x["qmgr"] == "GATE" for x in plans)
     assert {x["whole_paths"] for x in plans} == {has_later_plans}
+
+
+def test_failures_include_every_message_that_the_verdict_counts(spark, tmp_path):
+    (change := tmp_path / "MILL1.mqsc").write_text("ALTER QLOCAL(FLOUR.IN) GET(DISABLED)\n")
+    with opened(spark, tmp_path) as lake:
+        lake.ingest(change, "two", base="one", observer="MILL1", valid_from="2026-09-15T00:00:00Z")
+        lake.route(hops=3)
+        failures = cells(lake.ask("failures"), "object_name", "disposition", "failed")
+    assert [x[::2] for x in failures] == [("FLOUR", 3), ("LOST", 1)]
+    assert all(f"'{x}'" in question_named("failures").sql for x in UNREADABLE)

@@ -40,7 +40,8 @@ endings AS (
     final_qmgr,
     cause_object,
     hop = 1 AND hop_reason <> 0 AND subscription IS NULL AS is_at_the_put,
-    disposition IN ('delivered', 'no_reader', 'no_subscriber') AS is_good,
+    disposition IN ('delivered', 'no_reader', 'no_subscriber')
+      AND coalesce(cause, '') NOT IN ('GET_DISABLED', 'STRAY_QUEUE') AS is_good,
     sum(copies) AS copies,
     min(put_time) AS first_put,
     max(put_time) AS last_put,
