@@ -178,7 +178,7 @@ class Router:
         for hop in range(2, hops + 1):
             if not found.continues:
                 return
-            arrived = checkpoint(arrivals(found.rows, state.last_arrival(hop), passed))
+            arrived = checkpoint(arrivals(found, state.last_arrival(hop), passed))
             ticketed = with_tickets(arrived)
             given = ticketed if self.options.message_exit else arrived
             messages, carried = _with_options(given, options, [*passed, *ORIGIN.values()])

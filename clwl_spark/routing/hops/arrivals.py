@@ -16,26 +16,27 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Bind
-from clwl_spark.routing.hops.followed import CARRIED, NEXT_ARRIVAL, NEXT_PUT
+from clwl_spark.routing.hops.followed import NEXT_ARRIVAL, NEXT_PUT, Followed
 from clwl_spark.routing.hops.tickets import ARRIVAL, ORIGIN, no_trail
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.journeys import AT_QMGR, AT_SEQ
 
 
-def arrivals(rows: DataFrame, after: int, passed: Sequence[str] = ()) -> DataFrame:
+def arrivals(found: Followed, after: int, passed: Sequence[str] = ()) -> DataFrame:
     """Return the next hop's `messages` with their `ORIGIN`, numbered from `after` + 1."""
     # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
     in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
     arrived = F.max(c.PUT_TIME).over(of_sender.rowsBetween(Window.unboundedPreceding, 0))
-    going = rows.where(F.col(NEXT_PUT[c.QMGR]).isNotNull())
+    going = found.rows.where(F.col(NEXT_PUT[c.QMGR]).isNotNull())
     going = going.withColumns({"arrived": arrived, "sent": F.row_number().over(of_sender)})
     order = Window.partitionBy(NEXT_PUT[c.QMGR]).orderBy("arrived", AT_QMGR, "sent")
     columns = {
         **{x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns},
         **{name: F.col(x) for name, x in NEXT_PUT.items()},
-        **{x: F.col(x) for x in (c.PUT_TIME, *CARRIED, *passed)},
+        # Options without values stay out of the sorts, where a null costs as much as a value.
+        **{x: F.col(x) for x in (c.PUT_TIME, *found.options, *passed)},
         c.PUT_SEQ: F.lit(after).cast("bigint") + F.row_number().over(order),
         **{y: F.col(NEXT_ARRIVAL if x == ARRIVAL else x) for x, y in ORIGIN.items()},
         c.BIND: F.lit(Bind.AS_Q_DEF.value),
