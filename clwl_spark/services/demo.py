@@ -20,6 +20,7 @@ from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, i
 from clwl_spark.services.context import Context, Footprint
 from clwl_spark.services.report import ReportOptions, report
 from clwl_spark.services.route import route
+from clwl_spark.services.traffic import WholePaths
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.studies.explain.request import ExplainRequest, Explanation, explain
@@ -55,6 +56,7 @@ class DemoResult:
         night: the gates' results for the faulty change; None if an earlier demo quarantined it.
         report: the HTML report; None if the lake is not a local folder.
         seconds: how long it took.
+        traffic: the report's verdict and counts; None if there is no report.
     """
 
     lake: str
@@ -64,6 +66,7 @@ class DemoResult:
     night: ValidationReport | None
     report: Path | None
     seconds: float
+    traffic: WholePaths | None = None
 
     @property
     def night_errors(self) -> ValidationReport | None:
@@ -121,11 +124,14 @@ def demo(context: Context, *, two_days: bool = False) -> DemoResult:
     progress("gates", 1, 1)
     progress("report", 0, 1)
     is_local = not lake.in_catalog and Path(lake.root).is_dir()
-    file = report(context, ReportOptions(Path(f"{lake.root}-report"))).file if is_local else None
+    page = report(context, ReportOptions(Path(f"{lake.root}-report"))) if is_local else None
+    file, traffic = (page.file, page.traffic) if page else (None, None)
     progress("report", 1, 1)
     explanation = explain(lake, ExplainRequest(qmgr=PUTTER, object_name=QUEUE))
     seconds = round(time.monotonic() - started, 3)
-    return DemoResult(lake.root, ingested, routed.summary, explanation, night, file, seconds)
+    return DemoResult(
+        lake.root, ingested, routed.summary, explanation, night, file, seconds, traffic
+    )
 
 
 def _check_is_demo(lake: Lake) -> None:

@@ -42,7 +42,7 @@ def run(common: Common, words: DemoWords) -> int:
 
 
 def _answers(work: Work, result: DemoResult) -> Iterator[RenderableType]:
-    yield from traffic_parts(whole_paths(work.context).to_json())
+    yield from traffic_parts((result.traffic or whole_paths(work.context)).to_json())
     yield from put_parts(result.explain)
     review = review_snapshots(work.context, SNAPSHOT, NIGHT)
     yield from review_parts(review, NIGHT_SCRIPT, NIGHT_QMGR)
