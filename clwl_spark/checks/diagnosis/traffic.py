@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -23,7 +23,9 @@ from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
-from clwl_spark.traffic.model import LoadFile
+
+if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
+    from clwl_spark.traffic.model import LoadFile
 
 _EVER: Final = -(2**62)
 _WARNINGS: Final = (0, 2049, 2104)
@@ -47,7 +49,7 @@ def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Place]
     return puts
 
 
-def puts_in_files(spark: SparkSession, files: Sequence[LoadFile]) -> Counter[Place]:
+def puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Place]:
     """Count the messages of files that were read but not loaded, as `puts_in` does."""
     tables = [x.rows[MESSAGES.name] for x in files if MESSAGES.name in x.rows]
     if not tables:
@@ -59,7 +61,7 @@ def puts_in_files(spark: SparkSession, files: Sequence[LoadFile]) -> Counter[Pla
     return puts_in(MemoryTables(spark, tables={MESSAGES.name: rows}))
 
 
-def failed_puts(files: Sequence[LoadFile]) -> Iterator[Failure]:
+def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
     """Yield the puts that MQ's traces and events record as failed."""
     keys = [c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE, c.REASON]
     for file in (x for x in files if OBSERVED_ROUTES.name in x.rows):
@@ -75,7 +77,7 @@ def failed_puts(files: Sequence[LoadFile]) -> Iterator[Failure]:
             yield Failure(put, x[c.REASON], x["count_all"], evidence)
 
 
-def event_findings(files: Sequence[LoadFile]) -> Iterator[Finding]:
+def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
     """Yield the channels whose latest recorded status is down."""
     events = (
         {**row, c.SOURCE: x.name}
