@@ -111,7 +111,8 @@ class DispositionCounts:
         verb = "are not expected to arrive" if self.is_expected else "do not arrive"
         (worst, count), *alike = self.by_cause[0]
         why = ": ".join(filter(None, (worst.phrase, worst.detail)))
-        text = f"{lost} of {total} messages {verb}; {amount(count)} are {why}"
+        are = "is" if amount(count) == "1" else "are"
+        text = f"{lost} of {total} messages {verb}; {amount(count)} {are} {why}"
         if alike:
             text += f". {amount(sum(y for _, y in alike))} more have the same cause elsewhere"
         return Assessment(verdict, f"{text}.")
