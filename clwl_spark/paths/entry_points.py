@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import ObjectType, QueueType, Usage
 from clwl_spark.paths.model import ANY_QUEUE, Place
-from clwl_spark.paths.network import Network
+from clwl_spark.paths.network import Network, per_network
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
@@ -51,6 +51,7 @@ def entry_points(
     return [Place(*x[:3], object_type=x[3]) for x in sorted(puts)]
 
 
+@per_network
 def known_names(network: Network) -> set[_Name]:
     """Return each name that applications can put to, with its owner and its cluster."""
     names = (*_queue_names(network), *_topic_strings(network))

@@ -24,15 +24,17 @@ def lost_sources(network: Network) -> list[Obstacle]:
     if (before := network.before) is None:
         return []
     found = []
-    for connection in _unseen_connections(before):
+    for connection in _unseen(before):
         qmgr, channel, dest, _ = connection
         if {qmgr, dest} & network.down or not network.is_ingested(qmgr or dest):
             continue
         was, now = (x.channel(qmgr or dest, channel) for x in (before, network))
-        is_stopped = [statuses_of(x, connection) == {"STOPPED"} for x in (before, network)]
         if qmgr and not now:
             continue  # A member that has joined its cluster no longer needs its CLUSSDR.
-        if now.get(c.CHLTYPE) != was[c.CHLTYPE] or (is_stopped == [False, True] and not qmgr):
+        stops = (
+            not qmgr and _is_stopped(network, connection) and not _is_stopped(before, connection)
+        )
+        if now.get(c.CHLTYPE) != was[c.CHLTYPE] or stops:
             state = "is stopped" if now.get(c.CHLTYPE) == was[c.CHLTYPE] else "no longer exists"
             senders = "clients" if was[c.CHLTYPE] in CLIENT_CHANNELS else "other queue managers"
             text = f"{was[c.CHLTYPE]} {channel} on {dest} {state}, and {senders} may still use it"
@@ -42,6 +44,15 @@ def lost_sources(network: Network) -> list[Obstacle]:
             old = can_start(before, connection).obstacles
             found += (replace(x, answer=Answer.UNKNOWN) for x in obstacles if x not in old)
     return [*dict.fromkeys(found)]
+
+
+def _is_stopped(network: Network, connection: Connection) -> bool:
+    return statuses_of(network, connection) == {"STOPPED"}
+
+
+@per_network
+def _unseen(network: Network) -> list[Connection]:
+    return [*_unseen_connections(network)]
 
 
 def _unseen_connections(network: Network) -> Iterator[Connection]:

@@ -4,6 +4,7 @@ import time
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
@@ -170,10 +171,13 @@ def what_if(context: Context, options: WhatIfOptions) -> WhatIf:
     # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
     silent = () if workload.basis.is_traffic else sides.down
     messages = {x: count for x, count in workload.messages.items() if x.qmgr not in silent}
-    flows = effect.comparison(messages, all_matter=bool(options.puts), known=workload.flows)
+    compare = partial(
+        effect.comparison, messages, all_matter=bool(options.puts), known=workload.flows
+    )
     # A review cannot end a queue manager, so that is judged as the sweep judges it.
-    only = flows if options.puts or sides.down else None
+    only = compare() if options.puts or sides.down else None
     review = _review(context, options, sides, effect, workload, only)
+    flows = only or compare()  # The review has planned these puts among all the others.
     findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
     unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
     if sides.down and not workload.basis.is_traffic:

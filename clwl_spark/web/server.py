@@ -19,7 +19,6 @@ from starlette.exceptions import HTTPException
 
 from clwl_spark.delta.sessions import Engine
 from clwl_spark.errors import UsageError
-from clwl_spark.mq import commands
 from clwl_spark.mq.quoting import named
 from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
@@ -97,8 +96,7 @@ def _warm_up(context: Context) -> None:
         paths_in(context, None).explore(recorded_puts(context))
         qmgr = next(iter(inventory(context, None).receivers))
         explain(context, ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))
-        change = f"{commands.alter('QMGR', CLWLMRUC=999_999_998)} ON {named(qmgr)}"
-        what_if(context, WhatIfOptions(change=[change], method="plans"))
+        what_if(context, WhatIfOptions(change=[f"ENDMQM {named(qmgr)}"], method="plans"))
 
 
 async def _failed(_request: Request, error: HTTPException) -> Response:
