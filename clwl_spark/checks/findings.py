@@ -151,7 +151,7 @@ class Finding:
             subject, the deepest absorbs the shallower ones and those of its own kind.
         explains: further subjects whose findings it absorbs, without being absorbed through them.
         also_on: the queue managers of the findings of its own kind that it has absorbed.
-        recorded: routed messages that it affects, where they are not counted by flow.
+        recorded: the messages that it affects, where that is not the sum of its flows.
         causes: the commands of a change that are responsible.
         path: the hops of the first flow, in words.
         safe_order: a script's commands, in an order in which no message fails.
@@ -292,20 +292,31 @@ def ranked(findings: Iterable[Finding]) -> list[Finding]:
     return sorted(map(_merged, groups), key=rank)
 
 
-def _merged(group: list[Finding]) -> Finding:
+def _combined_flows(findings: Iterable[Finding]) -> list[AffectedFlow]:
     # Several findings can describe the same messages, so a put keeps only its largest share.
-    every = sorted((flow for x in group for flow in x.flows), key=lambda x: x.share)
-    flows = {x[:4]: x for x in every}.values()
+    every = sorted((flow for x in findings for flow in x.flows), key=lambda x: x.share)
+    return sorted({x[:4]: x for x in every}.values(), key=lambda x: (-x.messages, -x.share, x))
+
+
+def _merged(group: list[Finding]) -> Finding:
+    flows, impact = _combined_flows(group), min(x.impact for x in group)
     first = group[0]
     others = listed({x.name for x in group if x.kind == first.kind} - {first.name})
     lasting = dict.fromkeys(x.lasting for x in group if x.lasting not in first.fix)
+    summary = f"{first.summary} This also concerns {others}." if others else first.summary
+    # Messages that only take another route do not count among those that do not arrive.
+    failing = _combined_flows(x for x in group if x.impact != Impact.DIVERTED)
+    lost, every = (round(sum(x.messages for x in own)) for own in (failing, flows))
+    if is_mixed := impact == Impact.HARM and 0 < lost < every:
+        summary += f" It also diverts {every - lost:,} of the recorded messages to other instances."
     return replace(
         first,
         fix=" ".join([first.fix, *lasting]),
-        summary=f"{first.summary} This also concerns {others}." if others else first.summary,
-        impact=min(x.impact for x in group),
+        summary=summary,
+        impact=impact,
+        recorded=lost if is_mixed else first.recorded,
         evidence=tuple(dict.fromkeys(line for x in group for line in x.evidence)),
-        flows=tuple(sorted(flows, key=lambda x: (-x.messages, -x.share, x))),
+        flows=tuple(flows),
         held=max(sum(x.held for x in group if x.kind == y) for y in {x.kind for x in group}),
         entries=sum(x.entries for x in group),
         also_on=frozenset(x.qmgr for x in group[1:] if x.kind == first.kind),

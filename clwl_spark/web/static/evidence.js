@@ -35,10 +35,10 @@ function answer(diagnosis) {
   const place = (x) => `${x.file}${x.line ? `:${x.line}` : ""}: ${x.text}`;
   const own = diagnosis.causes.filter((x) => x.in_upload);
   return [
-    verdict(diagnosis, diagnosis.causes.length > 0),
     diagnosis.damaged.map((x) => notice("unknown", labelled("Not read", place(x)))),
     diagnosis.skipped.map((x) => notice("info", labelled("Skipped", place(x)))),
     own.length ? causeList("Causes in your evidence", own, { opensFirst: true }) : h("p.lead", {}, "Your evidence adds no cause to those of the snapshot."),
+    h("section", {}, h("h2", {}, "The whole estate, with your evidence"), verdict(diagnosis, diagnosis.causes.length > 0)),
     foldedFindings(diagnosis),
     causeList("Other causes in the estate", diagnosis.causes.filter((x) => !x.in_upload), { most: 5 }),
     h("p.source", {}, diagnosis.examined.text),

@@ -7,7 +7,7 @@ import { rankedCauses } from "./problems.js";
 import { SAVED, state } from "./state.js";
 import { capitalised, count, counted, percent, time } from "./text.js";
 import { trafficDetails, trafficSummary } from "./traffic.js";
-import { bar, column, disclosure, firstRows, notice, numberColumn, section, table, tag } from "./widgets.js";
+import { bar, column, disclosure, firstRows, labelled, notice, numberColumn, section, table, tag } from "./widgets.js";
 
 const { report, traffic, diagnose } = SAVED;
 const { head } = report;
@@ -56,7 +56,7 @@ const part = (title, note, rows, body) => rows.length > 0 && disclosure(title, f
 function draw() {
   const now = state();
   byId("summary").hidden = true;
-  fill(byId("content"), trafficSummary(traffic), report.warning && notice("warn", report.warning), facts());
+  fill(byId("content"), trafficSummary(traffic), report.warning && notice("warn", labelled("Warning", report.warning)), facts());
   byId("stage").hidden = !diagnose;
   if (diagnose) {
     // The page has one verdict. Harm in the snapshot is already part of it.
