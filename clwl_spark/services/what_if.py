@@ -298,6 +298,9 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
             changes, scripts = [*map(understood, options.change)], [*map(Path, options.script)]
             statements, _ = read_scripts(paths.network, script_texts(scripts), None)
             acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
+            # Snapshots hold neither secrets nor client channels, so no row would differ.
+            texts = (*options.change, *(x.text for x in statements))
+            acts |= any(without_passwords(x) != x or "CLNTCONN" in x.upper() for x in texts)
             qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
             sides = changed_by_words(
                 snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts

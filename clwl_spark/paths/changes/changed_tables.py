@@ -119,7 +119,7 @@ def changed_by_words(
         changes: in order.
         scripts: MQSC files.
         qmgrs: by file name, the queue manager of a script that does not name one.
-        acts: the scripts have commands, such as STOP LISTENER, that need not change any row.
+        acts: there are commands, such as STOP LISTENER, that need not change any row.
 
     Raises:
         NothingHitError: a change names an unknown object, or nothing would change.

@@ -1,6 +1,7 @@
 """Reviews of random changes, compared with tracing everything and with the generator's labels."""
 
 import os
+from dataclasses import replace
 from random import Random
 
 import pytest
@@ -40,6 +41,8 @@ def test_it_finds_exactly_the_flows_that_differ_and_backs_out(spark, tmp_path, m
     start, end = (read_snapshot([x]).tables for x in folders)
     networks = [network_of(MemoryTables(spark, tables=x), "files") for x in (start, end)]
     puts = {x for network in networks for x in entry_points(network)}
+    # After a change, a channel's old RUNNING status no longer outweighs its definition.
+    networks[1] = replace(networks[1], baseline=networks[0])
     old, new = (Paths(x).flows(puts) for x in networks)
     differing = {
         x

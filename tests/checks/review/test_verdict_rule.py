@@ -425,6 +425,19 @@ def test_what_if_and_review_give_the_same_verdict(context, with_messages, tmp_pa
         assert answer.assessment.verdict == expected.assessment.verdict, (SEED, lines)
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "DESK DEFINE CHANNEL(NEW) CHLTYPE(CLNTCONN) CONNAME('desk') REPLACE",
+        "DESK ALTER CHANNEL(DESK.BANK) CHLTYPE(SDR) PASSWORD('two')",
+    ],
+)
+def test_what_if_judges_a_change_that_no_snapshot_shows(context, line):
+    qmgr, command = line.split(maxsplit=1)
+    answer = what_if(context, WhatIfOptions(change=[f"{command} ON {qmgr}"], method="plans"))
+    assert answer.assessment.verdict == reviewed(context, line).assessment.verdict
+
+
 ON_A_PATH = {
     "KIOSK ALTER QREMOTE(SEND)": ("queue", "QREMOTE"),
     "KIOSK ALTER QLOCAL(DESK)": ("queue", "QLOCAL"),
