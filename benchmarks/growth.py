@@ -29,14 +29,14 @@ from deltalake import DeltaTable, write_deltalake
 from processes import TREE, watched
 
 from clwl_spark import tables
-from clwl_spark.delta.creation import create_in_folder
-from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.snapshots.run_snapshots import hash_of, omissible
+from clwl_spark.pipeline.snapshots.listing import hash_of, omissible
 from clwl_spark.services.context import Context
 from clwl_spark.services.route import follow
 from clwl_spark.settings import read_settings
-from clwl_spark.spark.allocators import prepare_long_run
 from clwl_spark.spark.embedded import embedded_session
+from clwl_spark.spark.machine import prepare_long_run
+from clwl_spark.store.creation import create_in_folder
+from clwl_spark.store.lake import Lake
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 DAYS = 30

@@ -18,7 +18,7 @@ import pyarrow.parquet as pq
 
 import clwl_spark as cw
 from clwl_spark.tables import MESSAGES
-from clwl_spark.tables.moments import DAY
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.traffic.ledger import NewPart
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.overlap import skip_repeats

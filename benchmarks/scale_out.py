@@ -25,11 +25,11 @@ import psutil
 from pyspark.sql import SparkSession
 from stages import Log, read_log, recorded
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.intake import pending_requests
+from clwl_spark.pipeline.intake import pending
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.local import spark_session
+from clwl_spark.store.lake import Lake
 
 WARM_UP_MESSAGES: Final = 1_000_000
 _SAMPLE_SECONDS: Final = 0.02
@@ -74,7 +74,7 @@ def measure(spark: SparkSession, source: Path, partitions: int) -> dict[str, Any
         with (
             with_settings(spark, dict.fromkeys(_PARALLELISM, str(partitions))),
             # On a cluster, tasks find the distinct requests. A local driver does that itself.
-            patch.object(pending_requests, "has_all_cores", return_value=False),
+            patch.object(pending, "has_all_cores", return_value=False),
             python_workers_cpu() as python_cpu,
             recorded(spark, log),
         ):

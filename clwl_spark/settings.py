@@ -23,11 +23,11 @@ from pydantic import (
 )
 
 from clwl_spark.errors import SettingsError, UsageError, did_you_mean
-from clwl_spark.mq.algorithm.semantics import SemanticsOptions
+from clwl_spark.filesystem.access import Storage
+from clwl_spark.filesystem.locations import has_credentials, is_store, parts_of, tidied
+from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.small_files import read_toml
-from clwl_spark.storage.access import Storage
-from clwl_spark.storage.places import has_credentials, is_store, parts_of, tidied
 
 _UNITS: Final = {
     "ms": timedelta(milliseconds=1),

@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration, moment
-from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at
+from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 

@@ -18,15 +18,15 @@ from typing import Any, Final
 import typer
 
 from clwl_spark import settings
-from clwl_spark.checks.quality.results import Scope
-from clwl_spark.checks.quality.suites import Gates, load_gates
+from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.suites import Gates, load_gates
 from clwl_spark.cli.entry import PANELS, app
 from clwl_spark.cli.options import Common
+from clwl_spark.filesystem.access import Storage
 from clwl_spark.mq import vocabulary
-from clwl_spark.mq.algorithm.ladder import BY_NUMBER, ORDER
-from clwl_spark.present.questions.texts import all_questions, all_views, tables_of
-from clwl_spark.present.report.surprises import why_rejected
-from clwl_spark.storage.access import Storage
+from clwl_spark.mq.algorithm.rules import BY_NUMBER, ORDER
+from clwl_spark.render.questions.sql import all_questions, all_views, tables_of
+from clwl_spark.render.report.page import why_rejected
 from clwl_spark.tables import TABLES, TOPOLOGY, Table
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column
 
@@ -35,9 +35,9 @@ SOURCES: Final = {
     "clwl_spark/cli/commands": "reference/commands.md",
     "conf/default.toml": "reference/settings.md",
     "clwl_spark/tables": "reference/tables.md",
-    "clwl_spark/present/questions": "reference/views.md",
+    "clwl_spark/render/questions": "reference/views.md",
     "conf/gates": "reference/gates.md",
-    "clwl_spark/mq/algorithm/ladder.py": "reference/rules.md",
+    "clwl_spark/mq/algorithm/rules.py": "reference/rules.md",
     "clwl_spark/mq/vocabulary.py": "reference/reasons.md",
 }
 """The source of each generated page. Pages link to the source, which is in the repository."""

@@ -16,10 +16,9 @@ from tiers import is_full_only
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
-from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.conf import SMALL_WORK, with_settings
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
 
 # What commands show is as wide as a pipe's reader gets it, whatever the terminal.
 os.environ.pop("COLUMNS", None)

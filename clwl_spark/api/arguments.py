@@ -11,8 +11,8 @@ from types import NoneType, UnionType
 from typing import Any, Final, ParamSpec, TypedDict, TypeVar, Unpack, get_args, get_origin
 
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.filesystem.locations import path_of
 from clwl_spark.settings import Settings, read_settings
-from clwl_spark.storage.places import path_of
 
 Paths = str | Path | Sequence[str | Path]
 Names = str | Sequence[str]

@@ -2,11 +2,11 @@
 
 from typing import Unpack
 
+from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.api.arguments import EvidenceOptions, Paths, as_paths, checked, settings_for
 from clwl_spark.api.document import Result
-from clwl_spark.checks.diagnosis.result import Diagnosis
 from clwl_spark.logs import start_library_logs
-from clwl_spark.present.text import diagnose as diagnose_text
+from clwl_spark.render import diagnose as diagnose_text
 from clwl_spark.services import diagnose as diagnose_service
 
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, Self, TypeVar
 from rich.console import RenderableType
 
 from clwl_spark.errors import ClwlError, GateError, UsageError, did_you_mean
-from clwl_spark.present.notebook import as_json, frame_of, preformatted, text_of
-from clwl_spark.present.text.document import document_parts, entries_of
+from clwl_spark.render.notebook import as_json, frame_of, preformatted, text_of
+from clwl_spark.render.terminal import document_parts, entries_of
 
 
 class _LazyModule:

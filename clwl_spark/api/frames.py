@@ -4,20 +4,19 @@ from typing import Final
 
 import pandas as pd
 
+from clwl_spark.analyses.separation import Separation
+from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE
+from clwl_spark.analyses.sweep import SweepResult
 from clwl_spark.api.results import ROUTE
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.present.notebook import frame_of
-from clwl_spark.present.text.assertions import headline
+from clwl_spark.render.assertions import headline
+from clwl_spark.render.notebook import frame_of
 from clwl_spark.services.ask import Answer
 from clwl_spark.services.assert_ import AssertResult
 from clwl_spark.services.shares import SharesResult
 from clwl_spark.services.snapshots import SnapshotList
 from clwl_spark.services.where import WhereResult
-from clwl_spark.snapshots.inspection import WRITABLE
-from clwl_spark.studies.separation.separation import Separation
-from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.shares.traffic import MESSAGES_OF
-from clwl_spark.studies.sweep.end_to_end import SweepResult
+from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 
 _SNAPSHOT: Final = (

@@ -5,6 +5,8 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, Unpack
 
+from clwl_spark.analyses.review.result import Review
+from clwl_spark.analyses.shared_queue.simulation import SharingResult
 from clwl_spark.api.arguments import (
     CollectOptions,
     Paths,
@@ -20,15 +22,13 @@ from clwl_spark.api.arguments import (
     settings_for,
 )
 from clwl_spark.api.document import CheckResult, Result
-from clwl_spark.checks.review.result import Review
-from clwl_spark.collect.commands import script
 from clwl_spark.errors import SetupError
 from clwl_spark.logs import start_library_logs
-from clwl_spark.present.listing import Listing
-from clwl_spark.present.review import review_lines
-from clwl_spark.present.text import shared_queue as sharing_text
-from clwl_spark.present.text.gates import rule_list
-from clwl_spark.present.text.repository import render_costs, render_story
+from clwl_spark.render import shared_queue as sharing_text
+from clwl_spark.render.gates import rule_list
+from clwl_spark.render.repository import render_costs, render_story
+from clwl_spark.render.review import review_lines
+from clwl_spark.render.terminal import Listing
 from clwl_spark.services import ask, collect, lint, repository
 from clwl_spark.services import ddl as ddl_service
 from clwl_spark.services import doctor as doctor_service
@@ -36,8 +36,8 @@ from clwl_spark.services import review as review_service
 from clwl_spark.services import share_queue as sharing
 from clwl_spark.services.context import Context
 from clwl_spark.services.files import without_lake
-from clwl_spark.spark.runtime.doctor import doctor_report
-from clwl_spark.studies.shared_queue.simulation import SharingResult
+from clwl_spark.snapshots.collect.client import script
+from clwl_spark.spark.doctor import doctor_report
 from clwl_spark.time_options import Moment
 
 

@@ -19,6 +19,15 @@ import structlog
 from prometheus_client import CollectorRegistry
 from pyspark.sql import DataFrame
 
+from clwl_spark.analyses.conform.conform import LOOKED_INTO
+from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.new_host import NewHost
+from clwl_spark.analyses.repository.view import RepositoryView
+from clwl_spark.analyses.review.result import Review
+from clwl_spark.analyses.shared_queue.simulation import SharingResult
+from clwl_spark.analyses.shares.advice import Advice
+from clwl_spark.analyses.topics import TopicDesign
 from clwl_spark.api import frames
 from clwl_spark.api.arguments import (
     CollectOptions,
@@ -56,24 +65,21 @@ from clwl_spark.api.sessions import configured
 from clwl_spark.api.skipped import reports_skipped
 from clwl_spark.api.transformation import Topology
 from clwl_spark.api.validation import ValidationResult, validation_result
-from clwl_spark.checks.diagnosis.result import Diagnosis
-from clwl_spark.checks.review.result import Review
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.paths.model import MOST_HOPS
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-from clwl_spark.present.metrics.exposing import registry_of
-from clwl_spark.present.text import advise as advise_text
-from clwl_spark.present.text import assertions as assertions_text
-from clwl_spark.present.text import diagnose as diagnose_text
-from clwl_spark.present.text import insights as insights_text
-from clwl_spark.present.text import reallocate as reallocate_text
-from clwl_spark.present.text import topics as topics_text
-from clwl_spark.present.text import xmitq as xmitq_text
-from clwl_spark.present.text.document import SHOWN_ROWS
-from clwl_spark.present.text.repository import render_view
+from clwl_spark.render import assertions as assertions_text
+from clwl_spark.render import diagnose as diagnose_text
+from clwl_spark.render import shares as insights_text
+from clwl_spark.render import topics as topics_text
+from clwl_spark.render import transmission as reallocate_text
+from clwl_spark.render import transmission as xmitq_text
+from clwl_spark.render import what_if as advise_text
+from clwl_spark.render.metrics import registry_of
+from clwl_spark.render.repository import render_view
+from clwl_spark.render.terminal import SHOWN_ROWS
 from clwl_spark.services import (
     advise,
     ask,
@@ -119,7 +125,7 @@ from clwl_spark.services import review as review_service
 from clwl_spark.services.ask import AnswerPage
 from clwl_spark.services.assert_ import AssertResult
 from clwl_spark.services.collect import Collection
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.dataframes import Frame, FrameIngestResult, FrameLoadResult
 from clwl_spark.services.explain_reallocation import ReallocationExplanation
 from clwl_spark.services.export import ExportResult
@@ -138,13 +144,7 @@ from clwl_spark.services.xmitq import Interruption, SwitchResult, TransmissionQu
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.studies.conform.find import LOOKED_INTO
-from clwl_spark.studies.conform.model import Conformity
-from clwl_spark.studies.new_host.run import NewHost
-from clwl_spark.studies.repository.view import RepositoryView
-from clwl_spark.studies.shared_queue.simulation import SharingResult
-from clwl_spark.studies.shares.advice import Advice
-from clwl_spark.studies.topics.design import TopicDesign
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 from clwl_spark.time_options import Moment, moment_of
 from clwl_spark.traffic.summary import LoadSummary
@@ -1563,7 +1563,7 @@ class OpenLake:
     def _use(
         self,
         command: str,
-        uses: Footprint,
+        uses: TableAccess,
         exit_function: str | None = None,
         algorithm: str | None = None,
         settings: Mapping[str, object] | None = None,

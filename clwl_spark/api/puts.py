@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from numbers import Integral
 from typing import Final
 
+from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.api.arguments import as_dict
 from clwl_spark.errors import UsageError
-from clwl_spark.studies.shares.traffic import PutVolume
 
 _PAIRS: Final = "{('QM1', 'ORDERS'): 3}"
 

@@ -6,25 +6,25 @@ from typing import Any, Final
 
 import pandas as pd
 
+from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.analyses.explain.explain import Explanation
+from clwl_spark.analyses.explain.wording import verdict_text
+from clwl_spark.analyses.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
+from clwl_spark.analyses.shares.expected import SHARE
+from clwl_spark.analyses.trace import Trace
+from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
+from clwl_spark.analyses.what_if.result import WhatIf
 from clwl_spark.api.document import LakeAnswer
 from clwl_spark.paths.causes import Cause
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.paths.subscriptions import Subscription
-from clwl_spark.present.notebook import HtmlTable, fragment, frame_of, preformatted, text_of
-from clwl_spark.present.text import incident as incident_text
-from clwl_spark.present.text import trace as of_traces
-from clwl_spark.present.text.explain import cause_lines, headline, render, share_text
-from clwl_spark.present.text.shares import render_traffic
-from clwl_spark.present.text.what_if import what_if_parts
+from clwl_spark.paths.queues import Subscription
+from clwl_spark.render import incident as incident_text
+from clwl_spark.render import trace as of_traces
+from clwl_spark.render.explain import cause_lines, headline, render, share_text
+from clwl_spark.render.notebook import HtmlTable, fragment, frame_of, preformatted, text_of
+from clwl_spark.render.shares import render_traffic
+from clwl_spark.render.what_if import what_if_parts
 from clwl_spark.services import shares
-from clwl_spark.studies.conform.model import Conformity
-from clwl_spark.studies.explain.request import Explanation
-from clwl_spark.studies.explain.wording import verdict_text
-from clwl_spark.studies.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
-from clwl_spark.studies.shares.expected import SHARE
-from clwl_spark.studies.trace.trace import Trace
-from clwl_spark.studies.what_if.comparison import AFTER, BEFORE
-from clwl_spark.studies.what_if.result import WhatIf
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 

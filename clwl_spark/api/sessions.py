@@ -9,7 +9,6 @@ import structlog
 from pyspark.sql import SparkSession
 
 from clwl_spark.api.arguments import as_text, settings_for
-from clwl_spark.delta.sessions import running_session
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import start_library_logs
 from clwl_spark.services.context import Context
@@ -17,7 +16,8 @@ from clwl_spark.services.files import Files, with_files
 from clwl_spark.services.session import ANY_USE, NEW_LAKE, open_context, plan_without_lake
 from clwl_spark.settings import SERVERLESS, Settings, read_settings
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.spark.limits import limit
+from clwl_spark.spark.conf import limit
+from clwl_spark.store.sessions import running_session
 
 _STARTED: Final[set[ExitStack]] = set()
 """Sessions started here. They outlive a lake that is never closed, since another may use them."""

@@ -12,11 +12,11 @@ from clwl_spark.api.arguments import Paths, RoutingOptions, as_paths, checked, s
 from clwl_spark.api.sessions import configured, opened_session
 from clwl_spark.api.validation import ValidationResult, validation_result
 from clwl_spark.errors import UsageError
-from clwl_spark.routing.hops.followed import check_hops
-from clwl_spark.routing.intake.user_frames import UserFrame
+from clwl_spark.routing.hops import check_hops
+from clwl_spark.routing.intake import UserFrame
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Router, Snapshots
-from clwl_spark.routing.state.state_frames import StateFrame
+from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.services import topologies
 from clwl_spark.services.context import Context
 from clwl_spark.services.dataframes import Frame

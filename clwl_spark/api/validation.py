@@ -6,10 +6,10 @@ from typing import Final, Self
 import pandas as pd
 
 from clwl_spark.api.document import CheckResult
-from clwl_spark.checks.quality.judge import refuse_broken
-from clwl_spark.checks.quality.results import ValidationReport, Verdict, ordered
-from clwl_spark.present.notebook import frame_of
-from clwl_spark.present.text.gates import explained
+from clwl_spark.checks.gates.evaluate import refuse_broken
+from clwl_spark.checks.gates.results import ValidationReport, Verdict, ordered
+from clwl_spark.render.gates import explained
+from clwl_spark.render.notebook import frame_of
 
 _FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
 

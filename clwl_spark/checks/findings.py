@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
-from clwl_spark.mq.evidence.damage import Evidence
-from clwl_spark.paths.model import Place
+from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.text.lists import listed
 
@@ -75,14 +75,14 @@ class AffectedFlow(NamedTuple):
     messages: float
 
     @property
-    def put(self) -> Place:
+    def put(self) -> Put:
         """The put, without its options and length."""
-        return Place(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
+        return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
 
 
-def affected_flows(puts: Iterable[tuple[Place, float, float]]) -> tuple[AffectedFlow, ...]:
+def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFlow, ...]:
     """Combine (put, share, recorded messages of the put) by the names in the put."""
-    shares: dict[Place, float] = defaultdict(float)
+    shares: dict[Put, float] = defaultdict(float)
     recorded = {}
     for put, share, messages in puts:
         shares[put], recorded[put] = shares[put] + share, messages
@@ -218,7 +218,7 @@ class Finding:
         """The larger of the two counts of messages."""
         return max(self.held, self.counts["recorded_messages"])
 
-    def concerns(self, put: Place) -> bool:
+    def concerns(self, put: Put) -> bool:
         """Return whether it affects a put, whatever the put's options are."""
         names = (put.qmgr, put.object_name, put.object_qmgr, put.object_type)
         return any(x[:4] == names for x in self.flows)

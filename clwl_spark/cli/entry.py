@@ -68,8 +68,8 @@ from clwl_spark.cli.exit_codes import INTERRUPTED, NOBODY_READS, TERMINATED, WRO
 from clwl_spark.cli.help_screen import HelpCommand, HelpGroup
 from clwl_spark.cli.options import with_options
 from clwl_spark.errors import ClwlError, TaskError
+from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.spark.signals import StoppedError, ending_on_signals
-from clwl_spark.storage.secrets import without_secrets
 from clwl_spark.version import __version__
 
 _OBJECTS_BETWEEN_COLLECTIONS: Final = 50_000
@@ -251,7 +251,7 @@ for _panel, _commands in PANELS.items():
 
 def _report_failure(error: Exception, *, verbose: bool) -> int:
     """Say what went wrong in one sentence; return the exit code."""
-    from clwl_spark.present.printable import printable
+    from clwl_spark.render.terminal import printable
 
     if verbose:
         stack = without_secrets("".join(traceback.format_exception(error)))
@@ -271,7 +271,7 @@ def _report_failure(error: Exception, *, verbose: bool) -> int:
 
 def _complain(sentence: str) -> None:
     """One line on standard error, whatever the names in it hold."""
-    from clwl_spark.present.printable import diagnostic
+    from clwl_spark.render.terminal import diagnostic
 
     sys.stderr.write(diagnostic(f"clwl: {without_secrets(' '.join(sentence.split()))}"))
 

@@ -13,7 +13,7 @@ from pyspark.errors import PySparkException
 
 from clwl_spark import errors
 from clwl_spark.cli.exit_codes import ANYTHING_ELSE, BAD_INPUT
-from clwl_spark.spark.runtime.libraries import REQUIREMENTS, install_command, spark_too_old
+from clwl_spark.spark.libraries import REQUIREMENTS, install_command, spark_too_old
 
 MORE: Final = "run with --verbose for more"
 

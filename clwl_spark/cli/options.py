@@ -12,7 +12,7 @@ from typing import Annotated, Any, TypeVar, get_type_hints
 
 import typer
 
-from clwl_spark.storage.places import path_of
+from clwl_spark.filesystem.locations import path_of
 
 _PLACE = "Lake and settings"
 _FILES = "Reading files"

@@ -14,7 +14,7 @@ from rich.console import Console, Group, RenderableType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
 
 from clwl_spark.logs import OnProgress
-from clwl_spark.present.printable import PIPED_WIDTH, SafeRenderable, diagnostic, printable
+from clwl_spark.render.terminal import PIPED_WIDTH, SafeRenderable, diagnostic, printable
 
 _CONTROLS: Final = re.compile("[\x7f-\x9f]")
 """Those that `json` leaves as they are; U+009B begins a command like ESC [."""

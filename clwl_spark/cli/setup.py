@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import Screen
 from clwl_spark.errors import UsageError
+from clwl_spark.filesystem import access
 from clwl_spark.logs import start_logs
 from clwl_spark.settings import Settings, read_settings
-from clwl_spark.storage import access
 
 
 def settings_of(common: Common, options: Mapping[str, str | None] | None = None) -> Settings:

@@ -12,19 +12,16 @@ from clwl_spark.cli.failures import refusals_named
 from clwl_spark.cli.options import Common, LakeOrFiles
 from clwl_spark.cli.screen import Screen, note
 from clwl_spark.cli.setup import screen_of, settings_of
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.sessions import (
-    Engine,
-    is_given,
-)
 from clwl_spark.errors import UsageError
 from clwl_spark.pipeline.engines.workers import start_soon
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.session import plan_session, plan_without_lake, use_case
 from clwl_spark.services.skipped import skipped_json, skipped_text, watching_skipped
 from clwl_spark.settings import Settings
 from clwl_spark.spark.command_session import commanded
 from clwl_spark.spark.embedded import without_panic_texts
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.sessions import Engine, is_given
 
 _SHOWN_REJECTS: Final = 10
 
@@ -63,7 +60,7 @@ def at_work(
     common: Common,
     options: Mapping[str, str | None] | None = None,
     *,
-    uses: Footprint | None = None,
+    uses: TableAccess | None = None,
     has_lake: bool = True,
 ) -> Iterator[Work]:
     """Give a command its screen, its logs and the open lake.
@@ -80,7 +77,7 @@ def at_work(
         PlanRefusedError: the embedded engine failed.
     """
     settings = settings_of(common, options)
-    uses = uses or Footprint()
+    uses = uses or TableAccess()
     files = _files_of(common)
     plan = plan_session(settings, uses) if has_lake and not files else plan_without_lake(settings)
     engine = plan.choice.engine

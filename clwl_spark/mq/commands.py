@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from clwl_spark.mq.passwords import MASK, without_passwords
-from clwl_spark.mq.quoting import named, spelled
+from clwl_spark.mq.syntax import named, spelled
 
 LINE_LENGTH: Final = 72
 """z/OS ignores everything after this column."""

@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from clwl_spark.mq import syntax
-from clwl_spark.mq.quoting import QUOTED
+from clwl_spark.mq.syntax import QUOTED
 
 MASK: Final = "***"
 

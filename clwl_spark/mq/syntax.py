@@ -1,20 +1,64 @@
-"""The rules of MQSC: which parameters each command takes, with which values.
-
-A command is allowed if any platform or release from 5.3 to 9.4 allows it. The readers take their
-keywords from here, and `read.strict` checks commands against the rest.
-
-Sources: IBM's MQSC reference (syntax diagrams, and the tables of DEFINE queues and DEFINE CHANNEL),
-its IBM i command reference (ranges), and the MQ_*_LENGTH constants of its client library.
-"""
+"""The syntax of MQSC: quoting, and which parameters and values each command takes."""
 
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cache
+from numbers import Integral
 from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
+
+# MERGED quoting:
+# Quote names and values for MQSC commands, and remove the quotes again.
+
+
+UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
+"""Text that MQ reads unchanged without quotes."""
+QUOTED: Final = r"'[^']*+(?:''[^']*+)*+'"
+_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
+
+
+def named(name: str) -> str:
+    """Return an object's name for a command, quoted if MQ would otherwise change it."""
+    return name if UNQUOTED.fullmatch(name) else spelled(name)
+
+
+def spelled(value: object) -> str:
+    """Return an attribute's value for a command. A blank value is written as ' '."""
+    if isinstance(value, bool):
+        return "ENABLED" if value else "DISABLED"
+    if isinstance(value, Integral):
+        return str(value)
+    # MQSC cannot escape a line break, and what follows one would run as another command.
+    text = re.sub(r"[\x00\n\r\x85]", " ", str(value)).replace("'", "''")
+    return f"'{text or ' '}'"
+
+
+def cook(value: str) -> str:
+    """Give a value as MQ keeps it: quoted as it is, unquoted in upper case, blank as ''."""
+    value = value.strip()
+    if len(value) > 1 and value[0] == "'" and value[-1] == "'":
+        return value[1:-1].replace("''", "'").rstrip()
+    return value.upper()
+
+
+def cook_list(value: str) -> list[str]:
+    """Give the members of a list value (NAMES of a name list), blanks and repeats left out."""
+    names = [cook(item) for item in _ITEM.findall(value)]
+    return list(dict.fromkeys(name for name in names if name))
+
+
+# MERGED syntax:
+# The rules of MQSC: which parameters each command takes, with which values.
+#
+# A command is allowed if any platform or release from 5.3 to 9.4 allows it. The readers take their
+# keywords from here, and `read.strict` checks commands against the rest.
+#
+# Sources: IBM's MQSC reference (syntax diagrams, and the tables of DEFINE queues and DEFINE
+# CHANNEL),
+# its IBM i command reference (ranges), and the MQ_*_LENGTH constants of its client library.
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.authority import deciding, generality
-from clwl_spark.mq.quoting import cook, cook_list, spelled
+from clwl_spark.mq.syntax import cook, cook_list, spelled
 from clwl_spark.mq.vocabulary import (
     CHLAUTH,
     CLIENT_CHANNELS,
@@ -23,9 +23,10 @@ from clwl_spark.mq.vocabulary import (
     RULE_TYPES,
     expanded_authorities,
 )
-from clwl_spark.paths.model import Answer, Check, Obstacle, Row
+from clwl_spark.paths.model import Answer, Check, Obstacle
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.rows import Row
 from clwl_spark.tables import AUTHORITIES
 from clwl_spark.tables import columns as c
 

@@ -1,28 +1,203 @@
-"""Why a put fails and how to fix it, derived from the step that failed.
+"""Why a put fails, and how to fix it."""
 
-A plan names the step and the object (`failed_step`, `failed_object`). `_BY_STEP` has one function
-per step, which looks the object up in the snapshot.
-"""
-
-from collections.abc import Callable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.algorithm.ladder import EXIT, PUT_ENABLED
-from clwl_spark.mq.algorithm.resolve import MOST_STEPS
-from clwl_spark.mq.quoting import named
+from clwl_spark.mq.algorithm.resolution import MOST_STEPS
+from clwl_spark.mq.algorithm.rules import EXIT, PUT_ENABLED
+from clwl_spark.mq.syntax import named
 from clwl_spark.mq.vocabulary import SCTQ, DefBind, FailedStep, PlanKind, QueueType, Reason, Usage
-from clwl_spark.paths.instances import exclusions, instances
 from clwl_spark.paths.model import Diagnosis
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.planned_put import PlannedPut, listed, object_text
+from clwl_spark.paths.put_plans import PlannedPut, listed, object_text
 from clwl_spark.paths.queues import dead_lettering
-from clwl_spark.paths.stale_entries import stale_queues
-from clwl_spark.snapshots.snapshot import Row
-from clwl_spark.tables import TOPICS
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
 from clwl_spark.tables import columns as c
+
+# MERGED instances:
+# Why a queue that exists in the snapshot is not a candidate of a put.
+#
+# Source: SEMANTICS 1 (S2, S3), 2, 3, P4, P5.
+
+
+_LEAVE_BLANK: Final = "leave the queue manager name blank"
+
+
+class Exclusion(NamedTuple):
+    """Instances of a queue that are left out for the same reason.
+
+    Attributes:
+        hosts: the queue managers that define them.
+        why: a clause that can follow "because".
+        fix: what would make them candidates.
+        is_by_name: only the queue manager name in the put keeps them out.
+    """
+
+    hosts: list[str]
+    why: str
+    fix: str
+    is_by_name: bool
+
+
+def instances(put: PlannedPut, name: str) -> list[Row]:
+    """Return the queues of this name in any letter case, as defined and as the sender sees them."""
+    defined = put.index.lookup(QUEUES, c.QUEUE, [name], any_case=True)
+    return [*defined, *put.index.lookup(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
+
+
+def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
+    """Explain the instances of a queue that are neither candidates nor used by name resolution.
+
+    The instances that come closest to being candidates are first.
+    """
+    is_chosen = put.plan[c.KIND] == PlanKind.QUEUE and name == put.name
+    used = {x[c.DEST_QMGR] for x in put.candidates} if is_chosen else set()
+    # The target of an alias may be a second alias, which name resolution skips.
+    if not (is_chosen and put.candidates):
+        # A shared queue may be defined by another member of the queue-sharing group.
+        used |= {put.qmgr, (put.own(name) or {}).get(c.QMGR)}
+    clusters = put.index.clusters(put.qmgr)
+    by_host: dict[str, Row] = {}
+    rows = (x for x in instances(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
+    for row in sorted(rows, key=lambda x: (x[c.CLUSTER] not in clusters, not x[c.CLUSTER])):
+        by_host.setdefault(row[c.QMGR], row)
+    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
+    hosts: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for host, row in by_host.items():
+        hosts[next(_obstacles(put, row, clusters))].append(host)
+    return [
+        Exclusion(
+            names, why, fix.replace(") on the host", f") on {listed(names)}"), fix == _LEAVE_BLANK
+        )
+        for (why, fix), names in hosts.items()
+    ]
+
+
+def _obstacles(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[tuple[str, str]]:
+    """Yield (why, fix) for whatever keeps an instance out, the most basic obstacle first."""
+    qmgr, name, cluster = put.qmgr, queue[c.QUEUE], queue[c.CLUSTER]
+    if queue[c.QMGR] == qmgr:
+        yield (
+            f"it is a {queue[c.QTYPE]}, and an alias cannot resolve to another local alias",
+            "point the first alias at the local target queue",
+        )
+    if queue[c.QTYPE] == QueueType.QREMOTE and not queue[c.RNAME]:
+        yield (
+            "it is a queue manager alias (RNAME is blank), not a queue",
+            f"use {name} as the object queue manager",
+        )
+    if not clusters:
+        yield (
+            f"{qmgr} has no CLUSRCVR channel, so it is in no cluster",
+            f"join {qmgr} to the cluster, or define a QREMOTE on it",
+        )
+    share = f"advertise an alias for it on a gateway, or join its host to a cluster of {qmgr}"
+    if common := clusters & put.index.clusters(queue[c.QMGR]):
+        has_list = Network(put.index).attribute(queue[c.QMGR], "queue", name, "CLUSNL")
+        shared = {"CLUSTER": min(common), "CLUSNL": "" if has_list else None}
+        share = f"{commands.alter(queue[c.QTYPE], name, **shared)} on the host"
+    if not cluster:
+        yield "it is not shared in a cluster", share
+    if cluster not in clusters:
+        yield _other_cluster(put, cluster, clusters, share)
+    yield from _resolution_obstacles(put, name)
+    if cluster not in put.index.clusters(queue[c.QMGR]):
+        yield (
+            f"its host has no CLUSRCVR channel in {cluster}",
+            f"define a CLUSRCVR in {cluster} on the host",
+        )
+    yield (
+        f"the DISPLAY QCLUSTER output of {qmgr} does not list it",
+        f"check the channels from the host and from {qmgr} to the full repositories",
+    )
+
+
+def _other_cluster(put: PlannedPut, cluster: str, own: set[str], share: str) -> tuple[str, str]:
+    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {listed(own)}"
+    if cluster.upper() in {x.upper() for x in own}:
+        return f"{why} (names are case-sensitive)", share
+    return why, f"share it in a cluster of {put.qmgr}, or advertise an alias for it on a gateway"
+
+
+def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[tuple[str, str]]:
+    """Yield the obstacle, if any, that keeps name resolution from looking in the cluster."""
+    qmgr = next((qmgr for at, qmgr in reversed(put.path) if at == name), put.named_qmgr)
+    own = put.own(name)
+    if qmgr:
+        yield f"the put names queue manager {qmgr}", _LEAVE_BLANK
+    elif own is not None and (name != put.name or not put.candidates):
+        shared = ", which is not shared in a cluster," if own[c.QTYPE] == QueueType.QLOCAL else ""
+        yield (
+            f"{object_text(own)} on {put.qmgr}{shared} takes precedence",
+            "delete or rename the local definition",
+        )
+
+
+# MERGED stale_entries:
+# Find the objects that a cluster cache lists on a host whose complete definitions lack them.
+
+
+class StaleEntry(NamedTuple):
+    """An instance of a queue or topic that exists only in the cache of `observer`."""
+
+    observer: str
+    host: str
+    cluster: str
+    name: str
+
+
+def stale_queues(network: Network, name: str) -> Sequence[StaleEntry]:
+    """Return the stale entries for one queue name."""
+    found = network.snapshot.memo.get(
+        "stale queues", lambda: _grouped(network, QUEUES, c.QUEUE, by=c.QUEUE)
+    )
+    return found.get(name, ())
+
+
+def stale_topics(network: Network, string: str) -> Sequence[StaleEntry]:
+    """Return the stale entries for a topic string and its ancestors."""
+    found = network.snapshot.memo.get(
+        "stale topics", lambda: _grouped(network, TOPICS, c.TOPIC, by=c.TOPICSTR)
+    )
+    ancestors = (x for x in sorted(found) if not x or f"{string}/".startswith(f"{x}/"))
+    return [entry for x in ancestors for entry in found[x]]
+
+
+def _grouped(network: Network, table: Table, column: str, by: str) -> dict[str, list[StaleEntry]]:
+    """Return a table's stale entries by the value of `by`; `column` has the objects' names."""
+    held, key = network.snapshot, [c.QMGR, column]
+    found: dict[str, list[StaleEntry]] = {}
+    cached = held.select(table.name, lambda col: col(c.OBSERVER) != EVERYBODY)
+    if not cached.num_rows:
+        return found
+    defined = held.select(table.name, lambda col: col(c.OBSERVER) == EVERYBODY).select(key)
+    complete = held.names(
+        CAPTURES.name, c.QMGR, lambda col: (col(c.SUBJECT) == column.upper()) & col(c.WHOLE)
+    )
+    entries = cached.select([*{*key, by, c.OBSERVER, c.CLUSTER}])
+    for row in entries.join(defined, key, join_type="left anti").to_pylist():
+        host, name = row[c.QMGR], row[column]
+        own = (
+            network.queue(host, name) if table is QUEUES else network.row(table, host, column, name)
+        )
+        if host in complete and not own:
+            entry = StaleEntry(row[c.OBSERVER], host, row[c.CLUSTER], name)
+            found.setdefault(row[by] or "", []).append(entry)
+    return {name: sorted(entries) for name, entries in found.items()}
+
+
+# MERGED causes:
+# Why a put fails and how to fix it, derived from the step that failed.
+#
+# A plan names the step and the object (`failed_step`, `failed_object`). `_BY_STEP` has one function
+# per step, which looks the object up in the snapshot.
+
 
 _RANK_RULES: Final = (3, 4)
 _STOPS: Final = (

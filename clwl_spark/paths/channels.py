@@ -17,10 +17,11 @@ from clwl_spark.mq.vocabulary import (
     Reason,
 )
 from clwl_spark.paths.connections import Connection, can_put, can_start
-from clwl_spark.paths.model import Answer, Check, Diagnosis, Ending, Place, Row, refused, unknown
+from clwl_spark.paths.model import Answer, Check, Diagnosis, Ending, Put, refused, unknown
 from clwl_spark.paths.network import Network, per_network
 from clwl_spark.paths.queues import XQH_LENGTH, dead_lettering, exceeded, xmitq_rejection
-from clwl_spark.snapshots.for_everybody import is_shown
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.default_view import is_shown
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -30,7 +31,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables.hops import Disposition
 
 _LONG_BACKLOG: Final = 1_000
 
@@ -82,7 +83,7 @@ class Crossing(NamedTuple):
     is_assumed: bool = False
     check: Check = Check()
 
-    def delivering(self, network: Network, put: Place) -> "Crossing":
+    def delivering(self, network: Network, put: Put) -> "Crossing":
         """Add whether the receiving end may make its put."""
         link, (obstacles, is_assumed) = self.link, self.check
         check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)

@@ -8,11 +8,12 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import FailedStep
 from clwl_spark.paths.flows import Endings, Flow
-from clwl_spark.paths.model import ARRIVED, Ending, Place, Row
-from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.model import ARRIVED, Ending, Put
+from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of
+from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables.hops import Disposition
 
 _TOLERANCE: Final = 1e-9
 
@@ -30,7 +31,7 @@ class FlowChange:
     is_exposed: bool = False
 
     @property
-    def put(self) -> Place:
+    def put(self) -> Put:
         """The put."""
         return self.after.put
 
@@ -144,7 +145,7 @@ def _blocking(endings: Endings) -> float:
     return sum(y for x, y in endings.items() if x.disposition == Disposition.BLOCKING)
 
 
-def _is_unnamed(put: Place, ending: Ending) -> bool:
+def _is_unnamed(put: Put, ending: Ending) -> bool:
     return ending.qmgr == put.qmgr and (ending.cause, ending.object) in (
         (FailedStep.OBJECT_NAME, put.object_name),
         (FailedStep.QMGR_NAME, put.object_qmgr),
@@ -256,9 +257,9 @@ class Comparison:
 
 
 def compare(
-    before: Mapping[Place, Flow],
-    after: Mapping[Place, Flow],
-    messages: Mapping[Place, float] | None = None,
+    before: Mapping[Put, Flow],
+    after: Mapping[Put, Flow],
+    messages: Mapping[Put, float] | None = None,
     *,
     all_matter: bool = False,
 ) -> Comparison:

@@ -1,11 +1,4 @@
-"""The one model of whether a channel can start, and whether it can put a message.
-
-`can_start` and `can_put` answer yes, no or unknown, with the evidence. A channel that is RUNNING
-outweighs its definitions, except for a fault that a change introduces: it keeps its old definitions
-only until it restarts. After a change, whatever the files cannot confirm is unknown too.
-
-Source: SEMANTICS 11.
-"""
+"""Whether a channel can start, and whether it can put a message."""
 
 import re
 from collections import defaultdict
@@ -17,17 +10,11 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import CLIENT_CHANNELS, SCTQ, STATUS_TIERS, ObjectType
-from clwl_spark.paths.access import (
-    Entrance,
-    admission,
-    authority,
-    changed_identity,
-    names_senders,
-)
-from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Place, Row
+from clwl_spark.paths.access import Entrance, admission, authority, changed_identity, names_senders
+from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Put
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.paths.triggering import trigger_fault
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.rows import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -38,6 +25,75 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
+
+# MERGED triggering:
+# Whether a message on a transmission queue starts its channel.
+#
+# Source: SEMANTICS 11.
+
+
+_CHANNEL_INITQ: Final = "SYSTEM.CHANNEL.INITQ"
+
+
+class TriggerFault(NamedTuple):
+    """Why a trigger does not start a channel, or may not, and the command that corrects it."""
+
+    text: str
+    fix: str
+    is_certain: bool = True
+
+
+def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> TriggerFault | None:
+    """Return the first reason why the files show no working trigger for a channel."""
+
+    def value(keyword: str, default: str = "") -> str | None:
+        return network.attribute(qmgr, "queue", xmitq, keyword, default)
+
+    def fault(text: str, *, is_certain: bool = True) -> TriggerFault:
+        lowest = 0 if value("TRIGMPRI", "0") not in (None, "0") else None
+        wanted = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": channel}
+        command = commands.command("ALTER", "QLOCAL", xmitq, "TRIGGER", **wanted, TRIGMPRI=lowest)
+        initiation = network.queue(qmgr, _CHANNEL_INITQ)
+        if initiation and (initiation[c.QGET] or not initiation[c.PUT_ENABLED]):
+            command += f" and {commands.alter('QLOCAL', _CHANNEL_INITQ, GET=True, PUT=True)}"
+        return TriggerFault(f"{xmitq} {text}", f"{command} on {qmgr}", is_certain)
+
+    if not network.queue(qmgr, xmitq).get(c.TRIGGERED):
+        is_known = network.is_scripted(qmgr) or value("TRIGTYPE", "FIRST") is not None
+        return fault("does not trigger it", is_certain=is_known)
+    kind, initq, data = value("TRIGTYPE", "FIRST"), value("INITQ"), value("TRIGDATA")
+    target = network.queue(qmgr, initq or "")
+    is_missing = initq and not (target or initq.startswith("SYSTEM."))
+    reasons = {
+        "has TRIGTYPE(NONE)": kind == "NONE",
+        "has no INITQ": initq == "",
+        f"has INITQ({initq}), which is not defined": is_missing and network.has_all_queues(qmgr),
+        f"has INITQ({initq}), which is disabled": target
+        and (target[c.QGET] or not target[c.PUT_ENABLED]),
+        # With a blank TRIGDATA, the channel initiator looks for a channel that serves the queue.
+        f"has {commands.parameter('TRIGDATA', data or '')}": data and data != channel,
+    }
+    doubts = {
+        f"has INITQ({initq}), which needs a channel initiator of its own": initq
+        and initq != _CHANNEL_INITQ,
+        f"triggers only at a depth of {value('TRIGDPTH', '1')}": kind == "DEPTH",
+        f"triggers only from priority {value('TRIGMPRI')}": value("TRIGMPRI", "0")
+        not in (None, "0"),
+    }
+    text = next((x for x, holds in (reasons | doubts).items() if holds), None)
+    return None if text is None else fault(text, is_certain=text in reasons)
+
+
+# MERGED connections:
+# The one model of whether a channel can start, and whether it can put a message.
+#
+# `can_start` and `can_put` answer yes, no or unknown, with the evidence. A channel that is RUNNING
+# outweighs its definitions, except for a fault that a change introduces: it keeps its old
+# definitions
+# only until it restarts. After a change, whatever the files cannot confirm is unknown too.
+#
+# Source: SEMANTICS 11.
+
 
 RECEIVERS: Final = ("RCVR", "RQSTR")
 _DEFAULT_PORT: Final = 1414
@@ -189,7 +245,7 @@ def can_start(network: Network, connection: Connection) -> Check:
     return check
 
 
-def can_put(network: Network, connection: Connection, put: Place) -> Check:
+def can_put(network: Network, connection: Connection, put: Put) -> Check:
     """Return whether the receiving end's user has the authority for the put that it makes."""
     qmgr, channel, dest, _ = connection
     if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:

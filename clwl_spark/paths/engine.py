@@ -1,32 +1,93 @@
-"""The path engine: follow any number of puts to their dispositions, in one batch per hop.
-
-    paths = Paths(network_of(lake, snapshot_id), ladder)
-    flows = paths.flows([Place("QM1", "ORDERS")])
-
-A change is a second `Paths` on a changed `Snapshot`, and `compare` finds the differences.
-"""
+"""The path engine: follow puts to their dispositions, in one batch per hop."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.mq.vocabulary import ObjectType, QueueType
-from clwl_spark.paths.flows import Flow, flow_of
-from clwl_spark.paths.hops import hop_of
-from clwl_spark.paths.lookahead import with_later_hops
-from clwl_spark.paths.model import MOST_HOPS, Ending, Hop, Place
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import PutPlan, planned
-from clwl_spark.paths.queues import dead_lettering
-from clwl_spark.paths.subscriptions import Arrival, Subscription, subscriptions_at
-from clwl_spark.paths.transfers import Step, arrivals_of, step_of
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.mq.algorithm.resolution import Request, header_qmgr
+from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, PlanKind, QueueType, Via
+from clwl_spark.paths.flows import Flow, Step, arrivals_of, flow_of, step_of
+from clwl_spark.paths.model import MOST_HOPS, Branch, Ending, Hop, Put, WayEnd
+from clwl_spark.paths.network import Network, with_later_hops
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned, topic_string
+from clwl_spark.paths.queues import Arrival, Subscription, dead_lettering, subscriptions_at
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import as_it_is
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables.hops import Disposition, End
+
+# MERGED hops:
+# Where each route of a planned put leads: to the next put, or to the end of the path.
+#
+# Source: SEMANTICS 11; Hughson's deck, "Routing Into and Out of clusters".
+
+
+def hop_of(
+    place: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
+) -> Hop:
+    """Return a put's hop, with one branch for each route that gets messages."""
+    if plan[c.REASON] != 0:
+        branches = [Branch(1.0, end=_dead_end(place, plan[c.REASON]))]
+    elif plan[c.KIND] == PlanKind.LOCAL:
+        branches = [Branch(1.0, end=WayEnd(_end(plan), place.qmgr, plan[c.RESOLVED_OBJECT]))]
+    elif plan[c.KIND] == PlanKind.XMITQ:
+        branches = [_point_to_point(place, plan, network)]
+    else:
+        branches = [_in_cluster(place, plan, x, network) for x in routes if x[EXPECTED_SHARE] > 0]
+    return Hop(place, plan, routes, branches, candidates)
+
+
+def _point_to_point(place: Put, plan: Row, network: Network) -> Branch:
+    name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
+    other = network.other_end(place.qmgr, xmitq, for_qmgr)
+    if other is None:
+        return Branch(1.0, end=WayEnd(End.LEAVES, place.qmgr, name, for_qmgr, xmitq=xmitq))
+    # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
+    return Branch(1.0, to=Put(other, name, for_qmgr, length=place.length))
+
+
+def _in_cluster(place: Put, plan: Row, route: Row, network: Network) -> Branch:
+    dest, name, share = route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE]
+    end = WayEnd(_end(plan), dest, name)
+    is_copy = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
+    if route.get(c.PUT_REASON):
+        end = _dead_end(place, route[c.PUT_REASON])
+    elif not (route[c.IS_LOCAL] or is_copy):
+        if dest in network.defined:
+            return Branch(share, route, _next_put(place, plan, dest))
+        if plan[c.KIND] == PlanKind.QMGR:
+            end = WayEnd(End.LEAVES, place.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
+    return Branch(share, route, end=end)
+
+
+def _next_put(place: Put, plan: Row, dest: str) -> Put:
+    """Return the put that a cluster channel makes at its receiving end."""
+    string, via = topic_string(plan), Via.CLUSTER.value
+    if string is not None:
+        return Put(dest, string, place.qmgr, via, ObjectType.TOPIC.value, length=place.length)
+    named = header_qmgr(plan[c.KIND], plan[c.RESOLVED_QMGR], dest, place.bind, plan[c.BIND_DEFAULT])
+    return Put(dest, plan[c.RESOLVED_OBJECT], named, via, length=place.length)
+
+
+def _dead_end(place: Put, reason: int) -> WayEnd:
+    return WayEnd(End.DEAD_END, place.qmgr, place.object_name, place.object_qmgr, reason)
+
+
+def _end(plan: Row) -> End:
+    return End.QUEUE if topic_string(plan) is None else End.TOPIC
+
+
+# MERGED engine:
+# The path engine: follow any number of puts to their dispositions, in one batch per hop.
+#
+# >>> paths = Paths(network_of(lake, snapshot_id), ladder)
+# >>> flows = paths.flows([Place("QM1", "ORDERS")])
+#
+# A change is a second `Paths` on a changed `Snapshot`, and `compare` finds the differences.
+
 
 Planner = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
 """Returns the plans that it can supply more cheaply than a planning pass, such as cached ones."""
@@ -49,17 +110,17 @@ class Paths:
     """
 
     network: Network
-    ladder: Ladder = field(default_factory=Ladder)
+    ladder: RuleSet = field(default_factory=RuleSet)
     shortcut: Planner | None = None
     plans: dict[Request, PutPlan] = field(default_factory=dict, repr=False)
-    steps: dict[Place, Step] = field(default_factory=dict, repr=False)
+    steps: dict[Put, Step] = field(default_factory=dict, repr=False)
     subscribers: dict[Arrival, list[Subscription]] = field(default_factory=dict, repr=False)
 
-    def flow(self, put: Place, most_hops: int = MOST_HOPS) -> Flow:
+    def flow(self, put: Put, most_hops: int = MOST_HOPS) -> Flow:
         """Follow one put. Use `flows` for several, because it plans them together."""
         return self.flows([put], most_hops)[put]
 
-    def flows(self, puts: Iterable[Place], most_hops: int = MOST_HOPS) -> dict[Place, Flow]:
+    def flows(self, puts: Iterable[Put], most_hops: int = MOST_HOPS) -> dict[Put, Flow]:
         """Follow puts to their dispositions."""
         flows = self._without_streams(puts, most_hops)
         streams = {put: found for put, flow in flows.items() if (found := self.streams(flow))}
@@ -75,7 +136,7 @@ class Paths:
             flows[put] = replace(flows[put], streamed={**endings})
         return flows
 
-    def each_flow(self, puts: Iterable[Place]) -> Iterator[Flow]:
+    def each_flow(self, puts: Iterable[Put]) -> Iterator[Flow]:
         """Follow many puts in bounded memory. Unlike `flows`, this does not keep their plans."""
         # Puts to the same name share their later hops.
         ordered = sorted({*puts}, key=lambda x: (x.object_name, x))
@@ -87,8 +148,8 @@ class Paths:
             yield from flows
 
     def merged_by_persistence(
-        self, traffic: Mapping[Place, float], *changed: Network
-    ) -> dict[Place, float]:
+        self, traffic: Mapping[Put, float], *changed: Network
+    ) -> dict[Put, float]:
         """Count nonpersistent messages apart only where a channel cannot dead-letter a message."""
 
         def can_block(flow: Flow) -> bool:
@@ -101,7 +162,7 @@ class Paths:
 
         twins = {x: replace(x, is_persistent=True) for x in traffic if not x.is_persistent}
         flows = self.flows(twins.values())
-        merged: dict[Place, float] = {}
+        merged: dict[Put, float] = {}
         for put, count in traffic.items():
             key = twins[put] if put in twins and not can_block(flows[twins[put]]) else put
             merged[key] = merged.get(key, 0) + count
@@ -121,23 +182,23 @@ class Paths:
         shares = self.reply_puts(flow, queue, qmgr)
         return [(x, shares[put]) for put, x in self.flows(sorted(shares), most_hops).items()]
 
-    def reply_puts(self, flow: Flow, queue: str, qmgr: str = "") -> dict[Place, float]:
+    def reply_puts(self, flow: Flow, queue: str, qmgr: str = "") -> dict[Put, float]:
         """Return the puts that `replies` follows, with their shares."""
         alias = self.network.queue(flow.put.qmgr, queue)
         if not qmgr and alias.get(c.QTYPE) == QueueType.QREMOTE and alias[c.RNAME]:
             queue, qmgr = alias[c.RNAME], alias[c.RQMNAME]
-        shares: dict[Place, float] = defaultdict(float)
+        shares: dict[Put, float] = defaultdict(float)
         for ending, share in flow.eventual.items():
             if ending.has_arrived:
-                shares[Place(ending.qmgr, queue, qmgr or flow.put.qmgr)] += share
+                shares[Put(ending.qmgr, queue, qmgr or flow.put.qmgr)] += share
         return {**shares}
 
-    def explore(self, puts: Iterable[Place], most_hops: int = MOST_HOPS) -> None:
+    def explore(self, puts: Iterable[Put], most_hops: int = MOST_HOPS) -> None:
         """Plan every put that these puts lead to, hop by hop."""
         level = dict.fromkeys(puts, 1)
         seen = {**level}
         while level:
-            following: dict[Place, int] = {}
+            following: dict[Put, int] = {}
             for place, step in self.steps_at(level).items():
                 for to in step.next_puts:
                     number = level[place] + (to.qmgr != place.qmgr)
@@ -145,7 +206,7 @@ class Paths:
                         seen[to] = following[to] = number
             level = following
 
-    def steps_at(self, places: Collection[Place]) -> dict[Place, Step]:
+    def steps_at(self, places: Collection[Put]) -> dict[Put, Step]:
         """Return what happens at each of some puts, without following them further."""
         network, name = self.network, self.network.snapshot_id
         if new := {x: x.request(name) for x in places if x not in self.steps}:
@@ -185,15 +246,15 @@ class Paths:
             found = subscriptions_at(new, self.network.snapshot.topology_for(puts), as_it_is)
             self.subscribers.update({x: found.get(x, []) for x in new})
 
-    def _without_streams(self, puts: Iterable[Place], most_hops: int) -> dict[Place, Flow]:
+    def _without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
         distinct = dict.fromkeys(puts)
         self.explore(distinct, most_hops)
         return {x: flow_of(x, self.steps, self.network, most_hops) for x in distinct}
 
-    def streams(self, flow: Flow) -> list[tuple[Place, float]]:
+    def streams(self, flow: Flow) -> list[tuple[Put, float]]:
         """Return the puts that streaming queues make for a flow, with their shares."""
         return [
-            (Place(x.qmgr, name, length=flow.put.length), share)
+            (Put(x.qmgr, name, length=flow.put.length), share)
             for x, share in flow.endings.items()
             if x.has_arrived and (name := self.network.queue(x.qmgr, x.queue).get(c.STREAMQ))
         ]

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
     Bind,
@@ -15,8 +15,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
     reason_text,
 )
-
-Row = dict[str, Any]
+from clwl_spark.rows import Row
 
 MOST_HOPS: Final = 50
 """How many hops are followed by default."""
@@ -31,7 +30,7 @@ UNREADABLE: Final = ("GET_DISABLED", "STRAY_QUEUE")
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Place:
+class Put:
     """A put on one queue manager, made by an application or by a channel.
 
     Attributes:
@@ -57,7 +56,7 @@ class Place:
     is_persistent: bool = True
 
     @classmethod
-    def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Place":
+    def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
         """Return the put that a request stands for."""
         names = (request.qmgr, request.object_name, request.object_qmgr)
         return cls(*names, request.via, request.object_type, bind, length, request.scope or "")
@@ -103,7 +102,7 @@ class Branch(NamedTuple):
 
     share: float
     route: Row | None = None
-    to: Place | None = None
+    to: Put | None = None
     end: WayEnd | None = None
 
 
@@ -119,16 +118,16 @@ class Hop:
         candidates: its rows of `route_candidates`.
     """
 
-    place: Place
+    place: Put
     plan: Row
     routes: Sequence[Row] = ()
     branches: Sequence[Branch] = ()
     candidates: Sequence[Row] = ()
 
     @property
-    def onward(self) -> list[tuple[Place, float]]:
+    def onward(self) -> list[tuple[Put, float]]:
         """The next puts, with their shares."""
-        shares: dict[Place, float] = {}
+        shares: dict[Put, float] = {}
         for branch in self.branches:
             if branch.to:
                 shares[branch.to] = shares.get(branch.to, 0.0) + branch.share

@@ -1,20 +1,21 @@
-"""A snapshot as the path engine reads it: objects by name, and where channels lead."""
+"""A snapshot as the path engine reads it: objects, links and entry points."""
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
-from clwl_spark.mq.quoting import cook
-from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.paths.model import Hits
-from clwl_spark.snapshots.channel_links import channel_links
-from clwl_spark.snapshots.for_everybody import SHOWS_IT
-from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.snapshots.snapshot import Row, Snapshot, among
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.syntax import cook
+from clwl_spark.mq.vocabulary import CHLAUTH, ClusterRoute, ObjectType, QueueType, Usage, Via
+from clwl_spark.paths.model import ANY_QUEUE, Hits, Put
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.snapshot import Snapshot, among, channel_links
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames, read_topology
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (
     CAPTURES,
     CHANNEL_STATUS,
@@ -27,10 +28,16 @@ from clwl_spark.tables import (
     QUEUE_MANAGERS,
     QUEUE_STATUS,
     QUEUES,
+    SUBSCRIPTIONS,
+    TOPICS,
     XMITQ_LINKS,
     Table,
 )
 from clwl_spark.tables import columns as c
+
+# MERGED network:
+# A snapshot as the path engine reads it: objects by name, and where channels lead.
+
 
 Links = Mapping[tuple[str, str], str]
 """(queue manager, transmission queue) -> the queue manager at the other end of its channel."""
@@ -287,3 +294,146 @@ def network_of(lake: TableSource, snapshot_id: str, links: Links | None = None) 
         check_qmgr(qmgr, network.defined, snapshot_id)
         check_qmgr(other, network.defined, snapshot_id)
     return network
+
+
+# MERGED entry_points:
+# List the puts that applications can make in a snapshot: every sender and every name it knows.
+
+
+_INTERNAL: Final = ("SYSTEM.", "AMQ.", "$SYS")
+_WILDCARDS: Final = ("#", "+")
+_Name = tuple[str, str, str, str, str]
+"""Owner, cluster, object type, object name and object queue manager."""
+Selection = Callable[[str, str, str, Iterable[str]], Iterable[str]]
+"""Takes an object type, name and queue manager and their senders, and returns some senders."""
+
+
+def entry_points(
+    network: Network, *, addressed: bool = True, select: Selection | None = None
+) -> list[Put]:
+    """Return a put for each ingested queue manager and each name defined on it or in its clusters.
+
+    MQ's own queues and transmission queues are left out. Topic objects and subscriptions each
+    contribute one topic string.
+
+    Args:
+        network: the snapshot.
+        addressed: also put to `ANY_QUEUE` on each queue manager and alias that the sender knows,
+            as replies do.
+        select: narrows the senders of each name, before the puts are listed.
+    """
+    for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
+        network.snapshot.lookup(table, c.QMGR, network.defined)
+    senders = {x for x in network.defined - network.down if network.is_ingested(x)}
+    members: dict[str, set[str]] = defaultdict(set)
+    for qmgr in senders:
+        for cluster in network.snapshot.clusters(qmgr):
+            members[cluster].add(qmgr)
+    puts = {
+        (sender, name, qmgr, kind)
+        for owner, cluster, kind, name, qmgr in known_names(network)
+        if addressed or not qmgr
+        for known_to in [(owner, *members[cluster])]
+        for sender in (select(kind, name, qmgr, known_to) if select else known_to)
+        if sender in senders and sender != qmgr
+    }
+    return [Put(*x[:3], object_type=x[3]) for x in sorted(puts)]
+
+
+@per_network
+def known_names(network: Network) -> set[_Name]:
+    """Return each name that applications can put to, with its owner and its cluster."""
+    names = (*_queue_names(network), *_topic_strings(network))
+    return {x for x in names if not (x[4] or x[3]).startswith(_INTERNAL)}
+
+
+def _queue_names(network: Network) -> Iterator[_Name]:
+    kind, snapshot = ObjectType.QUEUE.value, network.snapshot
+    columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
+    for observer, host, *row in snapshot.distinct(QUEUES.name, columns):
+        cluster, name, qtype, rname, usage = row
+        known_to = (host, cluster) if observer in (EVERYBODY, host) else (observer, "")
+        is_xmitq = usage == Usage.XMITQ
+        if (qtype == QueueType.QREMOTE and not rname) or (is_xmitq and name in network.defined):
+            yield *known_to, kind, ANY_QUEUE, name
+        elif not is_xmitq and qtype != QueueType.QMODEL:
+            yield *known_to, kind, name, ""
+    for host, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
+        if host in network.defined:
+            yield host, cluster, kind, ANY_QUEUE, host
+
+
+def _topic_strings(network: Network) -> Iterator[_Name]:
+    kind, snapshot = ObjectType.TOPIC.value, network.snapshot
+    topics = snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))
+    topics = [x[:3] for x in topics if x[2] and not x[3].startswith(_INTERNAL)]
+    yield from ((host, cluster, kind, string, "") for host, cluster, string in topics)
+    shared = {(cluster, string) for _, cluster, string in topics if cluster}
+    columns = (c.QMGR, c.TOPICSTR, c.SUB_NAME)
+    for host, pattern, name in snapshot.distinct(SUBSCRIPTIONS.name, columns):
+        if not pattern or name.startswith(_INTERNAL):
+            continue
+        levels = pattern.split("/")
+        yield host, "", kind, _example(levels, []), ""
+        for cluster, root in shared:
+            string = _example(levels, root.split("/"))
+            if f"{string}/".startswith(f"{root}/"):
+                yield host, cluster, kind, string, ""
+
+
+def _example(pattern: list[str], root: list[str]) -> str:
+    """Return a string that matches a pattern, filling its wildcards from `root` where possible."""
+    fillers = [*root, *["any"] * len(pattern)]
+    return "/".join(fillers[at] if x in _WILDCARDS else x for at, x in enumerate(pattern))
+
+
+# MERGED lookahead:
+# Guess the requests of later hops, so that one planning pass can cover a whole path.
+#
+# A pass has a high fixed cost, and a few more requests add almost nothing to it. A wrong guess is
+# never used, and a request that was not guessed is planned in the next pass.
+
+
+_MOST: Final = 100
+_FEW_REQUESTS: Final = 1_000
+
+
+def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
+    """Return the requests and, if they are few, those that they probably lead to."""
+    found, seen = [*requests], {*requests}
+    if len(found) > _FEW_REQUESTS:
+        return found
+    network.snapshot.lookup(QUEUES, c.QMGR, {x.qmgr for x in found})
+    network.snapshot.lookup(QUEUES, c.QUEUE, {x.object_qmgr or x.object_name for x in found})
+    for request in found:
+        if len(found) >= _MOST + 2 * len(requests):
+            break
+        guess = _next if request.object_type == ObjectType.QUEUE else _at_topic_hosts
+        new = [x for x in dict.fromkeys(guess(network, request)) if x not in seen][:_MOST]
+        found += new
+        seen.update(new)
+    return found
+
+
+def _at_topic_hosts(network: Network, request: Request) -> Iterator[Request]:
+    if request.via != Via.CLUSTER:
+        onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
+        for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
+            if request.object_name.startswith(row[c.TOPICSTR] or ""):
+                yield onward._replace(qmgr=row[c.QMGR])
+
+
+def _next(network: Network, request: Request) -> Iterator[Request]:
+    qmgr, name = request.qmgr, request.object_name
+    named = "" if request.object_qmgr == qmgr else request.object_qmgr
+    own = network.queue(qmgr, named or name)
+    name = own.get(c.TARGET) or own.get(c.RNAME) or name
+    named = own[c.RQMNAME] if own.get(c.QTYPE) == QueueType.QREMOTE else named
+    onward = request._replace(object_name=name, object_qmgr=named, via=Via.CLUSTER.value)
+    if other := network.links.get((qmgr, own.get(c.XMITQ) or named)):
+        yield onward._replace(qmgr=other, via=Via.LOCAL.value)
+    elif named in network.defined:
+        yield onward._replace(qmgr=named)
+    for row in network.snapshot.lookup(QUEUES, c.QUEUE, [named or name]):
+        if row[c.CLUSTER] and (host := row[c.QMGR]) != qmgr:
+            yield from (onward._replace(qmgr=host, object_qmgr=named or x) for x in ("", host))

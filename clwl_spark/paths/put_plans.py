@@ -1,7 +1,4 @@
-"""A few puts planned at once, and what was found brought to the driver.
-
-Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
-"""
+"""Plan several puts in one pass, and collect their plans on the driver."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -13,22 +10,144 @@ from typing import Any, Final
 
 from pyspark.sql import DataFrame
 
-from clwl_spark.mq.algorithm.request import REQUEST, Request
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
+from clwl_spark.mq.syntax import named
+from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
 from clwl_spark.planning.facts import senders_among, transmission_queues
-from clwl_spark.planning.patch import STATUS_EDITS, VARIANTS, patched
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
-from clwl_spark.planning.plans import DraftPlans, Ladder, judged_by, unjudged
-from clwl_spark.rules.routes import ROUTE_ORDER
+from clwl_spark.planning.plans import (
+    STATUS_EDITS,
+    VARIANTS,
+    DraftPlans,
+    RuleSet,
+    judged_by,
+    patched,
+    unjudged,
+)
+from clwl_spark.rows import Row
+from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
 from clwl_spark.spark.materialize import Materialize, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed as listed  # noqa: PLC0414
 
-Row = dict[str, Any]
+# MERGED planned_put:
+# A planned put together with its snapshot: the input of causes and caveats.
+
+
+UNKNOWN_NAMES: Final = frozenset({2082, 2085, 2087})
+"""Reasons of puts to a name that the queue manager does not know."""
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedPut:
+    """One put on one queue manager.
+
+    Attributes:
+        index: the snapshot.
+        plan: its row of `route_plans`.
+        candidates: its rows of `route_candidates`.
+        routes: as in `clwl explain --json`.
+        has_arrived: a channel makes the put, so its names come from the transmission header.
+        channels: the channels that it arrives over, as far as they are known.
+        is_addressed: the sender named this queue manager; a binding did not put it in the header.
+    """
+
+    index: Snapshot
+    plan: Row
+    candidates: Sequence[Row] = ()
+    routes: Sequence[Row] = ()
+    has_arrived: bool = False
+    channels: Sequence[str] = ()
+    is_addressed: bool = False
+
+    @property
+    def qmgr(self) -> str:
+        """The queue manager on which the put is made."""
+        return str(self.plan[c.QMGR])
+
+    @property
+    def reason(self) -> int:
+        """The MQRC; 0 if the put succeeds."""
+        return int(self.plan[c.REASON])
+
+    @property
+    def name(self) -> str:
+        """The object name at which name resolution ended."""
+        return str(self.plan[c.RESOLVED_OBJECT])
+
+    @property
+    def named_qmgr(self) -> str:
+        """The object queue manager at which name resolution ended; blank = none."""
+        return str(self.plan[c.RESOLVED_QMGR] or "")
+
+    @property
+    def is_publication(self) -> bool:
+        """Whether the put is to a topic, or to an alias of one."""
+        return topic_string(self.plan) is not None
+
+    @property
+    def is_from_cluster(self) -> bool:
+        """Whether the message arrives over a cluster channel."""
+        return bool(self.plan[c.VIA] == Via.CLUSTER)
+
+    @property
+    def is_delivery(self) -> bool:
+        """Whether a cluster channel hands the message to a local queue: the choice was made."""
+        stays = self.plan[c.KIND] != PlanKind.XMITQ and all(x[c.IS_LOCAL] for x in self.routes)
+        return self.is_from_cluster and self.reason == 0 and stays
+
+    @property
+    def misses_in_cluster(self) -> bool:
+        """Whether the put fails on a name that the full repositories could have supplied."""
+        step = self.plan[c.FAILED_STEP]
+        if step in (FailedStep.OBJECT_NAME, FailedStep.ALIAS_TARGET):
+            return self.reason in UNKNOWN_NAMES and not self.named_qmgr
+        is_unknown = self.reason in UNKNOWN_NAMES and step == FailedStep.QMGR_NAME
+        return bool(is_unknown or step == FailedStep.DEFXMITQ)
+
+    @property
+    def path(self) -> list[tuple[str, str]]:
+        """The (object, object queue manager) pairs that name resolution went through."""
+        if self.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
+            return []
+        parts = (x.partition("@") for x in self.plan[c.RESOLUTION_PATH] or ())
+        return [(name, qmgr) for name, _, qmgr in parts]
+
+    @property
+    def definitions(self) -> list[Row]:
+        """The local definitions that name resolution used, in order."""
+        local = ("", self.qmgr, self.index.qmgr(self.qmgr).get(c.QSGNAME))
+        names = (name if qmgr in local else qmgr for name, qmgr in self.path)
+        return [x for x in map(self.own, dict.fromkeys(names)) if x is not None]
+
+    def own(self, name: str) -> Row | None:
+        """Return the putting queue manager's definition of a queue."""
+        return self.index.queue(self.qmgr, name)
+
+
+def topic_string(plan: Row) -> str | None:
+    """Return the string that a plan publishes, directly or through an alias; None for queues."""
+    is_topic = plan[c.OBJECT_TYPE] == ObjectType.TOPIC
+    return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
+
+
+def object_text(queue: Row) -> str:
+    """Name a queue as MQSC does: `QALIAS(ORDERS)`."""
+    return f"{queue[c.QTYPE]}({named(queue[c.QUEUE])})"
+
+
+# MERGED put_plans:
+# A few puts planned at once, and what was found brought to the driver.
+#
+# Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
+
+
 Statuses = Mapping[tuple[str, str], str]
 """(queue manager, its CLUSRCVR) -> the status of the sender's channel to it."""
 EXPECTED_SHARE: Final = "expected_share"
@@ -54,7 +173,7 @@ class PutPlan:
 
 
 def planned(
-    requests: Collection[Request], topology: TopologyFrames, ladder: Ladder
+    requests: Collection[Request], topology: TopologyFrames, ladder: RuleSet
 ) -> dict[Request, PutPlan]:
     """Plan puts in one pass.
 
@@ -74,7 +193,7 @@ def planned(
 
 
 def with_statuses(
-    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, ladder: Ladder
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, ladder: RuleSet
 ) -> list[PutPlan]:
     """Apply the rules again to plans of a snapshot, each with other statuses of some channels."""
     if not variants:
@@ -108,7 +227,7 @@ def _request(put: PutPlan) -> Request:
     return Request(*(put.plan[name] for name in REQUEST))
 
 
-def _judged(prepared: DraftPlans, ladder: Ladder, keep: Materialize) -> Iterator[PutPlan]:
+def _judged(prepared: DraftPlans, ladder: RuleSet, keep: Materialize) -> Iterator[PutPlan]:
     """Apply the rules to drafts, and collect the plans with their routes."""
     judged = judged_by(ladder, prepared, keep)
     plans = _rows(judged.plans)

@@ -9,7 +9,8 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.model import ARRIVED, Ending, Row, ranked
+from clwl_spark.paths.model import ARRIVED, Ending, ranked
+from clwl_spark.rows import Row
 from clwl_spark.text.lists import listed
 
 if TYPE_CHECKING:  # A verdict on logs needs no path engine.

@@ -1,11 +1,7 @@
-"""The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
+"""The commit sequence of a batch, on every engine."""
 
-The order is outcomes, rejected messages, saved states, balancing history, routing state, and last
-the run's row. Every write is idempotent, so a batch that is killed anywhere is routed and committed
-again. A restatement replaces its period in one commit per table, where other batches append.
-"""
-
-from collections.abc import Container, Mapping
+from collections import Counter
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, Protocol, TypeAlias
 
@@ -13,20 +9,20 @@ import pyarrow as pa
 from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame
 
-from clwl_spark.delta.commits import DataFile
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.periods import Period
-from clwl_spark.delta.protocol import Transaction
-from clwl_spark.delta.transactions import repeating
-from clwl_spark.pipeline.ledger.losses import ends_before, may_have_expired
+from clwl_spark.pipeline.ledger.progress import ends_before, may_have_expired
 from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
 from clwl_spark.pipeline.ledger.runs import finish
 from clwl_spark.pipeline.ledger.staleness import with_earlier_releases
-from clwl_spark.pipeline.output.outcome_files import PARQUET_SETTINGS
-from clwl_spark.pipeline.state.memory_table import history_of, memory_rows
-from clwl_spark.pipeline.state.saved_states import starting_states
-from clwl_spark.routing.state.history import NO_PUT_SEQ, position_of
+from clwl_spark.pipeline.output import PARQUET_SETTINGS
+from clwl_spark.pipeline.state import history_of, memory_rows, starting_states
+from clwl_spark.routing.history import NO_PUT_SEQ, position_of
+from clwl_spark.routing.output import TIMES, figures
 from clwl_spark.spark.conf import with_settings
+from clwl_spark.store.commits import DataFile
+from clwl_spark.store.delta_log import repeating
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
+from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     OUTCOMES,
@@ -35,7 +31,16 @@ from clwl_spark.tables import (
     SAVED_STATES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import FIRST, LAST
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+# MERGED commit:
+# The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
+#
+# The order is outcomes, rejected messages, saved states, balancing history, routing state, and last
+# the run's row. Every write is idempotent, so a batch that is killed anywhere is routed and
+# committed
+# again. A restatement replaces its period in one commit per table, where other batches append.
+
 
 _RESULTS: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 _STATE: Final = (SAVED_STATES.name, BALANCE_HISTORY.name, ROUTER_MEMORY.name)
@@ -161,7 +166,7 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
 
     tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
     # A resumed batch starts from the version that it claimed, so the order does not matter.
-    if lake.is_here or run.restates is not None:
+    if lake.uses_delta_rs or run.restates is not None:
         for table in tables:
             write(table)
     else:
@@ -180,3 +185,42 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
     spans = (span for seq, span in map(position_of, states.values()) if seq != NO_PUT_SEQ)
     kept = (unknown if x.newest == FIRST else x.newest for x in spans)
     return replace(run, newest_put_time=max([run.newest_put_time, *kept]), stale_from=LAST)
+
+
+# MERGED counts:
+# The counts of a run, whichever engine has routed its blocks.
+
+
+def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
+    """Outcomes of a run by what its blocks say of themselves (`block_results.RoutedBlock`)."""
+    reasons: Counter[str] = Counter()
+    totals: Counter[str] = Counter()
+    peak = 0.0
+    for text in figures_of_blocks:
+        counts = figures(text)
+        reasons.update(counts.get("by_reason", {}))
+        totals["outcomes"] += counts.get("outcomes", 0)
+        totals["out_of_order"] += counts.get("out_of_order", 0)
+        totals["own_opens"] += counts.get("own_opens", 0)
+        peak = max(peak, counts.get("peak_mib", 0.0))
+    return RunSummary(
+        run.run_id,
+        outcomes=totals["outcomes"],
+        out_of_order=totals["out_of_order"],
+        own_opens=totals["own_opens"],
+        by_reason=dict(sorted(reasons.items())),
+        snapshots=[x.snapshot_id for x in run.pins],
+        worker_peak_mib=round(peak, 1),
+        batch_id=run.batch_id,
+    )
+
+
+def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
+    """Return the run with the put times that its buckets report."""
+    times = [x[TIMES] for x in map(figures, figures_of_blocks) if TIMES in x]
+    if not times:
+        return run
+    newest, overtaken, _, oldest = zip(*times, strict=True)
+    return replace(
+        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=min(overtaken)
+    )

@@ -7,16 +7,16 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.intake.backlog import count_backlog
-from clwl_spark.pipeline.ledger.changes import recorded
-from clwl_spark.pipeline.state.saved_states import Chain, chains
-from clwl_spark.routing.state.history import Span
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.pipeline.ledger.staleness import recorded
+from clwl_spark.pipeline.state import Chain, chains
+from clwl_spark.routing.history import Span
 from clwl_spark.spark.frames import with_one_of
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at
 from clwl_spark.tables.runs import RESTATES, ChangeKind
+from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 
 
 def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime | None:

@@ -1,50 +1,69 @@
-"""One run of routing: plan what is asked for, route one micro-batch, write, count.
+"""One routing run: plan the new requests, route one batch, and commit it."""
 
-Exactly once. Before a run routes, its row in `runs` claims the batch, and says which messages it
-routes with which snapshots from which memory. All writes of a batch carry the batch's number as
-transaction or are merges: a batch that was killed anywhere is routed again from the memory before
-it, with the same snapshots, to the same rows, and what was written is not written twice.
-"""
-
+import errno
+import os
+import re
+import shutil
+import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+import pyarrow as pa
 import structlog
+from deltalake.exceptions import DeltaError
+from py4j.protocol import Py4JJavaError
 from pyspark.errors import PySparkException
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.periods import Period
-from clwl_spark.delta.versions import states_of
-from clwl_spark.errors import LakeBusyError, LakeStateError, OtherWriterError
+from clwl_spark.errors import (
+    CannotWriteError,
+    ClwlError,
+    InputError,
+    LakeBusyError,
+    LakeStateError,
+    OtherWriterError,
+    OutOfMemoryError,
+    is_cannot_write,
+    is_full_disk,
+)
+from clwl_spark.filesystem.files import refusal
+from clwl_spark.filesystem.locations import is_store
 from clwl_spark.logs import OnProgress
-from clwl_spark.pipeline.engines.batch import (
+from clwl_spark.pipeline.engines.choose import EMBEDDED, count_waiting, routes_here
+from clwl_spark.pipeline.engines.embedded import EmbeddedEngine
+from clwl_spark.pipeline.engines.plans import FactsCache, PlanProvider
+from clwl_spark.pipeline.engines.spark import (
     CheckpointLostError,
     EarlierBatchError,
     RowsHiddenError,
+    SparkEngine,
     end_lost,
     route_batch,
+    take_over,
 )
-from clwl_spark.pipeline.engines.choose import EMBEDDED, routes_here
-from clwl_spark.pipeline.engines.embedded import EmbeddedEngine
-from clwl_spark.pipeline.engines.facts_cache import FactsCache
-from clwl_spark.pipeline.engines.provide import PlanProvider
-from clwl_spark.pipeline.engines.spark import SparkEngine
-from clwl_spark.pipeline.engines.takeover import take_over
 from clwl_spark.pipeline.engines.workers import Workers, workers
-from clwl_spark.pipeline.faults import faults_named
-from clwl_spark.pipeline.intake.new_messages import (
+from clwl_spark.pipeline.intake.stream import (
     ANY_AGE,
     by_key,
     has_lost_its_end,
     is_mended_by_keys,
     needs_keys,
+    unreadable_messages,
 )
-from clwl_spark.pipeline.ledger.losses import refuse_foreign_checkpoint, refuse_losses
-from clwl_spark.pipeline.ledger.one_runner import one_runner
+from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.pipeline.ledger.progress import (
+    all_taken,
+    is_checkpoint_lost,
+    newest,
+    refuse_foreign_checkpoint,
+    refuse_losses,
+    reopen_batch,
+    taken_before,
+)
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, Run, RunSummary
 from clwl_spark.pipeline.ledger.runs import (
     RUNNING,
@@ -56,17 +75,10 @@ from clwl_spark.pipeline.ledger.runs import (
     routed_elsewhere,
     write_again,
 )
-from clwl_spark.pipeline.ledger.source_offsets import (
-    all_taken,
-    is_checkpoint_lost,
-    newest,
-    reopen_batch,
-    taken_before,
-)
-from clwl_spark.pipeline.snapshots.checked import UncheckedSnapshotError
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.state.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule
 from clwl_spark.settings import duration, duration_text
@@ -74,8 +86,13 @@ from clwl_spark.snapshots.catalog import apart
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.spark.parallel import has_all_cores
+from clwl_spark.store.history import states_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
 from clwl_spark.tables import (
     BALANCE_HISTORY,
+    MESSAGES,
     OUTCOMES,
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
@@ -86,18 +103,129 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
 )
 
-__all__ = [
-    "BESIDE_OUTCOMES",
-    "WRITTEN",
-    "RouteOptions",
-    "RunSummary",
-    "check_restatable",
-    "follow",
-    "pause",
-    "resume",
-    "route",
-    "route_again",
-]
+# MERGED faults:
+# What the machine refuses while a batch is routed, told with the remedy.
+#
+# A full disk, a folder that cannot be written, a file of messages that is gone or damaged, and
+# memory
+# that is short come as errors of many kinds, from Python, Arrow and delta-rs. Whatever was written
+# of
+# the batch by then is written once, so the next run goes on.
+
+
+_MEBIBYTE: Final = 2**20
+_BYTES_A_MESSAGE: Final = 100
+"""Of outcomes in the lake, or of blocks in the temporary folder, at the most."""
+_ENGINES: Final = (OSError, MemoryError, pa.ArrowException, DeltaError)
+_TWO_RUNS: Final = re.compile("DELTA_CONCURRENT_TRANSACTION|CONCURRENT_STREAM_LOG_UPDATE")
+"""Spark's words for another writer of the same transaction, or of the same checkpoint."""
+_CONSTRAINT: Final = re.compile(
+    r"\[DELTA_(?:NOT_NULL_CONSTRAINT_VIOLATED|VIOLATE_CONSTRAINT\w*)\] (.*)"
+)
+_GROUP_TOO_LARGE: Final = "DirectByteBufferOutputStream cannot grow"
+"""`applyInPandasWithState` buffers a whole group; `transformWithState` sends it in parts."""
+GOES_ON: Final = "nothing is lost, and the next `clwl route` resumes where this one stopped"
+
+
+@contextmanager
+def faults_named(lake: Lake) -> Iterator[None]:
+    """For the block, what the machine refuses becomes an error with its remedy.
+
+    Raises:
+        CannotWriteError: a disk is full, or a folder cannot be written.
+        LakeStateError: another run writes the same batch.
+        LostMessagesError: a file of messages is gone or damaged.
+        OutOfMemoryError: memory is short.
+        StorageError: the object store of the lake does not answer, or refuses.
+    """
+    try:
+        yield
+    except ClwlError:
+        raise
+    except (PySparkException, Py4JJavaError) as error:
+        if named := _of_spark(lake, error):
+            raise named from error
+        raise
+    except _ENGINES as error:
+        if lake.backend.shows_files and (named := _explained(lake, error)):
+            raise named from error
+        raise
+
+
+def _of_spark(lake: Lake, error: Exception) -> ClwlError | None:
+    """As `_explained`; nothing is known of the disks of a cluster's machines."""
+    if _TWO_RUNS.search(str(error)):
+        return routed_elsewhere(lake)
+    if _GROUP_TOO_LARGE in str(error):
+        return OutOfMemoryError(
+            "one queue manager has more messages in this batch than Spark's "
+            "applyInPandasWithState can pass to Python (2 GiB). Add --set "
+            f"stateful_operator=transformWithState, or use --engine embedded; {GOES_ON}"
+        )
+    if broken := _CONSTRAINT.search(str(error)):
+        return InputError(
+            "the routing results cannot be stored, because they violate a constraint on a table "
+            f"of lake {lake.root} ({broken[1].strip(' .:')}). Drop the constraint, then run `clwl "
+            "route` again"
+        )
+    if not lake.backend.shows_files:
+        return None
+    if is_full_disk(error):
+        return _disk_full(lake) if has_all_cores(lake.spark) else None
+    return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
+
+
+def _explained(lake: Lake, error: Exception) -> ClwlError | None:
+    """The error in words; None where nothing is known of it."""
+    if is_store(lake.root) and (refused := refusal(lake.root, error)):
+        return refused
+    if is_full_disk(error):
+        return _disk_full(lake)
+    if is_cannot_write(error):
+        return CannotWriteError(
+            f"lake {lake.root} cannot be written ({_reason(error)}). Give this user write "
+            f"access to its folders; {GOES_ON}"
+        )
+    if _is_short_memory(error):
+        return OutOfMemoryError(
+            "routing ran out of memory. Lower the worker_memory_mib setting, or use --engine "
+            f"spark; {GOES_ON}"
+        )
+    # What the system refuses has a number, what Arrow finds in a file has none.
+    is_of_data = isinstance(error, OSError | pa.ArrowException) and not getattr(error, "errno", 0)
+    return unreadable_messages(lake, reads=is_of_data)
+
+
+def _is_short_memory(error: Exception) -> bool:
+    """Whether it is: Python's, Arrow's, or the system's word, for which Arrow gives no number."""
+    is_told = isinstance(error, MemoryError | pa.ArrowMemoryError)
+    return is_told or os.strerror(errno.ENOMEM) in str(error)
+
+
+def _reason(error: Exception) -> str:
+    return "no permission" if "ermission" in str(error) else "it is read-only"
+
+
+def _disk_full(lake: Lake) -> CannotWriteError:
+    """The fuller one of the two places that a batch is written to."""
+    places = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
+    place, free = min(((x, shutil.disk_usage(x).free) for x in places), key=lambda x: x[1])
+    rows = count_waiting(lake.path(MESSAGES.name), lake.path(RUNS.name))
+    return CannotWriteError(
+        f"the disk of {place} is full ({free // _MEBIBYTE:,} MiB are left). Free some "
+        f"space: about {rows * _BYTES_A_MESSAGE // _MEBIBYTE + 1:,} MiB are needed "
+        f"for the {rows:,} waiting messages; {GOES_ON}"
+    )
+
+
+# MERGED run:
+# One run of routing: plan what is asked for, route one micro-batch, write, count.
+#
+# Exactly once. Before a run routes, its row in `runs` claims the batch, and says which messages it
+# routes with which snapshots from which memory. All writes of a batch carry the batch's number as
+# transaction or are merges: a batch that was killed anywhere is routed again from the memory before
+# it, with the same snapshots, to the same rows, and what was written is not written twice.
+
 
 WRITTEN: Final = (
     OUTCOMES,
@@ -258,7 +386,7 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         binding_ttl=duration_text(call.options.binding_ttl),
         message_exit=call.options.message_exit,
     )
-    ladder = Ladder(run.semantics, call.exit_function)
+    ladder = RuleSet(run.semantics, call.exit_function)
     if call.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     if routes_here(call.lake, run, call.options.engine):
@@ -267,7 +395,7 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
     return _route_stream(call, run, ladder)
 
 
-def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
+def _route_stream(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
     """Route the run's micro-batch by Spark's stateful query."""
     if run.is_first_here and run.batch_id:
         take_over(call.lake, run)
@@ -301,7 +429,7 @@ def _route_stream(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
 
 def _with_expected_end(lake: Lake, run: Run) -> Run:
     """Claim the batch's likely end in advance, where a second write to `runs` would take jobs."""
-    if run.resumed or lake.is_here or run.taken is None:
+    if run.resumed or lake.uses_delta_rs or run.taken is None:
         return run
     now = newest(lake)
     return replace(run, expected=now) if now and now.table_id == run.taken.table_id else run
@@ -320,7 +448,7 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
             write_again(call.lake, run)
-    if run.resumed and not call.lake.is_here:
+    if run.resumed and not call.lake.uses_delta_rs:
         reopen_batch(call.lake, run)
     refuse_foreign_checkpoint(call.lake, run)
     return run
@@ -364,7 +492,7 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
     return run.with_new_checkpoint(operator, run.keys_as_of)
 
 
-def _plan_and_route(call: _Call, run: Run, ladder: Ladder) -> RunSummary:
+def _plan_and_route(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
     """Route the run's micro-batch; before it, again, one that the checkpoint does not know."""
     lake, options = call.lake, call.options
     call.on_progress("planning", 0, 1)

@@ -1,22 +1,40 @@
-"""All that routing needs to know of one queue manager, as one row of data that joins the stream.
+"""The inputs of name resolution, as one row for each queue manager."""
 
-This module defines that document and reads it. `facts_in_memory` builds it.
-
-Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
-"""
-
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from itertools import pairwise
 from typing import Any, Final
 
-from pydantic_core import from_json
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+from pyarrow import dataset as ds
+from pydantic_core import from_json, to_json
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
-from clwl_spark.mq.vocabulary import ChannelType, DefaultTransmissionQueue, QueueType, Usage
+from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.planning.names import NAME, own_definitions
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, viewers
+from clwl_spark.snapshots.views import (
+    DEFAULTS,
+    EVERYBODY,
+    VIEW_KEY,
+    VIEWER,
+    TopologyFrames,
+    viewers,
+)
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, with_one_of
 from clwl_spark.tables import columns as c
+
+# MERGED facts:
+# All that routing needs to know of one queue manager, as one row of data that joins the stream.
+#
+# This module defines that document and reads it. `facts_in_memory` builds it.
+#
+# Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
+
 
 FACTS: Final = "facts"
 PLANS: Final = "plans"
@@ -114,3 +132,264 @@ def read_document(document: str | None) -> dict[str, Any]:
     lists: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
     return lists | {x: lists.get(x) or {name: [] for name in names} for x, names in columns.items()}
+
+
+# MERGED facts_in_memory:
+# Build the documents of `planning.facts` with Arrow, for a bounded group of senders at a time.
+#
+# Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
+
+
+PLANS_AT_ONCE: Final = 200_000
+"""Bounds the candidates that are in memory together. Each group scans the tables again."""
+SENDER_TABLES: Final = ("queue_managers", "queues", "channel_status")
+"""The topology tables that facts are built from."""
+CANDIDATE_COLUMNS: Final = (*ROUTE_COLUMNS, c.ELIMINATED_BY)
+DOCUMENTS: Final = pa.schema([(c.QMGR, pa.string()), (FACTS, pa.string())])
+_CHANNEL: Final = pa.schema([(x, pa.string()) for x in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
+_SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
+_ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
+_OWN: Final = (pc.field(c.OBSERVER) == EVERYBODY) | (pc.field(c.OBSERVER) == pc.field(c.QMGR))
+Rows = list[dict[str, Any]]
+Columns = dict[str, NDArray[np.object_]]
+BySender = dict[tuple[str, str], Rows]
+"""Rows by (snapshot_id, qmgr)."""
+
+
+def facts_of_frames(
+    plans: DataFrame,
+    candidates: DataFrame,
+    topology: TopologyFrames,
+    *,
+    resets: Mapping[str, Sequence[str]] | None = None,
+    by_factor: bool = False,
+) -> DataFrame:
+    """Apply `build_facts` to plans that are not in a lake. Candidates are read once per group."""
+    tables = {x: getattr(topology, x) for x in SENDER_TABLES}
+    survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
+    documents = []
+    for group in sender_groups(to_arrow(plans.select(c.QMGR, *PLAN_COLUMNS))):
+        routes = to_arrow(with_one_of(survivors, c.PLAN_ID, group[c.PLAN_ID].to_pylist()))
+        documents.append(build_facts(group, routes, tables, resets=resets, by_factor=by_factor))
+    rows = pa.concat_tables(documents) if documents else DOCUMENTS.empty_table()
+    return frame_from_arrow(plans.sparkSession, rows)
+
+
+def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
+    """Split plans into groups of about PLANS_AT_ONCE. A sender's plans stay together."""
+    senders: list[str] = []
+    size = 0
+    for count in pc.value_counts(plans[c.QMGR]).to_pylist():
+        if senders and size + count["counts"] > PLANS_AT_ONCE:
+            yield plans.filter(pc.field(c.QMGR).isin(senders))
+            senders, size = [], 0
+        senders.append(count["values"])
+        size += count["counts"]
+    if senders:
+        yield plans if size == plans.num_rows else plans.filter(pc.field(c.QMGR).isin(senders))
+
+
+def build_facts(  # noqa: PLR0913  (most are optional keywords)
+    plans: pa.Table,
+    candidates: pa.Table,
+    topology: Mapping[str, ds.Dataset | DataFrame],
+    *,
+    chosen: pa.Table | None = None,
+    resets: Mapping[str, Sequence[str]] | None = None,
+    steps: pa.Table | None = None,
+    available: Mapping[str, Any] | None = None,
+    by_factor: bool = False,
+) -> pa.Table:
+    """Build the facts of one of `sender_groups`.
+
+    Args:
+        plans: rows of route_plans: PLAN_COLUMNS and `qmgr`.
+        candidates: their rows of route_candidates: CANDIDATE_COLUMNS. The survivors are the routes.
+        topology: SENDER_TABLES by name. Only the senders' rows of a DataFrame are collected.
+        chosen: every (qmgr, dest_qmgr, channel) that a binding may still use. With None, the facts
+            have the transmission queue of every channel, and not only of these and of the routes.
+        resets: by queue manager, the snapshots that reset its history.
+        steps: (qmgr, *STEP_COLUMNS).
+        available: by queue manager, its `AVAILABLE`.
+        by_factor: of the semantics that the plans were made by.
+
+    Grain: one row per queue manager with plans: (qmgr, facts). `facts` is a JSON document with
+    BY_FACTOR, the lists SENDERS and RESETS, and PLANS, ROUTES and STEPS, which are a list for each
+    column, as is CURRENT in SENDERS.
+    """
+    routes = candidates.filter(pc.is_null(candidates[c.ELIMINATED_BY])).select(ROUTE_COLUMNS)
+    routes = routes.join(plans.select([c.PLAN_ID, c.QMGR]), c.PLAN_ID, join_type="inner")
+    senders = _sender_rows(plans, None if chosen is None else _channels(routes, chosen), topology)
+    steps_of = {} if steps is None else _by_qmgr(steps, STEP_COLUMNS)
+    routes_of = _by_qmgr(routes, ROUTE_COLUMNS)
+    documents = {
+        qmgr: to_json(
+            {
+                PLANS: of_qmgr,
+                ROUTES: routes_of.get(qmgr),
+                SENDERS: senders[qmgr],
+                RESETS: (resets or {}).get(qmgr),
+                BY_FACTOR: by_factor,
+                **({STEPS: steps_of[qmgr]} if qmgr in steps_of else {}),
+                **({AVAILABLE: available[qmgr]} if available else {}),
+            },
+            fallback=np.ndarray.tolist,
+        )
+        for qmgr, of_qmgr in _by_qmgr(plans, PLAN_COLUMNS).items()
+    }
+    return pa.table({c.QMGR: list(documents), FACTS: list(documents.values())}, schema=DOCUMENTS)
+
+
+def _channels(*used: pa.Table) -> pa.Table:
+    """Return the distinct (qmgr, remote_qmgr, channel) of routes or of balancing history."""
+    chosen = [x.select([c.QMGR, c.DEST_QMGR, c.CHANNEL]) for x in used]
+    channels = pa.concat_tables([x.rename_columns(_CHANNEL.names).cast(_CHANNEL) for x in chosen])
+    return channels.group_by(_CHANNEL.names).aggregate([])
+
+
+def _sender_rows(
+    plans: pa.Table, used: pa.Table | None, topology: Mapping[str, ds.Dataset | DataFrame]
+) -> dict[str, Rows]:
+    """Return each queue manager's SENDERS: a row per snapshot, as in `planning.facts.senders`."""
+    senders = plans.group_by(_SENDER).aggregate([])
+    tables = {name: _of_senders(table, senders) for name, table in topology.items()}
+    qmgrs = _own_qmgrs(senders, tables["queue_managers"])
+    definitions = _definitions(senders, tables["queues"])
+    by_channel = (x for x, y in qmgrs.items() if y[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL)
+    separating = {qmgr for _, qmgr in (*definitions, *by_channel)}
+    current = _current(used, tables["channel_status"], separating)
+    by_qmgr: dict[str, Rows] = defaultdict(list)
+    for sender in zip(*(senders[x].to_pylist() for x in _SENDER), strict=True):
+        snapshot_id, qmgr = sender
+        by_qmgr[qmgr].append(
+            {
+                c.SNAPSHOT_ID: snapshot_id,
+                **_with_defaults(qmgrs.get(sender, {})),
+                DEFINITIONS: definitions.get(sender),
+                CURRENT: current.get(sender),
+            }
+        )
+    return by_qmgr
+
+
+def _of_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
+    """Narrow a topology table towards the senders' rows. Others may remain."""
+    snapshots, qmgrs = (pc.unique(senders[x]) for x in _SENDER)
+    if isinstance(table, DataFrame) and (rows := rows_at_hand(table)) is not None:
+        table = ds.dataset(rows)
+    if isinstance(table, DataFrame):
+        return table.where(
+            F.col(c.SNAPSHOT_ID).isin(snapshots.to_pylist()) & F.col(c.QMGR).isin(qmgrs.to_pylist())
+        )
+    return table.filter(pc.field(c.SNAPSHOT_ID).isin(snapshots))
+
+
+def _collected(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
+    return ds.dataset(to_arrow(table.select(*columns)))
+
+
+def _own_qmgrs(
+    senders: pa.Table, table: ds.Dataset | DataFrame
+) -> dict[tuple[str, str], dict[str, Any]]:
+    """The senders' rows: everybody's, or their own where there is one (S2)."""
+    columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
+    if isinstance(table, DataFrame):
+        table = _collected(table.where(F.col(c.OBSERVER).isin(EVERYBODY, F.col(c.QMGR))), columns)
+    rows = _matching(table.filter(_OWN), senders).to_table(columns).to_pylist()
+    rows.sort(key=lambda row: row[c.OBSERVER] != EVERYBODY)
+    return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row for row in rows}
+
+
+def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
+    """A sender's attributes, MQ's defaults in place of nulls (P1)."""
+    defaults = DEFAULTS["queue_managers"]
+    return {x: defaults[x] if row.get(x) is None else row[x] for x in _ATTRIBUTES}
+
+
+def _definitions(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
+    """The senders' transmission queues with a CLCHNAME, by the row of the lowest cluster (P3)."""
+    names = [*_SENDER, c.QUEUE]
+    columns = [*names, c.CLUSTER, c.OBSERVER, c.QTYPE, c.USAGE, c.CLCHNAME]
+    if isinstance(table, DataFrame):
+        with_pattern = table.where(F.col(c.CLCHNAME) != "").select(*names)
+        table = _collected(table.join(with_pattern, names, "left_semi"), columns)
+    own = table.filter(_OWN)
+    is_one = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
+    named = _matching(own.filter(is_one), senders).to_table(names).group_by(names).aggregate([])
+    rows = _matching(own, named).to_table(columns).to_pylist()
+    rows.sort(key=lambda row: (row[c.CLUSTER] or "", row[c.OBSERVER] == EVERYBODY), reverse=True)
+    by_sender: BySender = defaultdict(list)
+    for row in {tuple(row[x] for x in names): row for row in rows}.values():
+        if row[c.USAGE] == Usage.XMITQ and row[c.CLCHNAME] and row[c.QTYPE] != QueueType.QMODEL:
+            definition = {NAME: row[c.QUEUE], c.CLCHNAME: row[c.CLCHNAME]}
+            by_sender[row[c.SNAPSHOT_ID], row[c.QMGR]].append(definition)
+    return by_sender
+
+
+def _current(
+    used: pa.Table | None, table: ds.Dataset | DataFrame, separating: Collection[str]
+) -> dict[tuple[str, ...], Columns]:
+    """The transmission queues that channels are associated with now, unless that is the default.
+
+    Args:
+        used: the channels that matter (`_channels`); None = all.
+        table: channel_status.
+        separating: queue managers whose definitions may give a channel another queue than SCTQ.
+    """
+    # Few of thousands of queue managers host what is asked for: the others are not joined.
+    partners = None if used is None else pc.unique(used[c.REMOTE_QMGR]).to_pylist()
+
+    def matters(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's column or Arrow's)
+        is_special = col(c.XMITQ) != SCTQ
+        if separating:
+            is_special |= col(c.QMGR).isin([*separating])
+        return (col(c.XMITQ) != "") & is_special
+
+    def is_used(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        is_sender = col(c.CHLTYPE) == ChannelType.CLUSSDR.value
+        return is_sender & col(c.REMOTE_QMGR).isin(partners) if partners else is_sender
+
+    columns = [*_SENDER, *CURRENT_COLUMNS]
+    if partners == []:
+        return {}
+    if isinstance(table, DataFrame):
+        table = _collected(table.where(matters(F.col) & is_used(F.col)), columns)
+    elif not separating and not table.filter(matters(pc.field)).count_rows():
+        return {}  # counting reads one column, not six
+    else:
+        table = table.filter(matters(pc.field) & is_used(pc.field))
+    rows = (table if used is None else _matching(table, used)).to_table(columns)
+    return _grouped(rows, _SENDER, CURRENT_COLUMNS)
+
+
+def _matching(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
+    """The rows that agree with one of the keys in all its columns."""
+    return table.join(ds.dataset(keys), keys=keys.column_names, join_type="left semi")
+
+
+def _by_qmgr(rows: pa.Table, names: Sequence[str]) -> dict[str, Columns]:
+    """The columns of each queue manager's rows."""
+    return {qmgr: columns for (qmgr,), columns in _grouped(rows, [c.QMGR], names).items()}
+
+
+def _grouped(
+    rows: pa.Table, by: Sequence[str], names: Sequence[str]
+) -> dict[tuple[str, ...], Columns]:
+    """The columns of the rows of each key."""
+    numbered = rows.select(by).append_column("row", pa.array(np.arange(rows.num_rows)))
+    groups = numbered.group_by(by, use_threads=False).aggregate([("row", "list")])
+    places = groups["row_list"].combine_chunks()
+    columns = {name: _cells(rows[name], places.values) for name in names}
+    keys = zip(*(groups[x].to_pylist() for x in by), strict=True)
+    return {
+        key: {name: column[start:end] for name, column in columns.items()}
+        for key, (start, end) in zip(keys, pairwise(places.offsets.to_pylist()), strict=True)
+    }
+
+
+def _cells(column: pa.ChunkedArray, places: pa.Array) -> NDArray[np.object_]:
+    """(places,) a column's cells; equal ones are one object, as routes repeat few names."""
+    coded = column.combine_chunks().dictionary_encode(null_encoding="encode")
+    distinct = np.array(coded.dictionary.to_pylist(), dtype=np.object_)
+    cells: NDArray[np.object_] = distinct[coded.indices.take(places).to_numpy()]
+    return cells

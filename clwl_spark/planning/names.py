@@ -4,7 +4,7 @@ Resolution walks definitions and is not relational, so Spark gathers, per snapsh
 manager, the few definitions and names that the walk can ask for, and `resolve` walks.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from functools import reduce
 from typing import Any, Final
 
@@ -12,33 +12,31 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.resolve import QmgrView, QueueDefinition, resolve
+from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, QueueType, SharedQueueManagerName
-from clwl_spark.snapshots.first_opens import (
-    CHANNELS_SIGHT,
-    QUEUES_SIGHT,
-    others_asked,
-    sight_of,
-)
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import (
+    CHANNELS_SIGHT,
     CLUSTERS,
+    QUEUES_SIGHT,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
     group_members,
     has_row,
     in_clusters,
+    others_asked,
     own_rows,
+    sight_of,
 )
 from clwl_spark.spark.frames import known_to_have
 from clwl_spark.spark.materialize import Materialize, inline, is_seen_to_differ, mapped
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.arrow import from_arrow_schema
+from clwl_spark.tables.declare import from_arrow_schema
 
 NAME: Final = "name"
 _BEFORE_ALL: Final = "\0"
 """Sorts before any character of a name."""
-Row = Mapping[str, Any]
 DEFINITION: Final = (
     c.QTYPE,
     "shared",

@@ -5,7 +5,7 @@ from typing import Final
 
 import xxhash
 
-from clwl_spark.mq.algorithm.request import REQUEST_TYPES
+from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES
 from clwl_spark.tables import columns as c
 
 REQUESTS: Final = f"{c.PLAN_ID} bigint, {REQUEST_TYPES}"

@@ -1,22 +1,16 @@
-"""Requests become plans: resolve the name, gather the candidates, apply the rules.
+"""Turn requests into plans: resolve the name, list the candidates, apply the rules."""
 
-Plans, not messages, meet the rules: distinct requests are few, messages are many.
-"""
-
-# Intermediate frames are materialized because Spark would otherwise recompute them for each later
-# step, which makes planning about seven times slower.
-
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import reduce
-from typing import Final
+from typing import Any, Final
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.ladder import later_than_put_enabled
-from clwl_spark.mq.algorithm.request import REQUEST
-from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
+from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, later_than_put_enabled
+from clwl_spark.mq.algorithm.transmit import now
 from clwl_spark.mq.vocabulary import (
     Algorithm,
     Edition,
@@ -24,26 +18,369 @@ from clwl_spark.mq.vocabulary import (
     ObjectType,
     PlanKind,
     Reason,
+    StreamQuality,
+    Usage,
     Via,
 )
-from clwl_spark.planning.failing_routes import (
-    duplicated,
-    is_closed_xmitq,
-    must_duplicate,
-    with_closed_xmitqs,
-    with_failed_copies,
+from clwl_spark.planning.candidates import (
+    candidates,
+    qmgr_instances,
+    queue_instances,
+    topic_instances,
 )
-from clwl_spark.planning.lookup import MET_BY, LookupContext
+from clwl_spark.planning.facts import senders_among, transmission_queues
+from clwl_spark.planning.names import NAME, own_definitions, resolutions
+from clwl_spark.planning.topics import (
+    aliased_publications,
+    destinations,
+    matching_topics,
+    not_kept_local,
+    published,
+    rejected,
+    topic_ends,
+    topic_resolutions,
+)
 from clwl_spark.rules import eliminate
 from clwl_spark.rules.exit import seeing_all
-from clwl_spark.rules.marking import CHOICE_KEY, Rule, in_play
-from clwl_spark.rules.routes import choice_reason
-from clwl_spark.snapshots.first_opens import with_first_opens, without_asking
-from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames, has_row, viewers
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
-from clwl_spark.spark.materialize import Materialize, as_it_is, select_at_hand
+from clwl_spark.rules.marking import CHOICE_KEY, Rule, choice_reason, in_play
+from clwl_spark.snapshots.views import (
+    VIEW_KEY,
+    VIEWER,
+    TopologyFrames,
+    channels_asked,
+    has_row,
+    status_tier,
+    viewers,
+    with_channel_status,
+    with_first_opens,
+    without_asking,
+)
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
+from clwl_spark.spark.materialize import Materialize, as_it_is, broadcast_if_small, select_at_hand
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
+
+# MERGED lookup:
+# Requests of each object type, looked up: how their names end, and what they choose from.
+#
+# Source: SEMANTICS 2, 3, 9, P36.
+
+
+_RESOLVED: Final = (
+    c.PLAN_ID,
+    c.KIND,
+    c.REASON,
+    c.RESOLVED_OBJECT,
+    c.RESOLVED_QMGR,
+    c.RESOLUTION_PATH,
+    c.BIND_DEFAULT,
+    c.XMITQ,
+    c.FAILED_STEP,
+    c.FAILED_OBJECT,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class LookupContext:
+    """What requests of every type are looked up in: the senders, the tables, and how."""
+
+    known: DataFrame
+    topology: TopologyFrames
+    edition: Edition
+    is_onward: bool
+    keep: Materialize
+
+    def channels(self, known: DataFrame, ends: DataFrame) -> DataFrame:
+        """`channels_asked` with status."""
+        in_view = channels_asked(known, self.topology, ends)
+        return self.keep(with_channel_status(in_view, self.topology, ends))
+
+
+@dataclass(frozen=True, slots=True)
+class LookupResult:
+    """What requests of one type come to.
+
+    Attributes:
+        resolved: one row per request, as name resolution ends.
+        candidates: that they have to choose from.
+        opened: (plan_id), those that have something by a first open; some may be there twice.
+    """
+
+    resolved: DataFrame
+    candidates: DataFrame
+    opened: DataFrame
+
+
+def _look_up_queues(requests: DataFrame, looking: LookupContext) -> LookupResult:
+    """Puts to queues."""
+    known, topology, keep = looking.known, looking.topology, looking.keep
+    queues = keep(_resolved_queues(requests, known, topology, keep))
+    parts = [
+        instances_of(queues.where(F.col(c.KIND) == kind).drop(c.KIND), known, topology)
+        for kind, instances_of in _of_kinds(queues).items()
+    ]
+    instances = keep(reduce(DataFrame.unionByName, parts))
+    # Of all that a sender sees, only what hosts an instance: a thousand senders of a thousand
+    # queue managers see a million channels.
+    ends = instances.select(*VIEW_KEY, F.col(c.DEST_QMGR).alias(c.QMGR)).distinct()
+    ends = broadcast_if_small(ends, keep)
+    channels = looking.channels(known, ends)
+    of_topics = (F.lit(None).cast("string").alias(x) for x in (c.CLROUTE, c.TOPICSTR))
+    result = LookupResult(
+        queues.select(*_RESOLVED, *of_topics),
+        candidates(instances, channels),
+        _opened(instances, channels),
+    )
+    if has_row(queues, lambda col: col(c.KIND) == PlanKind.TOPIC.value):
+        return _with_topic_aliases(result, queues, looking)
+    return result
+
+
+def _with_topic_aliases(
+    puts: LookupResult, queues: DataFrame, looking: LookupContext
+) -> LookupResult:
+    """Plan the puts that resolve to a topic object as publications; 2082 if there is none."""
+    is_alias = F.col(c.KIND) == PlanKind.TOPIC.value
+    requests = looking.keep(
+        aliased_publications(queues.where(is_alias), looking.known, looking.topology)
+    )
+    unknown = {
+        c.REASON: F.lit(Reason.UNKNOWN_ALIAS_BASE_Q.value),
+        c.FAILED_STEP: F.lit(FailedStep.ALIAS_TARGET.value),
+        c.FAILED_OBJECT: F.col(c.RESOLVED_OBJECT),
+    }
+    others = puts.resolved.join(requests.select(c.PLAN_ID), c.PLAN_ID, "left_anti").withColumns(
+        {name: F.when(is_alias, value).otherwise(F.col(name)) for name, value in unknown.items()}
+    )
+    topics = _look_up_topics(requests, looking)
+    resolved = (
+        topics.resolved.drop(c.RESOLUTION_PATH, c.TOPICSTR)
+        .join(queues.select(c.PLAN_ID, c.RESOLUTION_PATH), c.PLAN_ID)
+        .join(requests.select(c.PLAN_ID, F.col(c.OBJECT_NAME).alias(c.TOPICSTR)), c.PLAN_ID)
+    )
+    return LookupResult(
+        looking.keep(others.unionByName(resolved)),
+        puts.candidates.unionByName(topics.candidates),
+        puts.opened.union(topics.opened),
+    )
+
+
+def _of_kinds(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
+    """What makes the instances of each kind, of those that there may be; of one at least."""
+    of_kinds = {PlanKind.QUEUE.value: queue_instances, PlanKind.QMGR.value: qmgr_instances}
+    rows = rows_at_hand(queues)
+    if rows is None:
+        return of_kinds
+    present = {PlanKind.QUEUE.value, *rows[c.KIND].to_pylist()}
+    return {kind: makes for kind, makes in of_kinds.items() if kind in present}
+
+
+def _look_up_topics(requests: DataFrame, looking: LookupContext) -> LookupResult:
+    """Publications."""
+    topology, edition = looking.topology, looking.edition
+    known = looking.known.join(requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
+    requests = published(requests, is_onward=looking.is_onward)
+    matched = looking.keep(matching_topics(requests, known, topology))
+    ends = broadcast_if_small(topic_ends(matched, topology), looking.keep)
+    channels = looking.channels(known, ends)
+    going = not_kept_local(requests, matched, known, topology, edition)
+    chosen = looking.keep(destinations(going, channels, topology, edition, looking.keep))
+    disabled = None
+    if has_row(topology.topics, lambda col: ~col(c.PUB_ENABLED)):
+        disabled = looking.keep(rejected(requests, chosen, known, topology))
+        chosen = looking.keep(chosen.join(disabled, c.PLAN_ID, "left_anti"))
+    instances = topic_instances(chosen)
+    return LookupResult(
+        topic_resolutions(requests, matched, chosen, disabled),
+        candidates(instances, channels),
+        _opened(instances, channels),
+    )
+
+
+def _opened(instances: DataFrame, channels: DataFrame) -> DataFrame:
+    """(plan_id) of those whose instances, or channels to them, are there by a first open (P36)."""
+    hosts = channels.where(F.col(c.FIRST_OPEN)).select(*VIEW_KEY, F.col(c.QMGR).alias(c.DEST_QMGR))
+    by_host = instances.join(hosts.distinct(), [*VIEW_KEY, c.DEST_QMGR], "left_semi")
+    return instances.where(F.col(c.FIRST_OPEN)).select(c.PLAN_ID).union(by_host.select(c.PLAN_ID))
+
+
+def _resolved_queues(
+    requests: DataFrame, known: DataFrame, topology: TopologyFrames, keep: Materialize
+) -> DataFrame:
+    """Requests for queues with their resolution."""
+    names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
+    resolved = resolutions(names, known, topology, keep)
+    return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
+
+
+MET_BY: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupResult]]] = {
+    ObjectType.QUEUE: _look_up_queues,
+    ObjectType.TOPIC: _look_up_topics,
+}
+"""How requests of each object type are looked up; the frame has `qmgr` called viewer."""
+
+
+# MERGED failing_routes:
+# Routes that the rules allow but a put cannot take.
+#
+# A remote route fails if its cluster transmission queue is put-disabled. A local queue fails if it
+# has STRMQOS(MUSTDUP) and the copy to its STREAMQ fails.
+#
+# Source: SEMANTICS 2 (streaming queues), R5.
+
+
+def is_closed_xmitq(col: Callable[[str], Any]) -> Any:  # noqa: ANN401 - as of `views.has_row`
+    """Test for a put-disabled transmission queue."""
+    return (col(c.USAGE) == Usage.XMITQ.value) & ~col(c.PUT_ENABLED)
+
+
+def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401 - as of `views.has_row`
+    """Test for a queue whose puts fail if their copies do."""
+    return (col(c.STRMQOS) == StreamQuality.MUSTDUP.value) & (col(c.STREAMQ) != "")
+
+
+def with_closed_xmitqs(
+    candidates: DataFrame, plans: DataFrame, known: DataFrame, topology: TopologyFrames
+) -> DataFrame:
+    """Set `put_reason` of the remote candidates whose transmission queue is put-disabled.
+
+    Few queue managers have such a queue, so their channels are matched on the driver.
+    """
+    queues = own_definitions(known, topology).where(is_closed_xmitq(F.col))
+    closed = {tuple(row) for row in queues.select(*VIEW_KEY, NAME).collect()}
+    if not closed:
+        return candidates
+    spark, key = candidates.sparkSession, f"{c.SNAPSHOT_ID} string, {VIEWER} string"
+    owners = frame_from_rows(spark, sorted({x[:2] for x in closed}), key)
+    xmitqs = {
+        (row[c.SNAPSHOT_ID], row[VIEWER]): transmission_queues(row.asDict(recursive=True))
+        for row in senders_among(known.join(owners, list(VIEW_KEY)), topology).collect()
+    }
+    senders = plans.select(c.PLAN_ID, c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER))
+    senders = senders.join(owners, list(VIEW_KEY))
+    remote = candidates.where(~F.col(c.IS_LOCAL)).join(senders, c.PLAN_ID)
+    channels = remote.select(*VIEW_KEY, c.DEST_QMGR, c.CHANNEL).distinct().collect()
+    rows = [
+        (snapshot, qmgr, dest, channel, Reason.PUT_INHIBITED.value, xmitq)
+        for snapshot, qmgr, dest, channel in channels
+        if (snapshot, qmgr, xmitq := now(channel, dest, xmitqs[snapshot, qmgr])) in closed
+    ]
+    if not rows:
+        return candidates
+    types = f"{key}, {c.DEST_QMGR} string, {c.CHANNEL} string, fails int, cause string"
+    failing = frame_from_rows(spark, rows, types).join(senders, list(VIEW_KEY)).drop(*VIEW_KEY)
+    return _with_failures(candidates, failing)
+
+
+def duplicated(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """The plans that can end on an own MUSTDUP queue: (plan_id, snapshot_id, qmgr, streamq)."""
+    queues = own_definitions(known, topology).where(must_duplicate(F.col))
+    named = queues.select(
+        c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), F.col(NAME).alias(c.RESOLVED_OBJECT), c.STREAMQ
+    )
+    to_queues = plans.where(
+        (F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value)
+        & F.col(c.TOPICSTR).isNull()
+        & F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.QUEUE.value)
+        & (F.col(c.REASON) == 0)
+    )
+    joined = to_queues.join(named, [c.SNAPSHOT_ID, c.QMGR, c.RESOLVED_OBJECT])
+    return joined.select(c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, c.STREAMQ)
+
+
+def with_failed_copies(
+    plans: DataFrame, candidates: DataFrame, streams: DataFrame, copies: DataFrame
+) -> tuple[DataFrame, DataFrame]:
+    """Give plans of kind LOCAL, and local candidates, the reason of their failing copy.
+
+    Args:
+        plans: before the rules.
+        candidates: theirs.
+        streams: `duplicated`.
+        copies: the plans of puts to these streaming queues.
+    """
+    failed = copies.where(F.col(c.REASON) != 0).select(
+        c.SNAPSHOT_ID, c.QMGR, F.col(c.OBJECT_NAME).alias(c.STREAMQ), F.col(c.REASON).alias("fails")
+    )
+    failing = streams.join(failed, [c.SNAPSHOT_ID, c.QMGR, c.STREAMQ]).select(
+        c.PLAN_ID, "fails", F.col(c.STREAMQ).alias("cause")
+    )
+    fails = F.col("fails").isNotNull() & (F.col(c.KIND) == PlanKind.LOCAL.value)
+    ends = {
+        c.REASON: F.col("fails"),
+        c.FAILED_STEP: F.lit(FailedStep.STREAMQ.value),
+        c.FAILED_OBJECT: F.col("cause"),
+    }
+    ended = plans.join(failing, c.PLAN_ID, "left").withColumns(
+        {name: F.when(fails, value).otherwise(F.col(name)) for name, value in ends.items()}
+    )
+    local = failing.withColumn(c.IS_LOCAL, F.lit(True))
+    return ended.select(*plans.columns), _with_failures(candidates, local)
+
+
+def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
+    """Mark candidates with `fails` and `cause` of the rows that agree in their other columns."""
+    key = [x for x in failing.columns if x in candidates.columns]
+    marks = {
+        c.PUT_REASON: F.coalesce("fails", c.PUT_REASON),
+        c.FAILED_OBJECT: F.coalesce("cause", c.FAILED_OBJECT),
+    }
+    return candidates.join(failing, key, "left").withColumns(marks).select(*candidates.columns)
+
+
+# MERGED patch:
+# Copy the candidates of plans with other attribute values, ready to meet the rules again.
+#
+# A channel's status, or a rank or priority, does not affect name resolution or which candidates
+# exist. So many variants of a plan need only one lookup. Any other change needs full planning.
+
+
+BASE_ID: Final = "base_id"
+NEW: Final = "new_"
+"""The prefix of an edit's columns that hold new values."""
+NEW_STATUS: Final = NEW + c.STATUS
+VARIANTS: Final = f"{BASE_ID} bigint, {c.PLAN_ID} bigint"
+STATUS_EDITS: Final = (
+    f"{c.PLAN_ID} bigint, {c.DEST_QMGR} string, {c.CHANNEL} string, {NEW_STATUS} string"
+)
+
+
+def copied(rows: DataFrame, variants: DataFrame) -> DataFrame:
+    """Copy plans or candidates once for each variant of their plan, with the variant's columns.
+
+    Args:
+        rows: have `plan_id`.
+        variants: `base_id`, the plan to copy; `plan_id`, the copy's; and any other columns.
+    """
+    return rows.withColumnRenamed(c.PLAN_ID, BASE_ID).join(variants, BASE_ID).drop(BASE_ID)
+
+
+def patched(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
+    """Return `copied` candidates with edits applied in order, and without `eliminated_by`.
+
+    A column `new_X` of an edit replaces X unless it is null, and a new status brings its tier. The
+    edit's other columns select the copies, and must be unique.
+    """
+    rows = copied(candidates.drop(c.ELIMINATED_BY), variants)
+    for edit in edits:
+        names = [x for x in edit.columns if x.startswith(NEW)]
+        values = {x.removeprefix(NEW): F.col(x) for x in names}
+        if (status := values.get(c.STATUS)) is not None:
+            values[c.STATUS_TIER] = F.when(status.isNotNull(), status_tier(status))
+        joined = rows.join(edit, [x for x in edit.columns if x not in names], "left")
+        rows = joined.withColumns({x: F.coalesce(y, x) for x, y in values.items()}).drop(*names)
+    return rows
+
+
+# MERGED plans:
+# Requests become plans: resolve the name, gather the candidates, apply the rules.
+#
+# Plans, not messages, meet the rules: distinct requests are few, messages are many.
+
+
+# Intermediate frames are materialized because Spark would otherwise recompute them for each later
+# step, which makes planning about seven times slower.
+
 
 _CHOOSING: Final = (PlanKind.QUEUE.value, PlanKind.QMGR.value, PlanKind.TOPIC.value)
 
@@ -79,7 +416,7 @@ class DraftPlans:
 
 
 @dataclass(frozen=True, slots=True)
-class Ladder:
+class RuleSet:
     """Which rules plans meet.
 
     Attributes:
@@ -111,7 +448,7 @@ def plan_id() -> Column:
 def make_plans(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: Ladder,
+    ladder: RuleSet,
     keep: Materialize = as_it_is,
     object_types: Collection[str] = tuple(ObjectType),
 ) -> Plans:
@@ -133,7 +470,7 @@ def make_plans(
 def unjudged(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: Ladder,
+    ladder: RuleSet,
     keep: Materialize,
     object_types: Collection[str] = tuple(ObjectType),
 ) -> DraftPlans:
@@ -165,7 +502,7 @@ def unjudged(
 def _looked_up(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: Ladder,
+    ladder: RuleSet,
     keep: Materialize,
     object_types: Collection[str],
 ) -> DraftPlans:
@@ -200,7 +537,7 @@ def _senders(requests: DataFrame) -> DataFrame:
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
 
 
-def judged_by(ladder: Ladder, draft: DraftPlans, keep: Materialize) -> Plans:
+def judged_by(ladder: RuleSet, draft: DraftPlans, keep: Materialize) -> Plans:
     """Apply the rules to what requests lead to; `keep` as of `make_plans`."""
     exit_function = ladder.exit_function
     if exit_function is not None:
@@ -212,7 +549,7 @@ def judged_by(ladder: Ladder, draft: DraftPlans, keep: Materialize) -> Plans:
     )
 
 
-def exit_for(ladder: Ladder, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
+def exit_for(ladder: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
     """The ladder's exit, told all that it may ask for, where plans are judged once more."""
     if ladder.exit_function is None:
         return None

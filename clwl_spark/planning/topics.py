@@ -19,10 +19,14 @@ from clwl_spark.mq.vocabulary import (
     Reason,
     Via,
 )
-from clwl_spark.planning.proxies import subscribed
-from clwl_spark.planning.scopes import kept_local
 from clwl_spark.planning.topic_strings import ancestors
-from clwl_spark.planning.topic_tree import IS_OTHERS, publish_disabled, topics_seen
+from clwl_spark.planning.topic_tree import (
+    IS_OTHERS,
+    kept_local,
+    publish_disabled,
+    subscribed,
+    topics_seen,
+)
 from clwl_spark.snapshots.views import (
     CLUSTERS,
     TOPICS_SEEN_BY,

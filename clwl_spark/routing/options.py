@@ -4,10 +4,10 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Final
 
-from clwl_spark.mq.algorithm.semantics import ANY, SemanticsOptions
+from clwl_spark.mq.algorithm.rules import ANY, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.settings import Settings
-from clwl_spark.snapshots.semantics import semantics_of
+from clwl_spark.snapshots.catalog import semantics_of
 from clwl_spark.snapshots.table_source import TableSource
 
 AUTO: Final = "auto"

@@ -12,25 +12,16 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.algorithm.request import REQUEST, Request
-from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, Duplicates, RejectError
-from clwl_spark.paths.lookahead import with_later_hops
-from clwl_spark.paths.model import ANY_QUEUE, Row
+from clwl_spark.paths.model import ANY_QUEUE
+from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.planning.plans import Ladder, plan_id
-from clwl_spark.routing.hops.arrivals import arrivals
-from clwl_spark.routing.hops.followed import (
-    OPTIONS,
-    Followed,
-    HopReader,
-    PathsOf,
-    paths_by_snapshot,
-)
-from clwl_spark.routing.hops.legs import BINDING
-from clwl_spark.routing.hops.tickets import ORIGIN, no_trail, with_tickets
-from clwl_spark.routing.intake.blocks import (
+from clwl_spark.planning.plans import RuleSet, plan_id
+from clwl_spark.routing.answers import possible_answers
+from clwl_spark.routing.blocks import (
     BIND_CODES,
     INSTANCE_NAME,
     OF_TEMPLATE,
@@ -38,20 +29,42 @@ from clwl_spark.routing.intake.blocks import (
     TEMPLATE,
     carried_for,
 )
-from clwl_spark.routing.intake.by_spark import distinct_requests, for_blocks, routable_requests
-from clwl_spark.routing.intake.user_frames import PASSED, UserFrame
+from clwl_spark.routing.history import MEMORY
+from clwl_spark.routing.hops import (
+    OPTIONS,
+    ORIGIN,
+    Followed,
+    HopReader,
+    PathsOf,
+    arrivals,
+    no_trail,
+    paths_by_snapshot,
+    with_tickets,
+)
+from clwl_spark.routing.intake import (
+    PASSED,
+    UserFrame,
+    distinct_requests,
+    for_blocks,
+    routable_requests,
+)
+from clwl_spark.routing.legs import BINDING
+from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output.unpack import GROUP, group_results, results_schema
-from clwl_spark.routing.plans.held_plans import HeldPlans, requests_ahead
-from clwl_spark.routing.plans.plan_maker import by_plan_id, requests_in
-from clwl_spark.routing.plans.templates import ignores_name
-from clwl_spark.routing.state.answers import possible_answers
-from clwl_spark.routing.state.history import MEMORY
-from clwl_spark.routing.state.message_exit import load_message_exit
-from clwl_spark.routing.state.state_frames import HopState, StateFrame
-from clwl_spark.routing.transform import BucketOptions, Unpack, binding_rules, routed_blocks
+from clwl_spark.routing.output import GROUP, group_results, results_schema
+from clwl_spark.routing.plan_cache import HeldPlans, requests_ahead
+from clwl_spark.routing.plan_maker import by_plan_id, requests_in
+from clwl_spark.routing.state_frames import HopState, StateFrame
+from clwl_spark.routing.transform import (
+    BucketOptions,
+    Unpack,
+    binding_rules,
+    ignores_name,
+    routed_blocks,
+)
+from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.catalog import Pin, apart
+from clwl_spark.snapshots.catalog import SnapshotRef, apart
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
@@ -59,7 +72,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.parallel import cores
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, QUEUE_MANAGERS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import journeys as j
+from clwl_spark.tables import hops as j
 
 NOT_PLANNED: Final = "NOT_PLANNED"
 """The `error` of a stream's put that was not planned ahead."""
@@ -88,7 +101,7 @@ class Snapshots:
     """
 
     source: TableSource
-    pins: tuple[Pin, ...]
+    pins: tuple[SnapshotRef, ...]
     is_complete: bool = False
     plans: Memo = field(default_factory=Memo)
     endings: dict[tuple[int, int], Row] = field(default_factory=dict)
@@ -114,7 +127,7 @@ class Router:
         load_message_exit(self.options.message_exit)  # fails here, and not later in a worker
 
     @cached_property
-    def pins(self) -> tuple[Pin, ...]:
+    def pins(self) -> tuple[SnapshotRef, ...]:
         """The snapshots. An exit may look at anything, so with one they share no plans."""
         pins = self.snapshots.pins
         return apart(pins) if self.options.exit_function else pins
@@ -124,7 +137,7 @@ class Router:
         name, source = self.options.exit_function, self.snapshots.source
         return self.snapshots.plans.get(
             (self.semantics, name, hop > 1),
-            lambda: HeldPlans(source, Ladder(self.semantics, load_exit(name), hop > 1)),
+            lambda: HeldPlans(source, RuleSet(self.semantics, load_exit(name), hop > 1)),
         )
 
     def route_batch(
@@ -345,7 +358,7 @@ class Router:
     def _carried(self, passed: Sequence[str]) -> list[str]:
         return [*carried_for(self.options.message_exit, rejects_duplicates=False), *passed]
 
-    def _bucket_options(self, pins: Sequence[Pin], buckets: int) -> BucketOptions:
+    def _bucket_options(self, pins: Sequence[SnapshotRef], buckets: int) -> BucketOptions:
         options = self.options
         memory_mib = min(options.worker_memory_mib, _MOST_MIB)
         how = BucketOptions(pins, binding_rules(options, self.semantics), buckets, memory_mib)

@@ -1,15 +1,8 @@
-"""Route messages on Spark: pack them into blocks, group these by bucket, and choose in order.
-
-A stream runs through `applyInPandasWithState`, which keeps each bucket's state. Spark has that
-operator only for streams, so a batch runs the same function through `mapInArrow`. The plans and the
-starting state reach the function as data. A bucket that lacks a plan routes nothing, and says so.
-"""
-
-# Empty rows between blocks limit a worker's memory: without them, 40 million messages took 1.8 GB
-# in one worker.
+"""Route messages on Spark: pack them into blocks, group these by bucket, and choose."""
 
 import os
 import tempfile
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -29,11 +22,14 @@ from pyspark.sql.streaming.stateful_processor import (
 )
 from pyspark.sql.types import StructType
 
-from clwl_spark.mq.algorithm.semantics import Semantics
-from clwl_spark.planning.facts import read_document
-from clwl_spark.routing.intake.blocks import (
+from clwl_spark.mq.algorithm.rules import Semantics
+from clwl_spark.mq.vocabulary import PlanKind, Reason
+from clwl_spark.planning.facts import PLANS, ROUTES, read_document
+from clwl_spark.routing.bindings import BindingRules
+from clwl_spark.routing.blocks import (
     BLOCK_SCHEMA,
     BUCKET,
+    INSTANCE_NAME,
     KIND,
     KIND_FACTS,
     KIND_INSTANCES,
@@ -41,27 +37,79 @@ from clwl_spark.routing.intake.blocks import (
     KIND_REJECTS,
     MESSAGES,
     PAYLOAD,
+    TEMPLATE,
     WITH_IDS,
     BlockForm,
+    bucket_of_side_key,
     empty_rows,
     from_ipc,
     pack,
     to_ipc,
 )
-from clwl_spark.routing.intake.duplicates import TOLD
-from clwl_spark.routing.intake.side_groups import bucket_of_side_key
+from clwl_spark.routing.bucket import Bucket
+from clwl_spark.routing.duplicates import TOLD
+from clwl_spark.routing.history import STATE_SCHEMA, from_state, to_state
 from clwl_spark.routing.options import TRANSFORM, RouteOptions
-from clwl_spark.routing.output.block_results import KIND_MEMORY, RoutedBlock
-from clwl_spark.routing.output.unpack import ANSWERS, DATA
-from clwl_spark.routing.plans.templates import with_instances
-from clwl_spark.routing.state.bindings import BindingRules
-from clwl_spark.routing.state.bucket import Bucket
-from clwl_spark.routing.state.history import STATE_SCHEMA, from_state, to_state
-from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.routing.output import ANSWERS, DATA, KIND_MEMORY, RoutedBlock
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.spark.conf import setting
 from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.spark.limits import setting
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.arrow import from_arrow_schema
+from clwl_spark.tables.declare import from_arrow_schema
+
+# MERGED templates:
+# Plan a stream's replies ahead, although their queue names cannot be known.
+#
+# A put that names another queue manager takes the same routes whatever its queue is called
+# (SEMANTICS
+# 2, rows 7 to 10). So one plan for `ANY_QUEUE` is a template, which is copied for each name that
+# occurs.
+
+
+_NAMES: Final = {PLANS: (c.OBJECT_NAME, c.RESOLVED_OBJECT), ROUTES: (c.DEST_OBJECT,)}
+Document = Mapping[str, Any]
+
+
+def ignores_name(plan: Mapping[str, Any]) -> bool:
+    """Return whether a plan for `ANY_QUEUE` was resolved without looking the name up."""
+    is_addressed = plan[c.KIND] in (PlanKind.QMGR, PlanKind.XMITQ)
+    return is_addressed and plan[c.REASON] != Reason.UNKNOWN_OBJECT_NAME
+
+
+def with_instances(
+    documents: Mapping[str, Document], instances: Iterable[Mapping[str, Any]]
+) -> dict[str, Document]:
+    """Return the facts of the senders that use templates, with a copy for each queue name."""
+    wanted: dict[str, dict[int, dict[int, str]]] = defaultdict(lambda: defaultdict(dict))
+    for x in instances:
+        wanted[x[c.QMGR]][x[TEMPLATE]][x[c.PLAN_ID]] = x[INSTANCE_NAME]
+    return {qmgr: _copied(documents[qmgr], names) for qmgr, names in wanted.items()}
+
+
+def _copied(document: Document, wanted: Mapping[int, Mapping[int, str]]) -> Document:
+    extended = {**document}
+    for part in (x for x in _NAMES if document[x]):
+        columns = extended[part] = {x: [*y] for x, y in document[part].items()}
+        for at, template in enumerate(document[part][c.PLAN_ID]):
+            for plan_id, name in wanted.get(template, {}).items():
+                own = {c.PLAN_ID: plan_id, **dict.fromkeys(_NAMES[part], name)}
+                for column, cells in columns.items():
+                    cells.append(own.get(column, cells[at]))
+    return extended
+
+
+# MERGED transform:
+# Route messages on Spark: pack them into blocks, group these by bucket, and choose in order.
+#
+# A stream runs through `applyInPandasWithState`, which keeps each bucket's state. Spark has that
+# operator only for streams, so a batch runs the same function through `mapInArrow`. The plans and
+# the
+# starting state reach the function as data. A bucket that lacks a plan routes nothing, and says so.
+
+
+# Empty rows between blocks limit a worker's memory: without them, 40 million messages took 1.8 GB
+# in one worker.
+
 
 FIGURES: Final = "figures"
 KIND_HELD: Final = "HELD"
@@ -110,7 +158,7 @@ class BucketOptions:
         operator: keeps the state of a stream, APPLY or TRANSFORM; None for a batch.
     """
 
-    pins: Sequence[Pin]
+    pins: Sequence[SnapshotRef]
     binding: BindingRules
     buckets: int
     memory_mib: int

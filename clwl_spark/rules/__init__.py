@@ -13,23 +13,21 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.rules.availability import (
+from clwl_spark.rules.elimination import (
     keep_best_status,
-    keep_put_enabled,
-    keep_resumed,
-    keep_resumed_when_remote,
-)
-from clwl_spark.rules.exit import keep_what_exit_keeps
-from clwl_spark.rules.locality import keep_local_queue
-from clwl_spark.rules.marking import CHOICE_KEY, Rule
-from clwl_spark.rules.membership import keep_channels_of_instance_cluster, keep_shared_clusters
-from clwl_spark.rules.priority import (
+    keep_channels_of_instance_cluster,
     keep_highest_netprty,
     keep_highest_priorities,
     keep_highest_priorities_of_v7,
+    keep_highest_ranks,
+    keep_local_queue,
+    keep_put_enabled,
+    keep_resumed,
+    keep_resumed_when_remote,
+    keep_shared_clusters,
 )
-from clwl_spark.rules.rank import keep_highest_ranks
-from clwl_spark.rules.routes import keep_one_row_per_route
+from clwl_spark.rules.exit import keep_what_exit_keeps
+from clwl_spark.rules.marking import CHOICE_KEY, Rule, keep_one_row_per_route
 from clwl_spark.spark.materialize import alike
 from clwl_spark.tables import columns as c
 

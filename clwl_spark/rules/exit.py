@@ -31,13 +31,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.mq.algorithm.ladder import EXIT
+from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.function_references import FAULTS, named_function
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
 from clwl_spark.snapshots.views import EVERYBODY, VIEWER, TopologyFrames
-from clwl_spark.spark.aggregates import greatest_by
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
 

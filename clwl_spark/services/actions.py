@@ -4,11 +4,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.quoting import named
+from clwl_spark.mq.syntax import named
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.paths.network import Network
+from clwl_spark.rows import Row
 from clwl_spark.services.context import Context
-from clwl_spark.services.inventory import Document, Row
+from clwl_spark.services.inventory import Document
 from clwl_spark.services.path import paths_in
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS
 from clwl_spark.tables import columns as c

@@ -6,23 +6,23 @@ from typing import Final
 
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.new_host import NewHost, new_host
+from clwl_spark.analyses.replay import replay
+from clwl_spark.analyses.shares import advice as study
+from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.mq import jms
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import network_of
 from clwl_spark.routing.options import route_options
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.studies.new_host.run import NewHost, new_host
-from clwl_spark.studies.shares import advice as study
-from clwl_spark.studies.shares.replay import replay
-from clwl_spark.studies.shares.traffic import PutVolume
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(scans_messages=True, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(scans_messages=True, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ def advise(context: Context, options: AdviseOptions) -> study.Advice | NewHost:
     snapshot_id = context.snapshot(options.snapshot, options.at)
     ladder = context.ladder()
     if options.want is None:
-        place = Place(options.qmgr, options.object_name, options.object_qmgr)
+        place = Put(options.qmgr, options.object_name, options.object_qmgr)
         return new_host(context.lake, place, str(options.add_host), snapshot_id, ladder)
     lake, qmgr = context.lake, options.qmgr
     paths = Paths(network_of(lake, snapshot_id), ladder)

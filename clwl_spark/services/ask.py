@@ -11,29 +11,30 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.present.questions import running
-from clwl_spark.present.questions.page import page
-from clwl_spark.present.questions.parameters import with_parameters
-from clwl_spark.present.questions.rendering import (
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.render.questions import running
+from clwl_spark.render.questions.answers import (
     answer_document,
+    page,
     questions_document,
     views_document,
 )
-from clwl_spark.present.questions.running import FolderLakeError, QueryResult
-from clwl_spark.present.questions.script import question_script, views_script
-from clwl_spark.present.questions.texts import (
+from clwl_spark.render.questions.running import FolderLakeError, QueryResult
+from clwl_spark.render.questions.sql import (
     Question,
     View,
     all_questions,
     all_views,
     question_named,
+    question_script,
     tables_of,
+    views_script,
+    with_parameters,
 )
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.spark.temp_views import named_frames
+from clwl_spark.spark.frames import named_frames
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS
 from clwl_spark.time_options import Moment, span_of
 
@@ -59,9 +60,9 @@ class AskOptions:
         name = self.object_name and jms.destination(self.object_name).object_name
         return with_parameters(question_named(self.name), name, *self.span())
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that the query reads."""
-        return Footprint(tables_of(self.question().sql), needs=OUTCOMES.name)
+        return TableAccess(tables_of(self.question().sql), needs=OUTCOMES.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,9 +125,9 @@ def ask(context: Context, options: AskOptions) -> Answer:
     return Answer(result)
 
 
-def page_footprint() -> Footprint:
+def page_footprint() -> TableAccess:
     """Return the tables that `ask_all` reads."""
-    return Footprint(tables_of(*(x.sql for x in all_questions().values())), needs=OUTCOMES.name)
+    return TableAccess(tables_of(*(x.sql for x in all_questions().values())), needs=OUTCOMES.name)
 
 
 def ask_all(context: Context, file: Path, limit: int = 50) -> AnswerPage:
@@ -137,7 +138,7 @@ def ask_all(context: Context, file: Path, limit: int = 50) -> AnswerPage:
     return AnswerPage(file, results)
 
 
-def views_footprint(settings: Settings) -> Footprint:
+def views_footprint(settings: Settings) -> TableAccess:
     """Return the tables that `create_views` reads.
 
     Raises:
@@ -145,7 +146,7 @@ def views_footprint(settings: Settings) -> Footprint:
     """
     if not settings.catalog:
         raise FolderLakeError(settings.lake)
-    return Footprint(needs=OUTCOMES.name)
+    return TableAccess(needs=OUTCOMES.name)
 
 
 def create_views(context: Context) -> list[str]:

@@ -5,20 +5,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.checks.assertions.answering import SnapshotAnswers
-from clwl_spark.checks.assertions.files import load_assertions
-from clwl_spark.checks.assertions.judge import judge
-from clwl_spark.checks.assertions.junit import junit_xml
-from clwl_spark.checks.assertions.model import Assertion
-from clwl_spark.checks.assertions.results import AssertionReport
+from clwl_spark.analyses.assertions.answering import SnapshotAnswers
+from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.files import load_assertions
+from clwl_spark.analyses.assertions.model import Assertion
+from clwl_spark.analyses.assertions.results import AssertionReport, junit_xml
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.network import network_of
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

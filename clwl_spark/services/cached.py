@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, TypeVar
 
-from clwl_spark.checks.diagnosis.traffic import puts_in
-from clwl_spark.delta.versions import states_of
-from clwl_spark.paths.model import Place
+from clwl_spark.analyses.diagnose.traffic import puts_in
+from clwl_spark.paths.model import Put
 from clwl_spark.services.context import Context
 from clwl_spark.snapshots.snapshot import Memo
+from clwl_spark.store.history import states_of
 from clwl_spark.tables import (
     MESSAGES,
     RUNS,
@@ -48,7 +48,7 @@ def cached(
     return latest.get(states, compute)
 
 
-def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Place]:
+def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Put]:
     """Count the lake's messages by put, whether or not they have been routed."""
     count = partial(puts_in, context.source, by_persistence=by_persistence)
     return cached(context, ("puts", by_persistence), [MESSAGES.name], count)

@@ -3,20 +3,20 @@
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any, Final
+from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.present.map_layout import layout
+from clwl_spark.render.diagrams import layout
+from clwl_spark.rows import Row
 from clwl_spark.services.context import Context
 from clwl_spark.services.inventory import IS_SENDER, Inventory, inventory
 from clwl_spark.services.traffic import traffic
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
 
-Row = dict[str, Any]
 _Sent = Counter[tuple[str, str, str]]
 
 MOST_SHOWN: Final = 24

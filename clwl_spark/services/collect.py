@@ -10,18 +10,17 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.collect.client import Limits
-from clwl_spark.collect.folder import delete_expired
-from clwl_spark.collect.inventory import read_inventory
-from clwl_spark.collect.run import Replies, collect_replies
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.settings import duration
+from clwl_spark.snapshots.collect.client import Limits
+from clwl_spark.snapshots.collect.inventory import read_inventory
+from clwl_spark.snapshots.collect.run import Replies, collect_replies, delete_expired
 from clwl_spark.text.limits import DUMP_BYTES
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-    from clwl_spark.services.context import Context, Footprint
+    from clwl_spark.services.context import Context, TableAccess
 
 _MOST_CONCURRENT: Final = 200
 _LONGEST_SECONDS: Final = 24 * 3600
@@ -97,7 +96,7 @@ class Collection:
         """Whether no queue manager answered, or some did not and gaps are not allowed."""
         return not self.replies.answered or bool(self.replies.gaps and not self.options.allow_gaps)
 
-    def footprint(self) -> "Footprint":
+    def footprint(self) -> "TableAccess":
         """Return the tables that `ingest_collection` reads and writes."""
         from clwl_spark.services.ingest import IngestOptions
 
@@ -144,7 +143,7 @@ def ingest_collection(context: "Context", collection: Collection) -> Collection:
     Raises:
         UsageError: the lake already has a snapshot of that name.
     """
-    from clwl_spark.collect.last_known import keep_last_known
+    from clwl_spark.pipeline.snapshots.last_known import keep_last_known
     from clwl_spark.services.ingest import IngestOptions, ingest
     from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS

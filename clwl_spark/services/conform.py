@@ -4,19 +4,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from clwl_spark.analyses.conform import conform as study
+from clwl_spark.analyses.conform.match import RecordFilter
+from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.present.conformity import page
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.render.conform import page
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.studies.conform import find as study
-from clwl_spark.studies.conform.match import RecordFilter
-from clwl_spark.studies.conform.model import Conformity
 from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
 from clwl_spark.time_options import Moment, micros_if
 
-FOOTPRINT: Final = Footprint((OUTCOMES.name, OBSERVED_ROUTES.name), needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess((OUTCOMES.name, OBSERVED_ROUTES.name), needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

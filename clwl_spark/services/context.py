@@ -6,19 +6,18 @@ from typing import Any, Self, TypeVar
 
 import structlog
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.versions import States, states_of
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.algorithm.semantics import NEWEST, Semantics
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.runs import newest_run
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import Settings, refuse_module
-from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.snapshots.semantics import semantics_in, semantics_of
+from clwl_spark.snapshots.catalog import chosen_snapshot, semantics_in, semantics_of
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.store.history import States, states_of
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, RUNS, TOPOLOGY_TABLES
 from clwl_spark.time_options import Moment, moment_of
 
@@ -26,7 +25,7 @@ _Cache = TypeVar("_Cache")
 
 
 @dataclass(frozen=True, slots=True)
-class Footprint:
+class TableAccess:
     """The tables that a use case reads and may write. They decide which engine runs it.
 
     A service declares a `FOOTPRINT`, or its options have a `footprint()` method.
@@ -139,11 +138,11 @@ class Context:
             latest = known.latest = versions, semantics_of(self.source)
         return self.settings.wanted.or_those(latest[1])
 
-    def ladder(self) -> Ladder:
+    def ladder(self) -> RuleSet:
         """Return the rules for analysing a snapshot, with the workload exit of the settings."""
-        return Ladder(self.semantics(), load_exit(self.settings.exit))
+        return RuleSet(self.semantics(), load_exit(self.settings.exit))
 
-    def routed_by(self) -> Ladder:
+    def routed_by(self) -> RuleSet:
         """Return the rules that the lake was routed with, and warn if its exit was another one."""
         last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
         was, now = (last or {}).get("exit_function"), self.settings.exit
@@ -153,4 +152,4 @@ class Context:
                 "differ; pass that one with --exit"
             )
             structlog.get_logger().warning("other exit", was=was, now=now, why=why)
-        return Ladder(semantics_in(last) if last else NEWEST, load_exit(now))
+        return RuleSet(semantics_in(last) if last else NEWEST, load_exit(now))

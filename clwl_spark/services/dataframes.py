@@ -18,20 +18,20 @@ import structlog
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, UsageError, did_you_mean
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.ledger.run_outcomes import outcomes_of_run
 from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.ledger.runs import outcomes_of_run
 from clwl_spark.pipeline.snapshots.write import Snapshot, commit, snapshot_row
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.ingest import check_snapshot_name
-from clwl_spark.snapshots.inspection import CONTENT, OF_SNAPSHOTS, Inspection, inspect
+from clwl_spark.snapshots.comparison import CONTENT, OF_SNAPSHOTS, Inspection, inspect
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
-from clwl_spark.spark.small_queries import ONE_TASK_ROWS, interpreting
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     LOADS,
     MESSAGES,
@@ -53,8 +53,8 @@ from clwl_spark.traffic.writing import write_rows
 
 Frame = DataFrame | pd.DataFrame
 
-INGEST_FOOTPRINT: Final = Footprint(writes=OF_SNAPSHOTS, is_much=True)
-LOAD_FOOTPRINT: Final = Footprint(
+INGEST_FOOTPRINT: Final = TableAccess(writes=OF_SNAPSHOTS, is_much=True)
+LOAD_FOOTPRINT: Final = TableAccess(
     writes=(MESSAGES.name, REPEATED_PUTS.name, LOADS.name), is_much=True, scans_messages=True
 )
 _EMPTY_LOAD: Final = "empty"

@@ -4,15 +4,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from clwl_spark.delta.catalogs import create_schema
-from clwl_spark.delta.creation import cluster_statement, tag_statement
-from clwl_spark.delta.place import name_in_catalog
 from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import absolute
 from clwl_spark.pipeline.maintenance.creation import create_statements, sql_names
-from clwl_spark.present.questions.running import view_statements
+from clwl_spark.render.questions.running import view_statements
 from clwl_spark.services.session import check_place
 from clwl_spark.settings import Settings
-from clwl_spark.storage.places import absolute
+from clwl_spark.store.creation import cluster_statement, tag_statement
+from clwl_spark.store.spark_tables import create_schema, name_in_catalog
 from clwl_spark.tables import MESSAGES, OUTCOMES
 
 

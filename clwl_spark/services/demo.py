@@ -8,27 +8,27 @@ from typing import Any, Final
 
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.quality.results import Severity, ValidationReport, Verdict
-from clwl_spark.checks.quality.validate import validate_snapshot
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.protocol import Transaction
+from clwl_spark.analyses.explain.explain import ExplainRequest, Explanation, explain
+from clwl_spark.checks.gates.results import Severity, ValidationReport, Verdict
+from clwl_spark.checks.gates.validate import validate_snapshot
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.pipeline.snapshots.checked import unchecked_snapshots
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.report import ReportOptions, report
 from clwl_spark.services.route import route
 from clwl_spark.services.traffic import WholePaths
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.studies.explain.request import ExplainRequest, Explanation, explain
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 
-FOOTPRINT: Final = Footprint(reads=(), routes=True)
+FOOTPRINT: Final = TableAccess(reads=(), routes=True)
 PUTTER: Final = "SHOP1"
 QUEUE: Final = "PARCEL.IN"
 NIGHT: Final = "night"

@@ -5,16 +5,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from clwl_spark.paths.changes.outage_flows import paths_during
-from clwl_spark.paths.changes.outages import Outage, OutageKind, components_of
+from clwl_spark.paths.changes.outages import Outage, OutageKind, components_of, paths_during
 from clwl_spark.paths.changes.scope import scope_through
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.flows import Flow, flow_of
-from clwl_spark.paths.model import ARRIVED, MOST_HOPS, Place, Row, ranked
-from clwl_spark.paths.transfers import Step
-from clwl_spark.present.path_diagram import state_of
+from clwl_spark.paths.flows import Flow, Step, flow_of
+from clwl_spark.paths.model import ARRIVED, MOST_HOPS, Put, ranked
+from clwl_spark.paths.network import entry_points
+from clwl_spark.render.diagrams import state_of
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.path import paths_in, put_json
@@ -85,12 +84,12 @@ def dependents(
 
 
 def flows_through(
-    paths: Paths, recorded: Iterable[Place], kind: str, name: str, *, possible: bool = False
-) -> tuple[dict[Place, Flow], bool, int]:
+    paths: Paths, recorded: Iterable[Put], kind: str, name: str, *, possible: bool = False
+) -> tuple[dict[Put, Flow], bool, int]:
     """Return an object's flows, whether possible puts were followed, and how many were not."""
     scope = scope_through(paths.network, kind, name)
 
-    def users(puts: Sequence[Place]) -> dict[Place, Flow]:
+    def users(puts: Sequence[Put]) -> dict[Put, Flow]:
         return {x: y for x, y in paths.flows(puts).items() if (kind, name) in _objects(paths, y)}
 
     flows, others = users([x for x in recorded if x in scope]), []
@@ -123,7 +122,7 @@ def _objects(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
                 yield from ((c.QMGR, link.qmgr), (c.QMGR, link.dest))
 
 
-def _fates(paths: Paths, flows: Mapping[Place, Flow], outage: Outage) -> dict[Place, str]:
+def _fates(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
     if all(x.name != outage.name for x in components_of(paths.network).outages([outage.part])):
         return dict.fromkeys(flows, "unknown")
     fates = dict.fromkeys(flows, "not_put")

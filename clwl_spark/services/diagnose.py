@@ -11,20 +11,25 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from clwl_spark.checks.diagnosis.calls import call_findings, reason_finding
-from clwl_spark.checks.diagnosis.failures import Failure, browsed_failures, failure_findings
-from clwl_spark.checks.diagnosis.files import EvidenceFiles, evidence_files
-from clwl_spark.checks.diagnosis.logs import log_findings
-from clwl_spark.checks.diagnosis.result import Diagnosis
-from clwl_spark.checks.diagnosis.sources import Estate, PutDiagnosis
+from clwl_spark.analyses.diagnose.failures import (
+    Failure,
+    browsed_failures,
+    call_findings,
+    failure_findings,
+    reason_finding,
+)
+from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
+from clwl_spark.analyses.diagnose.logs import log_findings
+from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.diagnose.sources import Estate, PutDiagnosis
 from clwl_spark.checks.findings import ranked
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.logs import start_spark_logs
 from clwl_spark.mq.evidence.catalog import parse_reason
-from clwl_spark.mq.evidence.damage import Evidence
 from clwl_spark.mq.evidence.failed_calls import Call
+from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.settings import Settings
 
 if TYPE_CHECKING:
@@ -57,7 +62,7 @@ class DiagnoseOptions:
         return evidence_files(self.paths, self.observer, self.encoding, self.member or (), uploads)
 
     @property
-    def asked(self) -> Place | None:
+    def asked(self) -> Put | None:
         """The put whose split is to be explained: one that is given without a reason code."""
         if self.reason is not None or not (self.qmgr or self.object_name or self.object_qmgr):
             return None
@@ -67,11 +72,11 @@ class DiagnoseOptions:
             raise UsageError("a put needs both --from and --object")
         return None
 
-    def _put(self) -> Place:
+    def _put(self) -> Put:
         kind = str(self.object_type).upper()
         if kind not in tuple(ObjectType):
             raise UsageError(f"unknown object type {self.object_type!r}; use QUEUE or TOPIC")
-        return Place(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
+        return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
 
     def calls(self) -> list[Call]:
         """Return the failed call that a reason code describes, if it is not a complete put."""

@@ -4,38 +4,37 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.checks.diagnosis.channels import channel_status
-from clwl_spark.checks.diagnosis.files import EvidenceFiles
-from clwl_spark.checks.diagnosis.guesses import Guesses
-from clwl_spark.checks.diagnosis.logs import StatusOf
-from clwl_spark.checks.diagnosis.result import Diagnosis, Examined
-from clwl_spark.checks.diagnosis.snapshot import snapshot_findings, usage_of
-from clwl_spark.checks.diagnosis.sources import Estate
-from clwl_spark.checks.diagnosis.split import split_findings, split_of
-from clwl_spark.checks.diagnosis.traffic import event_findings, failed_puts, puts_in_files
+from clwl_spark.analyses.diagnose.files import EvidenceFiles
+from clwl_spark.analyses.diagnose.logs import StatusOf
+from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
+from clwl_spark.analyses.diagnose.sources import Estate
+from clwl_spark.analyses.diagnose.split import split_findings, split_of
+from clwl_spark.analyses.diagnose.traffic import event_findings, failed_puts, puts_in_files
+from clwl_spark.checks.channels import channel_status
 from clwl_spark.checks.findings import ranked
-from clwl_spark.checks.quality.judge import risk_findings
-from clwl_spark.delta.lake import Lake
+from clwl_spark.checks.gates.evaluate import risk_findings
+from clwl_spark.checks.snapshot import snapshot_findings, usage_of
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.mq.read.file_names import unconfirmed_names
+from clwl_spark.mq.read.owners import unconfirmed_names
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.verdicts import assumption_of
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
 from clwl_spark.services.cached import TRAFFIC_TABLES, cached, recorded_puts
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.files import SNAPSHOT_ID
-from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
+from clwl_spark.traffic.load import read_files
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.options import reading_of
-from clwl_spark.traffic.run import read_files
 from clwl_spark.traffic.tabular.containers import PlainFile
 
-FOOTPRINT: Final = Footprint(scans_messages=True, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(scans_messages=True, needs=SNAPSHOTS.name)
 
 
 def cached_diagnosis(
@@ -51,7 +50,7 @@ def examine(
     snapshot_id: str | None,
     files: EvidenceFiles,
     observer: str | None,
-    asked: Place | None = None,
+    asked: Put | None = None,
 ) -> Estate:
     """Follow the puts of the lake and the files through the definitions of both."""
     loaded = _read_traffic(context, files, observer) if files.traffic else []
@@ -85,15 +84,13 @@ def examine(
     )
 
 
-def diagnose_paths(paths: Paths, traffic: Mapping[Place, float]) -> Diagnosis:
+def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
     """Diagnose a snapshot for a caller that has its own engine and its own selection of traffic."""
     found = _unranked(paths, traffic)
     return replace(found, findings=ranked(found.findings))
 
 
-def _unranked(
-    paths: Paths, traffic: Mapping[Place, float], asked: Place | None = None
-) -> Diagnosis:
+def _unranked(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> Diagnosis:
     usage, network = usage_of(paths, traffic, asked), paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(

@@ -2,12 +2,12 @@
 
 from typing import Final
 
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.diff import SnapshotDiff, compare
-from clwl_spark.snapshots.inspection import WRITABLE
 from clwl_spark.tables import SNAPSHOTS
 
-FOOTPRINT: Final = Footprint(WRITABLE, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(WRITABLE, needs=SNAPSHOTS.name)
 
 
 def diff(context: Context, before: str, after: str) -> SnapshotDiff:

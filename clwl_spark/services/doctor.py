@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from clwl_spark.settings import Settings
-from clwl_spark.spark.runtime.doctor import (
+from clwl_spark.spark.doctor import (
     Check,
     check_embedded,
     check_spark,

@@ -9,12 +9,13 @@ import pyarrow.compute as pc
 
 from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
-from clwl_spark.paths.changes.message_channels import SENDING, channel_ends
+from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
 from clwl_spark.paths.channels import sender_crossing
 from clwl_spark.paths.network import Network, per_network
+from clwl_spark.rows import Row
 from clwl_spark.services.context import Context
 from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
-from clwl_spark.services.inventory import IS_SENDER, Document, Inventory, Row, inventory
+from clwl_spark.services.inventory import IS_SENDER, Document, Inventory, inventory
 from clwl_spark.services.path import paths_in
 from clwl_spark.tables import (
     CHANNEL_STATUS,

@@ -3,16 +3,16 @@
 from dataclasses import dataclass
 from typing import Final
 
+from clwl_spark.analyses.explain import explain as study
+from clwl_spark.analyses.explain.explain import PlanCache, explain_by
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.explain import request as study
-from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

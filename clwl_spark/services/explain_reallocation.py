@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.reallocate.explain import explain_message, message_id_of
+from clwl_spark.analyses.reallocate.explain import explain_message, message_id_of
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import OUTCOMES, ROUTED
 
-FOOTPRINT: Final = Footprint(ROUTED, needs=OUTCOMES.name)
+FOOTPRINT: Final = TableAccess(ROUTED, needs=OUTCOMES.name)
 
 
 @dataclass(frozen=True, slots=True)

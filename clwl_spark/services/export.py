@@ -7,12 +7,12 @@ from typing import Any, Final
 import structlog
 
 from clwl_spark.errors import UsageError
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.snapshots import export as snapshots
-from clwl_spark.snapshots.inspection import WRITABLE
+from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import SNAPSHOTS
 
-FOOTPRINT: Final = Footprint(WRITABLE, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(WRITABLE, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,8 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.services.context import Context
 from clwl_spark.services.session import plan_without_lake
 from clwl_spark.settings import Settings
-from clwl_spark.snapshots.in_memory import read_snapshot
 from clwl_spark.snapshots.input_files import Sources, definitions_in
-from clwl_spark.snapshots.rejects import reject_rows
+from clwl_spark.snapshots.reading import read_snapshot, reject_rows
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS

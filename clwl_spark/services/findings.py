@@ -2,17 +2,16 @@
 
 import json
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
-from clwl_spark.checks.quality.results import Severity, Verdict
+from clwl_spark.checks.gates.results import Severity, Verdict
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
 from clwl_spark.services.lint import LintOptions, lint
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS, MESSAGES
 from clwl_spark.tables import columns as c
-
-Row = dict[str, Any]
 
 _OBJECTS: Final = (c.QMGR, c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER)
 _OTHER_NAMES: Final = (c.APPLNAME, "object", c.SUB_NAME, c.TOPICSTR, "file", "line")

@@ -8,10 +8,11 @@ from clwl_spark.checks.findings import Finding
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Place, Row
-from clwl_spark.present.flow_map import MOST_NODES, Weighted, flow_map, queue_split
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import entry_points
+from clwl_spark.render.diagrams import MOST_NODES, Weighted, flow_map, queue_split
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import TRAFFIC_TABLES, cached, recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.dependents import flows_through
@@ -41,7 +42,7 @@ class Selection:
 
     @classmethod
     def of(
-        cls, flows: Mapping[Place, Flow], traffic: Mapping[Place, float], not_followed: int = 0
+        cls, flows: Mapping[Put, Flow], traffic: Mapping[Put, float], not_followed: int = 0
     ) -> "Selection":
         """Keep the flows that have recorded messages, or all if none has any."""
         recorded = [(flow, traffic[put]) for put, flow in flows.items() if put in traffic]
@@ -126,7 +127,7 @@ def selected_flows(
     return cached(context, key, TRAFFIC_TABLES, draw)
 
 
-def all_flows(paths: Paths, traffic: Mapping[Place, float]) -> Selection:
+def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
     """Select the recorded flows, or a sample of the possible ones if there are none."""
     if traffic:
         return Selection.of(paths.flows(traffic), traffic)
@@ -134,7 +135,7 @@ def all_flows(paths: Paths, traffic: Mapping[Place, float]) -> Selection:
     return Selection.of(paths.flows(puts), traffic, left_out)
 
 
-def flows_of_cause(paths: Paths, traffic: Mapping[Place, float], cause: Finding) -> Selection:
+def flows_of_cause(paths: Paths, traffic: Mapping[Put, float], cause: Finding) -> Selection:
     """Select the flows that a finding affects, with each of their lengths and options."""
     names = {x[:4] for x in cause.flows}
     puts = [x for x in traffic if (x.qmgr, x.object_name, x.object_qmgr, x.object_type) in names]
@@ -142,7 +143,7 @@ def flows_of_cause(paths: Paths, traffic: Mapping[Place, float], cause: Finding)
 
 
 def _select(
-    context: Context, paths: Paths, traffic: Mapping[Place, float], kind: str, name: str
+    context: Context, paths: Paths, traffic: Mapping[Put, float], kind: str, name: str
 ) -> Selection:
     network = paths.network
     if kind == "cause":
@@ -171,7 +172,7 @@ def _select(
     return replace(every, flows=[x for x in every.flows if is_selected(x[0])])
 
 
-def _sample(puts: Sequence[Place]) -> tuple[dict[Place, float], int]:
+def _sample(puts: Sequence[Put]) -> tuple[dict[Put, float], int]:
     """Return evenly spaced puts, each with the weight 1, and the number of the others."""
     count = min(len(puts), _MOST_POSSIBLE)
     return {puts[at * len(puts) // count]: 1.0 for at in range(count)}, len(puts) - count

@@ -7,16 +7,16 @@ from typing import Any
 
 import structlog
 
-from clwl_spark.delta.sessions import FEW_ROWS
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.pipeline.snapshots.write import write_topology
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.settings import duration, moment
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.synthetic import GenerateSpec, messages, topology
-from clwl_spark.synthetic.topology import GENERATED
+from clwl_spark.store.sessions import FEW_ROWS
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
+from clwl_spark.traffic.synthetic.generate import GENERATED, messages, topology
+from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,10 +51,10 @@ def generate_spec(options: Mapping[str, Any]) -> GenerateSpec:
     return GenerateSpec(**values)
 
 
-def footprint(spec: GenerateSpec) -> Footprint:
+def footprint(spec: GenerateSpec) -> TableAccess:
     """Return the footprint of `generate`."""
     statuses, queues = spec.qmgrs**2 * spec.channels, spec.queues * spec.instances
-    return Footprint(is_much=spec.messages + spec.snapshots * (statuses + queues) > FEW_ROWS)
+    return TableAccess(is_much=spec.messages + spec.snapshots * (statuses + queues) > FEW_ROWS)
 
 
 def generate(context: Context, spec: GenerateSpec) -> GenerateResult:

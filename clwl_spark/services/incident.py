@@ -4,21 +4,21 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from clwl_spark.checks.diagnosis.snapshot import snapshot_findings
-from clwl_spark.checks.diagnosis.usage import Usage
+from clwl_spark.analyses.explain.explain import check_words
+from clwl_spark.analyses.incident import incident as study
+from clwl_spark.analyses.incident.evidence import WhichPuts
+from clwl_spark.analyses.incident.model import Incident, WaitingMessages
 from clwl_spark.checks.findings import Finding, Impact, ranked
+from clwl_spark.checks.snapshot import snapshot_findings
+from clwl_spark.checks.usage import Usage
 from clwl_spark.mq import jms
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Place
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.explain.request import check_words
-from clwl_spark.studies.incident import find as study
-from clwl_spark.studies.incident.message_counts import WhichPuts
-from clwl_spark.studies.incident.model import Incident, WaitingMessages
+from clwl_spark.paths.model import Put
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import OUTCOMES, SNAPSHOTS, TOPOLOGY_TABLES
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(
+FOOTPRINT: Final = TableAccess(
     (*TOPOLOGY_TABLES, OUTCOMES.name), scans_messages=True, needs=SNAPSHOTS.name
 )
 
@@ -47,7 +47,7 @@ def incident(context: Context, options: IncidentOptions) -> Incident:
 
 
 def _causes(
-    paths: Paths, traffic: Mapping[Place, float], waiting: Sequence[WaitingMessages]
+    paths: Paths, traffic: Mapping[Put, float], waiting: Sequence[WaitingMessages]
 ) -> list[Finding]:
     """Return the causes that `clwl diagnose` finds on these flows, in its order."""
     # Bound messages can wait for a channel that no new put would choose.

@@ -9,9 +9,9 @@ import structlog
 from clwl_spark.errors import UsageError
 from clwl_spark.pipeline.snapshots import ingest as snapshots
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
 from clwl_spark.snapshots.input_files import may_be_large
-from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.time_options import Moment, moment_of
 
 
@@ -39,9 +39,9 @@ class IngestOptions:
             start, self.observer, self.base, self.encoding, self.strict, self.member or ()
         )
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that the ingest reads and writes."""
-        return Footprint(writes=OF_SNAPSHOTS, is_much=may_be_large(self.paths))
+        return TableAccess(writes=OF_SNAPSHOTS, is_much=may_be_large(self.paths))
 
 
 def ingest(context: Context, options: IngestOptions) -> IngestSummary:

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from clwl_spark.delta.lake import Creation
 from clwl_spark.pipeline.maintenance import creation
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.store.lake import Creation
 
-FOOTPRINT: Final = Footprint(reads=())
+FOOTPRINT: Final = TableAccess(reads=())
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,21 +3,21 @@
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from clwl_spark.checks.diagnosis.traffic import puts_in
+from clwl_spark.analyses import insights as study
+from clwl_spark.analyses.diagnose.traffic import puts_in
+from clwl_spark.analyses.repository.view import own_views
+from clwl_spark.analyses.shares.expected import traffic_of_lake
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, expected_dispositions
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.contradictions import consistent_topology
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.snapshot import consistent_topology
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.studies import insights as study
-from clwl_spark.studies.own_views import own_views
-from clwl_spark.studies.shares.traffic import traffic_of_lake
 from clwl_spark.tables import SNAPSHOTS, WITH_MESSAGES
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(WITH_MESSAGES, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(WITH_MESSAGES, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

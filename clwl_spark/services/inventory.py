@@ -5,14 +5,14 @@ import time
 from collections import Counter
 from dataclasses import asdict, dataclass
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.delta.versions import states_of
 from clwl_spark.mq.vocabulary import STATUS_TIERS, QmType
-from clwl_spark.paths.readers import ReaderState, readers_at
+from clwl_spark.paths.queues import ReaderState, readers_at
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
 from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
@@ -21,6 +21,7 @@ from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY, FILLED
+from clwl_spark.store.history import states_of
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -35,9 +36,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import moment_at, moment_text
-
-Row = dict[str, Any]
+from clwl_spark.tables.timestamps import moment_at, moment_text
 
 MOST_ROWS: Final = 500
 _MOST_MATCHES: Final = 20

@@ -8,18 +8,18 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.checks.quality.judge import IN_MEMORY_ROWS, causes_of, run_rules, snapshot_judged
-from clwl_spark.checks.quality.results import Scope, ValidationReport, Verdict
-from clwl_spark.checks.quality.suites import Gates, Rule, load_gates
-from clwl_spark.checks.quality.views import read_rows
-from clwl_spark.delta.lake import Lake
-from clwl_spark.present.gates_page import page
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.checks.gates.evaluate import IN_MEMORY_ROWS, causes_of, run_rules, snapshot_judged
+from clwl_spark.checks.gates.results import Scope, ValidationReport, Verdict
+from clwl_spark.checks.gates.suites import Gates, Rule, load_gates
+from clwl_spark.checks.gates.views import read_rows
+from clwl_spark.render.gates import page
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS
 
-FOOTPRINT: Final = Footprint(scans_messages=True, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(scans_messages=True, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

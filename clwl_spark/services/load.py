@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Any
 
 from clwl_spark.errors import UsageError
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
 from clwl_spark.snapshots.input_files import may_be_large
-from clwl_spark.snapshots.inspection import OF_SNAPSHOTS
 from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
 from clwl_spark.time_options import Moment
-from clwl_spark.traffic import run
+from clwl_spark.traffic import load as run
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.options import bounds_of, reading_of, timeline_of
 from clwl_spark.traffic.records.timeline import begin_timeline
@@ -67,12 +67,12 @@ class LoadOptions:
             tuple(self.table),
         )
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that the load reads and writes."""
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
         ours = [x for x in WRITTEN if x != MESSAGES.name]
         tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if self.timeline else ()))
-        return Footprint(
+        return TableAccess(
             writes=() if self.dry_run else tables,
             is_much=self.synthesize or bool(self.table) or may_be_large(self.paths),
             scans_messages=True,

@@ -7,14 +7,14 @@ from typing import Any, Final
 
 import structlog
 
-from clwl_spark.pipeline.maintenance import upkeep
-from clwl_spark.pipeline.maintenance.expiry import expire, read_expiry
-from clwl_spark.pipeline.maintenance.upkeep import Upkeep, read_keep
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.pipeline.maintenance import compaction
+from clwl_spark.pipeline.maintenance.compaction import Upkeep, read_keep
+from clwl_spark.pipeline.maintenance.deletion import expire, read_expiry
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
-from clwl_spark.tables.moments import moment_text
+from clwl_spark.tables.timestamps import moment_text
 
-FOOTPRINT: Final = Footprint(reads=(), needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(reads=(), needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class MaintainOptions:
         if self.expire_before is not None:
             read_expiry(self.expire_before)
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """The tables that are used."""
         return FOOTPRINT if self.expire_before is None else replace(FOOTPRINT, scans_messages=True)
 
@@ -59,7 +59,7 @@ def maintain(context: Context, options: MaintainOptions = MaintainOptions()) -> 
     lake, keep, dry_run = context.lake, options.keep, options.dry_run
     before = None if options.expire_before is None else read_expiry(options.expire_before)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
-    done = upkeep.maintain(lake, read_keep(keep), dry_run=dry_run, on_progress=context.progress)
+    done = compaction.maintain(lake, read_keep(keep), dry_run=dry_run, on_progress=context.progress)
     structlog.get_logger().info(
         "maintained", lake=lake.root, keep=keep, dry_run=dry_run, bytes_freed=done.bytes_freed
     )

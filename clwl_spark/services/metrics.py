@@ -6,13 +6,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from clwl_spark.errors import UsageError
-from clwl_spark.present.metrics.exposing import otlp, prometheus_text
-from clwl_spark.present.metrics.reading import Figures, read_figures
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.render.metrics import Figures, otlp, prometheus_text, read_figures
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 
-FOOTPRINT: Final = Footprint(
+FOOTPRINT: Final = TableAccess(
     (RUNS.name, GATE_RESULTS.name), scans_messages=True, needs=MESSAGES.name
 )
 _FORMATS: Final = ("prometheus", "otlp")

@@ -3,18 +3,19 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from clwl_spark.analyses.explain.explain import PlanCache, kept_paths
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Place, Row
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, network_of
 from clwl_spark.paths.verdicts import assess
-from clwl_spark.present.path_diagram import diagram
+from clwl_spark.render.diagrams import diagram
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.trace import TraceOptions
 from clwl_spark.services.what_if import WhatIfOptions, changed_snapshot
-from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.studies.explain.plan_cache import PlanCache, kept_paths
+from clwl_spark.snapshots.views import check_qmgr
 
 
 def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
@@ -31,7 +32,7 @@ def paths_in(context: Context, snapshot: str | None, changes: Sequence[str] = ()
     return kept_paths(version.snapshot(lake, snapshot), ladder.semantics)
 
 
-def put_json(put: Place) -> Row:
+def put_json(put: Put) -> Row:
     """Return a put with the options that can change its path."""
     return put.to_json() | {"via": put.via, "bind": put.bind, "length": put.length}
 
@@ -76,9 +77,7 @@ class PutPath:
 def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = ()) -> PutPath:
     """Follow a put as `clwl trace` does, after any changes."""
     names = (options.qmgr, options.object_name, options.object_qmgr)
-    put = Place(
-        *names, str(options.via), str(options.object_type), str(options.bind), options.length
-    )
+    put = Put(*names, str(options.via), str(options.object_type), str(options.bind), options.length)
     stored = paths_in(context, options.snapshot)
     paths = paths_in(context, options.snapshot, changes) if changes else stored
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)

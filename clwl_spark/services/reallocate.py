@@ -6,15 +6,15 @@ from typing import Any, Final
 
 import structlog
 
+from clwl_spark.analyses.reallocate import reallocate as study
+from clwl_spark.analyses.reallocate.events import ChannelEvent, check_who_waits, read_events
 from clwl_spark.errors import UsageError
-from clwl_spark.pipeline.ledger.own_opens import own_opens, own_opens_notes
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.reallocate import run as study
-from clwl_spark.studies.reallocate.events import ChannelEvent, check_who_waits, read_events
+from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import OUTCOMES, ROUTED
 from clwl_spark.time_options import Moment, micros_if, micros_of
 
-FOOTPRINT: Final = Footprint(ROUTED, [x.name for x in study.WRITTEN], needs=OUTCOMES.name)
+FOOTPRINT: Final = TableAccess(ROUTED, [x.name for x in study.WRITTEN], needs=OUTCOMES.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,24 +4,30 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-from clwl_spark.checks.diagnosis.result import Diagnosis
+from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.checks.findings import Finding
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.hops.dispositions import amount
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.present.report.data import ReportData
-from clwl_spark.present.report.page import conformity_section, first_hop_document, page
-from clwl_spark.present.report.reading import read_report
-from clwl_spark.present.report.surprises import surprise_json, surprises
-from clwl_spark.present.report.words import counted
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.render.report.data import ReportData
+from clwl_spark.render.report.page import (
+    conformity_section,
+    first_hop_document,
+    page,
+    surprise_json,
+    surprises,
+)
+from clwl_spark.render.report.reading import read_report
+from clwl_spark.render.wording import counted
 from clwl_spark.routing.options import route_options
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import recorded_puts
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.diagnose_estate import diagnose_paths
 from clwl_spark.services.estate import marked_estate
 from clwl_spark.services.flow_map import FlowMap, all_flows, flows_of_cause
@@ -38,9 +44,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 
-Row = dict[str, Any]
-
-FOOTPRINT: Final = Footprint(
+FOOTPRINT: Final = TableAccess(
     (*ROUTED, ROUTE_PLANS.name, ROUTE_CANDIDATES.name, OBSERVED_ROUTES.name), needs=OUTCOMES.name
 )
 _MOST_CAUSES: Final = 20
@@ -130,7 +134,7 @@ def report(context: Context, options: ReportOptions) -> ReportResult:
 
 
 def _snapshot_documents(
-    context: Context, paths: Paths, puts: Mapping[Place, float], diagnosis: Diagnosis
+    context: Context, paths: Paths, puts: Mapping[Put, float], diagnosis: Diagnosis
 ) -> dict[str, Row]:
     """Return the documents of the explorer's first page, by their requests."""
     network, traffic = paths.network, paths.merged_by_persistence(puts)

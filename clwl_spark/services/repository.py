@@ -6,18 +6,17 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final
 
+from clwl_spark.analyses.repository.knowledge import Knowledge, knowledge_of, story_json
+from clwl_spark.analyses.repository.model import Cluster, read_story
+from clwl_spark.analyses.repository.refresh_cost import cost_table
+from clwl_spark.analyses.repository.simulation import play
+from clwl_spark.analyses.repository.view import RepositoryView, repository_view
 from clwl_spark.mq import jms
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.repository.cost import cost_table
-from clwl_spark.studies.repository.events import read_story
-from clwl_spark.studies.repository.knowledge import Knowledge, knowledge_of, story_json
-from clwl_spark.studies.repository.state import Cluster
-from clwl_spark.studies.repository.transitions import play
-from clwl_spark.studies.repository.view import RepositoryView, repository_view
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.time_options import Moment, moment_of
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,14 +10,14 @@ from clwl_spark.pipeline.hops.following import HOP_TABLES
 from clwl_spark.pipeline.maintenance import restate as restating
 from clwl_spark.pipeline.maintenance.restate import Restatement
 from clwl_spark.pipeline.run import BESIDE_OUTCOMES
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.unchecked import gated_options, require_checked
 from clwl_spark.tables import DATA_CHANGES, MESSAGES
-from clwl_spark.tables.moments import moment_at, moment_text
+from clwl_spark.tables.timestamps import moment_at, moment_text
 from clwl_spark.time_options import Moment, moment_of
-from clwl_spark.traffic.late_puts import renumber_late
+from clwl_spark.traffic.numbering import renumber_late
 
-FOOTPRINT: Final = Footprint(
+FOOTPRINT: Final = TableAccess(
     writes=(*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES), DATA_CHANGES.name),
     routes=True,
     needs=MESSAGES.name,

@@ -7,55 +7,68 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from clwl_spark.checks.assertions.files import load_assertions
-from clwl_spark.checks.diagnosis.traffic import puts_in_files
-from clwl_spark.checks.findings import rank
-from clwl_spark.checks.review.acceptance import ACCEPT_FILE, Acceptance, patterns_in
-from clwl_spark.checks.review.combined import combined
-from clwl_spark.checks.review.judge import Change, Criteria, review_change
-from clwl_spark.checks.review.rejections import with_rejections
-from clwl_spark.checks.review.repository import Tree, environments, hidden_mqsc, is_foreign
-from clwl_spark.checks.review.result import BackOut, Review
-from clwl_spark.checks.review.scripts import ScriptRun, Scripts, UnknownTargetError, run_scripts
-from clwl_spark.checks.review.unread import hidden_changes, unread_changes
-from clwl_spark.checks.review.versions import (
+from clwl_spark.analyses.assertions.files import load_assertions
+from clwl_spark.analyses.diagnose.traffic import puts_in_files
+from clwl_spark.analyses.explain.explain import PlanCache
+from clwl_spark.analyses.review.repository import (
+    Tree,
     Version,
     changed_statements,
+    environments,
+    hidden_mqsc,
+    is_foreign,
     new_qmgrs,
     unreadable_changes,
     with_views_of_files,
 )
-from clwl_spark.delta.lake import Lake
+from clwl_spark.analyses.review.result import (
+    ACCEPT_FILE,
+    Acceptance,
+    BackOut,
+    Review,
+    combined,
+    patterns_in,
+)
+from clwl_spark.analyses.review.review import Change, Criteria, review_change
+from clwl_spark.analyses.review.scripts import (
+    ScriptRun,
+    Scripts,
+    UnknownTargetError,
+    run_scripts,
+    with_rejections,
+)
+from clwl_spark.analyses.review.unread import hidden_changes, unread_changes
+from clwl_spark.checks.findings import rank
 from clwl_spark.errors import InputError, UsageError, first_names
+from clwl_spark.filesystem.git import at_revision
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.owners import observer_notes
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.texts import FileReading, read_states
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.paths.changes.apply import with_current_views
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.repository_updates import with_current_views
-from clwl_spark.paths.model import Place, Row
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, network_of
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.present.review import review_junit
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.render.review import review_junit
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached, recorded_puts
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.environments import environments_of
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.snapshots.input_files import definitions_in, read_files, sources_of
-from clwl_spark.snapshots.project import absolute, find_project, project_of
+from clwl_spark.snapshots.project import absolute, environments_of, find_project, project_of
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.storage.git import at_revision
-from clwl_spark.studies.explain.plan_cache import PlanCache
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
+from clwl_spark.traffic.load import read_files as read_traffic
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.options import reading_of
-from clwl_spark.traffic.run import read_files as read_traffic
 from clwl_spark.traffic.tabular.containers import PlainFile
 
-FOOTPRINT: Final = Footprint(scans_messages=True, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(scans_messages=True, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -414,7 +427,7 @@ def _accepted_in(path: Path) -> list[str]:
     return patterns_in(file) if file.exists() else []
 
 
-def _traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Place, float]:
+def _traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, float]:
     lake = context.source
     stored = recorded_puts(context)
     if not paths:

@@ -20,21 +20,20 @@ from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
     count_dispositions,
 )
-from clwl_spark.pipeline.hops.following import HOP_TABLES, HopFollower
-from clwl_spark.pipeline.hops.journeys import hop_figures
-from clwl_spark.pipeline.ledger.one_runner import exclusively
+from clwl_spark.pipeline.hops.following import HOP_TABLES, HopFollower, hop_figures
+from clwl_spark.pipeline.ledger.lock import exclusively
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes, finish_restatement
-from clwl_spark.pipeline.snapshots.checked import UncheckedSnapshotError
-from clwl_spark.routing.hops.followed import check_hops
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
+from clwl_spark.routing.hops import check_hops
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.services.unchecked import gated_options, require_checked
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_PLANS, SNAPSHOTS
-from clwl_spark.tables.moments import moment_text
+from clwl_spark.tables.timestamps import moment_text
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
@@ -107,10 +106,10 @@ class RouteTotals:
         return {**asdict(self), **FIRST_HOP_ONLY.to_json()}
 
 
-def footprint(hops: int | None = None, *, follows: bool = False) -> Footprint:
+def footprint(hops: int | None = None, *, follows: bool = False) -> TableAccess:
     """Return the tables that `route`, or `follow`, reads and writes."""
     _check(hops)
-    return Footprint(
+    return TableAccess(
         writes=(
             *run.BESIDE_OUTCOMES,
             *(x.name for x in HOP_TABLES if hops),

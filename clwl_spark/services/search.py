@@ -7,13 +7,14 @@ from typing import Final
 
 import pyarrow.compute as pc
 
+from clwl_spark.analyses.where import wanted_message
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.evidence import catalog
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.rows import Row
 from clwl_spark.services.context import Context
-from clwl_spark.services.inventory import Document, Inventory, Row, inventory
+from clwl_spark.services.inventory import Document, Inventory, inventory
 from clwl_spark.services.traffic import traffic
-from clwl_spark.studies.where.message_query import wanted_message
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 

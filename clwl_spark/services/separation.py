@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from clwl_spark.analyses.separation import Separation, SeparationQuestion, separation_of
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.separation.separation import Separation, SeparationQuestion, separation_of
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,4 +35,4 @@ def separation(context: Context, options: SeparationOptions) -> Separation:
     snapshot_id = context.snapshot(options.snapshot, options.at)
     queues = [*map(jms.queue_name, options.objects)]
     question = SeparationQuestion(snapshot_id, options.qmgr or "", queues, options.limit)
-    return separation_of(context.source, question, Ladder(context.semantics()))
+    return separation_of(context.source, question, RuleSet(context.semantics()))

@@ -13,8 +13,16 @@ from typing import Final
 import structlog
 from pyspark.sql import SparkSession
 
-from clwl_spark.delta.catalogs import require_schema
-from clwl_spark.delta.sessions import (
+from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.filesystem import access, locations
+from clwl_spark.pipeline.engines.choose import Workload, waiting_messages
+from clwl_spark.render.lineage import lineage_of
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.settings import Settings
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.sessions import (
     Engine,
     EngineChoice,
     choose_engine,
@@ -25,18 +33,10 @@ from clwl_spark.delta.sessions import (
     running_session,
     session_for,
 )
-from clwl_spark.errors import MissingLakeError, UsageError
-from clwl_spark.pipeline.engines.fitness import Workload, waiting_messages
-from clwl_spark.present.metrics.lineage import lineage_of
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.settings import Settings
-from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
-from clwl_spark.spark.materialize import releasing
-from clwl_spark.storage import access, places
+from clwl_spark.store.spark_tables import require_schema
 from clwl_spark.tables import INGEST_REJECTS, OUTCOMES, ROUTED, SNAPSHOT_CONTENT, SNAPSHOTS
 
-ANY_USE: Final = Footprint(ROUTED, routes=True, needs=SNAPSHOTS.name)
+ANY_USE: Final = TableAccess(ROUTED, routes=True, needs=SNAPSHOTS.name)
 """The footprint of a caller that may run any use case on an existing lake."""
 NEW_LAKE: Final = replace(ANY_USE, needs=None)
 """The same for a lake that may not exist yet."""
@@ -58,7 +58,7 @@ class SessionPlan:
     """
 
     settings: Settings
-    uses: Footprint
+    uses: TableAccess
     choice: EngineChoice
     needs_workers: bool
 
@@ -77,10 +77,10 @@ def plan_without_lake(settings: Settings) -> SessionPlan:
     """Choose the engine for work in memory. A lake that the settings name is ignored."""
     settings = settings.model_copy(update={"lake": "", "catalog": "", "lineage": False})
     choice = choose_engine(settings, ())
-    return SessionPlan(settings, Footprint(needs=SNAPSHOTS.name), choice, needs_workers=False)
+    return SessionPlan(settings, TableAccess(needs=SNAPSHOTS.name), choice, needs_workers=False)
 
 
-def plan_session(settings: Settings, uses: Footprint) -> SessionPlan:
+def plan_session(settings: Settings, uses: TableAccess) -> SessionPlan:
     """Choose the engine for a footprint.
 
     Raises:
@@ -97,7 +97,7 @@ def plan_session(settings: Settings, uses: Footprint) -> SessionPlan:
 
 @contextmanager
 def open_context(
-    settings: Settings, uses: Footprint = ANY_USE, spark: SparkSession | None = None
+    settings: Settings, uses: TableAccess = ANY_USE, spark: SparkSession | None = None
 ) -> Iterator[Context]:
     """Open a lake for many use cases, and yield its long-lived context.
 
@@ -117,7 +117,7 @@ def open_context(
 
 
 @contextmanager
-def use_case(context: Context, name: str, uses: Footprint) -> Iterator[None]:
+def use_case(context: Context, name: str, uses: TableAccess) -> Iterator[None]:
     """Scope one use case: check the catalog's schema, report lineage, and release cached rows.
 
     Raises:
@@ -150,7 +150,7 @@ def check_place(settings: Settings, needs: str | None = None) -> None:
 
 def is_on_this_machine(lake: str) -> bool:
     """Return whether the lake must be a local folder: it is no URI, and no session is supplied."""
-    return bool(lake) and not places.is_uri(lake) and not is_given()
+    return bool(lake) and not locations.is_uri(lake) and not is_given()
 
 
 def _log_engine_choice(choice: EngineChoice) -> None:
@@ -166,7 +166,7 @@ def _log_engine_choice(choice: EngineChoice) -> None:
         logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
 
 
-def _with_traffic(choice: EngineChoice, settings: Settings, uses: Footprint) -> EngineChoice:
+def _with_traffic(choice: EngineChoice, settings: Settings, uses: TableAccess) -> EngineChoice:
     """Return the choice with a count of all the rows that Spark may handle.
 
     Routing, maintenance and scans process traffic in parts, so their `reads` omits it.
@@ -177,7 +177,7 @@ def _with_traffic(choice: EngineChoice, settings: Settings, uses: Footprint) -> 
     return replace(choice, rows=rows_in(settings, ROUTED))
 
 
-def _session_settings(choice: EngineChoice, uses: Footprint) -> Mapping[str, str]:
+def _session_settings(choice: EngineChoice, uses: TableAccess) -> Mapping[str, str]:
     """Return the Spark settings that suit the work.
 
     Rows in a catalog or an object store are not counted. A query on snapshots is mostly planning

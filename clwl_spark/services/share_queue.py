@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from clwl_spark.analyses.shared_queue.group import SharingGroupError, make_group, read_entries
+from clwl_spark.analyses.shared_queue.members import members_of
+from clwl_spark.analyses.shared_queue.simulation import SharingResult, simulate_group
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.shared_queue.group import SharingGroupError, make_group, read_entries
-from clwl_spark.studies.shared_queue.lake import members_of
-from clwl_spark.studies.shared_queue.simulation import SharingResult, simulate_group
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS
 
 _TOP_LEVEL: Final = ("queue", "messages", "runs", "seed", "confidence")
@@ -19,7 +19,7 @@ _MEMBERS: Final = "queue_managers"
 _PUTTERS: Final = "putters"
 Entries = dict[str, Any]
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

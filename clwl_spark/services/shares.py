@@ -7,32 +7,37 @@ from typing import Any, Final
 
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses import replay
+from clwl_spark.analyses.shares.balance import Balance, balance
+from clwl_spark.analyses.shares.expected import (
+    MESSAGES_OF,
+    SHARE,
+    PutVolume,
+    base_of,
+    taken_channel,
+    traffic_of_lake,
+)
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import network_of
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, expected_dispositions
 from clwl_spark.routing.options import route_options
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.queue_managers import check_qmgr, names_defined
-from clwl_spark.studies.shares import replay
-from clwl_spark.studies.shares.balance import Balance, balance
-from clwl_spark.studies.shares.baseline import base_of
-from clwl_spark.studies.shares.expected import SHARE, taken_channel
-from clwl_spark.studies.shares.traffic import MESSAGES_OF, PutVolume, traffic_of_lake
+from clwl_spark.rows import Row
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.views import check_qmgr, names_defined
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, WITH_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import Moment
 
 EXPECTED: Final = replay.EXPECTED
 REQUEST: Final = replay.ROUTE
-Row = dict[str, Any]
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
-TRAFFIC_FOOTPRINT: Final = Footprint(WITH_MESSAGES, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
+TRAFFIC_FOOTPRINT: Final = TableAccess(WITH_MESSAGES, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +126,7 @@ def shares(context: Context, options: SharesOptions) -> SharesResult:
         request = put.request(snapshot_id)
         routes = [x | {EXPECTED_SHARE: x[SHARE]} for x in row["routes"]]
         paths.plans[request] = replace(paths.plans[request], routes=routes)
-    ends = expected_dispositions(paths, {Place.of(x): y for x, y in traffic.items()})
+    ends = expected_dispositions(paths, {Put.of(x): y for x, y in traffic.items()})
     return SharesResult(snapshot_id, options.qmgr, mix, ends)
 
 
@@ -156,7 +161,7 @@ def _each_by_itself(context: Context, paths: Paths) -> replay.Replay:
     expected = (F.col(MESSAGES_OF) * F.col(SHARE)).alias(EXPECTED)
     routes = base.ends.select(*REQUEST[:-1], taken_channel(), expected).collect()
     rows = traffic.select(*Request._fields, MESSAGES_OF).collect()
-    puts = {Place.of(Request(*x[:-1])): x[-1] for x in rows}
+    puts = {Put.of(Request(*x[:-1])): x[-1] for x in rows}
     ends = expected_dispositions(paths, puts)
     return replay.Replay(sum(puts.values(), 0.0), [x.asDict() for x in routes], ends)
 

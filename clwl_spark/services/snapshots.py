@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
-from clwl_spark.pipeline.maintenance.dropping import DROPPED_FROM, drop_snapshot
+from clwl_spark.pipeline.maintenance.deletion import DROPPED_FROM, drop_snapshot
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry, list_snapshots
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.inspection import WRITABLE
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import DATA_CHANGES, SNAPSHOTS
 
 
@@ -31,10 +31,10 @@ class SnapshotList:
         return {"snapshots": [entry.to_json() for entry in self.snapshots]}
 
 
-def footprint(drop: str | None = None) -> Footprint:
+def footprint(drop: str | None = None) -> TableAccess:
     """Return the tables that `snapshots` reads and writes."""
     written = (*DROPPED_FROM, DATA_CHANGES.name)
-    return Footprint(WRITABLE, () if drop is None else written, needs=SNAPSHOTS.name)
+    return TableAccess(WRITABLE, () if drop is None else written, needs=SNAPSHOTS.name)
 
 
 def snapshots(context: Context, drop: str | None = None) -> SnapshotList:

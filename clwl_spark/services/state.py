@@ -5,18 +5,23 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from clwl_spark.checks.quality.accounts import left_bindings
-from clwl_spark.pipeline.maintenance.memory_file import MemoryTransfer, export_memory, import_memory
-from clwl_spark.pipeline.maintenance.memory_listing import QmgrMemory, list_memories
+from clwl_spark.checks.gates.outcomes import left_bindings
 from clwl_spark.pipeline.maintenance.repair import RepairedBatch, repair
+from clwl_spark.pipeline.maintenance.state_export import (
+    MemoryTransfer,
+    QmgrMemory,
+    export_memory,
+    import_memory,
+    list_memories,
+)
 from clwl_spark.pipeline.maintenance.verify import MemoryMismatch, Verification, verify
 from clwl_spark.pipeline.run import BESIDE_OUTCOMES
 from clwl_spark.routing.options import route_options
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 
-FOOTPRINT: Final = Footprint(reads=(), needs=MESSAGES.name)
+FOOTPRINT: Final = TableAccess(reads=(), needs=MESSAGES.name)
 WRITING_FOOTPRINT: Final = replace(FOOTPRINT, writes=BESIDE_OUTCOMES)
 """The footprint of `repair_state` and `import_state`."""
 

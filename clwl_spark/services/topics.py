@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.studies.topics.design import TopicDesign, TopicQuestion, design_of, save
-from clwl_spark.studies.topics.strings import check_topic_string
+from clwl_spark.analyses.topics import TopicDesign, TopicQuestion, design_of, save
+from clwl_spark.planning.topic_strings import check_topic_string
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import SNAPSHOTS, TOPIC_CONFLICTS, TOPIC_COSTS
 
 
@@ -23,10 +23,10 @@ class TopicsOptions:
         if self.topic is not None:
             check_topic_string(self.topic)
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that these options read and write."""
         saved = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name) if self.save else ()
-        return Footprint(writes=saved, needs=SNAPSHOTS.name)
+        return TableAccess(writes=saved, needs=SNAPSHOTS.name)
 
 
 def topics(context: Context, options: TopicsOptions) -> TopicDesign:

@@ -15,8 +15,8 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.algorithm.ladder import BY_NUMBER
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import BY_NUMBER
 from clwl_spark.mq.vocabulary import Reach, SnapshotStatus, Via
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.router import Router, Snapshots
@@ -24,7 +24,7 @@ from clwl_spark.services.dataframes import Frame, checked_frames
 from clwl_spark.services.files import Files, tables_in
 from clwl_spark.services.ingest import check_snapshot_name
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.inspection import CONTENT, WRITABLE
+from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.snapshot import MOST_HELD
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
@@ -38,12 +38,12 @@ from clwl_spark.tables import (
     TABLES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import AT_QMGR, HOP
-from clwl_spark.tables.moments import micros, moment_at, moment_text
+from clwl_spark.tables.hops import AT_QMGR, HOP
 from clwl_spark.tables.require import refuse_wrong
+from clwl_spark.tables.timestamps import micros, moment_at, moment_text
 
 if TYPE_CHECKING:
-    from clwl_spark.checks.quality.results import ValidationReport
+    from clwl_spark.checks.gates.results import ValidationReport
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _UNNAMED: Final = "unnamed"
@@ -213,7 +213,7 @@ def validate(
 ) -> "ValidationReport":
     """Run the gates on one snapshot or on all. Return the first failure, or the newest result."""
     # Great Expectations takes seconds to import.
-    from clwl_spark.checks.quality import validate as checks  # noqa: PLC0415
+    from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
     options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
     *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.pins]
@@ -233,7 +233,7 @@ def check(
     is_first_batch: bool,
 ) -> "ValidationReport":
     """Run the outcome gates on a DataFrame."""
-    from clwl_spark.checks.quality import validate as checks  # noqa: PLC0415
+    from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
     if not isinstance(outcomes, DataFrame) or outcomes.isStreaming or AT_QMGR in outcomes.columns:
         raise UsageError(

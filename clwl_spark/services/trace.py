@@ -4,20 +4,19 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from clwl_spark.analyses import trace as study
+from clwl_spark.analyses.explain.explain import PlanCache, check_words
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.paths.model import MOST_HOPS, Place
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.planning.topic_strings import check_topic_string
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.studies.explain.plan_cache import PlanCache
-from clwl_spark.studies.explain.request import check_words
-from clwl_spark.studies.topics.strings import check_topic_string
-from clwl_spark.studies.trace import trace as study
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +51,7 @@ class TraceOptions:
 
 def trace(context: Context, options: TraceOptions) -> study.Trace:
     """Return each hop of the put, and the share of messages that reaches each final queue."""
-    place = Place(
+    place = Put(
         options.qmgr,
         options.object_name,
         options.object_qmgr,

@@ -2,28 +2,32 @@
 
 from collections import Counter
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any, Final
+from typing import Final
 
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.diagnosis.result import Diagnosis
-from clwl_spark.delta.lake import Lake
+from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
-from clwl_spark.present.report.aggregate import COUNT, NothingRoutedError, aggregated
-from clwl_spark.present.report.data import FlowSeries
-from clwl_spark.present.report.findings import Failures
-from clwl_spark.present.report.reading import LISTED_PUTS, latest_snapshot
-from clwl_spark.present.report.traffic import busiest_puts, failures, outcome_counts, timeline
+from clwl_spark.render.report.aggregate import COUNT, NothingRoutedError, aggregated
+from clwl_spark.render.report.data import Failures, FlowSeries
+from clwl_spark.render.report.reading import (
+    LISTED_PUTS,
+    busiest_puts,
+    failures,
+    latest_snapshot,
+    outcome_counts,
+    timeline,
+)
+from clwl_spark.rows import Row
 from clwl_spark.services.cached import SNAPSHOT_TABLES, cached
 from clwl_spark.services.context import Context
 from clwl_spark.services.diagnose import DiagnoseOptions, diagnose
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, REJECTED_MESSAGES, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import SECOND, moment_at, moment_text
+from clwl_spark.tables.timestamps import SECOND, moment_at, moment_text
 from clwl_spark.text.lists import listed
-
-Row = dict[str, Any]
 
 _MOST_PUTS: Final = 10_000
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import structlog
 
 from clwl_spark.errors import first_names
-from clwl_spark.pipeline.snapshots.checked import UncheckedSnapshotError, unchecked_snapshots
+from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
 from clwl_spark.routing.options import RouteOptions, route_options
 from clwl_spark.services.context import Context
 

@@ -6,14 +6,14 @@ from typing import Any, Final
 
 import structlog
 
-from clwl_spark.delta.lake import SchemaGap
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.hops.migration import later_hops
 from clwl_spark.pipeline.maintenance.creation import upgrade_tables
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.store.lake import SchemaGap
 from clwl_spark.tables import SNAPSHOTS
 
-FOOTPRINT: Final = Footprint(reads=(), needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(reads=(), needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,15 +8,14 @@ from pathlib import Path
 
 import structlog
 
-from clwl_spark.checks.quality import validate as checks
-from clwl_spark.checks.quality.hook import run_hook, words_of
-from clwl_spark.checks.quality.period import PutPeriod
-from clwl_spark.checks.quality.results import ValidationReport
+from clwl_spark.checks.gates import validate as checks
+from clwl_spark.checks.gates.outcomes import PutPeriod
+from clwl_spark.checks.gates.results import ValidationReport, run_hook, words_of
 from clwl_spark.errors import UsageError
-from clwl_spark.present.gates_page import page
-from clwl_spark.present.output_files import write_whole
+from clwl_spark.render.gates import page
+from clwl_spark.render.output_files import write_whole
 from clwl_spark.services import ask
-from clwl_spark.services.context import Context, Footprint
+from clwl_spark.services.context import Context, TableAccess
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,
@@ -65,13 +64,13 @@ class ValidateOptions:
             raise UsageError("--since must be earlier than --until")
         return PutPeriod(since, until)
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that these options read and write."""
         written = (GATE_RESULTS.name, GATE_FAILURES.name)
         if self.outcomes or self.observed:
             read = (MESSAGES, OUTCOMES, *([OBSERVED_ROUTES] if self.observed else []))
-            return Footprint([x.name for x in read], written, needs=SNAPSHOTS.name)
-        return Footprint(
+            return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)
+        return TableAccess(
             writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name
         )
 
@@ -107,7 +106,7 @@ def run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
             report = checks.validate_outcomes(context.lake, replace(how, view=view))
     elif options.observed:
         # This imports all of routing, which the other gates do not need.
-        from clwl_spark.checks.quality.observed import validate_observed  # noqa: PLC0415
+        from clwl_spark.analyses.conform.gates import validate_observed  # noqa: PLC0415
 
         report = validate_observed(context.lake, how)
     elif options.snapshot is None:

@@ -8,60 +8,50 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
 
-from clwl_spark.checks.review.judge import Criteria, review_change
-from clwl_spark.checks.review.result import Kind, Review
-from clwl_spark.checks.review.scripts import read_scripts, run_statements
-from clwl_spark.checks.review.statements import Statement
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.versions import states_of
-from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.mq import jms
-from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.paths.changes.change_parser import understood
-from clwl_spark.paths.changes.changed_tables import Sides, changed_by_words, changed_to
-from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.compare import Comparison
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.model import Place
-from clwl_spark.paths.network import Network, network_of
-from clwl_spark.paths.planned_put import listed
-from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.options import of_lake, route_options
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.services.explain import ExplainOptions, explain
-from clwl_spark.services.review import script_texts, simulated_change
-from clwl_spark.services.trace import TraceOptions, trace
-from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.queue_managers import check_qmgr
-from clwl_spark.snapshots.snapshot import Memo, Snapshot
-from clwl_spark.studies.explain.plan_cache import (
-    LakeVersion,
-    PlanCache,
-)
-from clwl_spark.studies.explain.request import Explanation, explain_on
-from clwl_spark.studies.explain.request import explain as explain_uncached
-from clwl_spark.studies.shares.traffic import PutVolume
-from clwl_spark.studies.sweep.end_to_end import SweepResult, sweep_of
-from clwl_spark.studies.sweep.survival import (
-    SWEPT_KINDS,
-)
-from clwl_spark.studies.sweep.swept import Swept
-from clwl_spark.studies.trace.trace import Trace
-from clwl_spark.studies.what_if.comparison import replay
-from clwl_spark.studies.what_if.method import Method
-from clwl_spark.studies.what_if.new_hosts import hosts_added
-from clwl_spark.studies.what_if.on_plans import compare_plans
-from clwl_spark.studies.what_if.result import WhatIf
-from clwl_spark.studies.what_if.workload import (
+from clwl_spark.analyses.explain.explain import Explanation, LakeVersion, PlanCache, explain_on
+from clwl_spark.analyses.explain.explain import explain as explain_uncached
+from clwl_spark.analyses.options import Method, Swept
+from clwl_spark.analyses.review.result import Kind, Review
+from clwl_spark.analyses.review.review import Criteria, review_change
+from clwl_spark.analyses.review.scripts import read_scripts, run_statements
+from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.analyses.sweep import SWEPT_KINDS, SweepResult, sweep_of
+from clwl_spark.analyses.trace import Trace
+from clwl_spark.analyses.what_if.comparison import replay
+from clwl_spark.analyses.what_if.on_plans import (
     Basis,
     Workload,
+    compare_plans,
     lake_puts,
     length_limits,
     one_each,
     possible_workload,
 )
+from clwl_spark.analyses.what_if.result import WhatIf, hosts_added
+from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.mq import jms
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.paths.changes.apply import Sides, changed_by_words, changed_to
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.parser import understood
+from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, entry_points, network_of
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.options import of_lake, route_options
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.services.explain import ExplainOptions, explain
+from clwl_spark.services.review import script_texts, simulated_change
+from clwl_spark.services.trace import TraceOptions, trace
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.snapshots.views import check_qmgr
+from clwl_spark.store.history import states_of
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     MESSAGES,
     REJECTED_MESSAGES,
@@ -113,10 +103,10 @@ class WhatIfOptions:
         for put in self.puts:
             _put(put)
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that it reads. The lake's outcomes stand for those of a replay."""
         reads = WITH_MESSAGES if self.method == Method.PLANS else ROUTED
-        return Footprint(TOPOLOGY_TABLES if self.puts else reads, needs=SNAPSHOTS.name)
+        return TableAccess(TOPOLOGY_TABLES if self.puts else reads, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,9 +118,9 @@ class SweepOptions:
     snapshot: str | None = None
     at: Moment | None = None
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that it reads."""
-        return Footprint(TOPOLOGY_TABLES if self.puts else WITH_MESSAGES, needs=SNAPSHOTS.name)
+        return TableAccess(TOPOLOGY_TABLES if self.puts else WITH_MESSAGES, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,7 +301,7 @@ def _change(context: Context, version: LakeVersion, options: WhatIfOptions) -> t
     return apply() if options.script else cache.get((tuple(options.change), options.to), apply)
 
 
-def _paths(snapshot: Snapshot, ladder: Ladder) -> tuple[Paths, Memo]:
+def _paths(snapshot: Snapshot, ladder: RuleSet) -> tuple[Paths, Memo]:
     """Return the paths before any change, and the cache for what is derived from them."""
     network = network_of(snapshot, snapshot.snapshot_id)
     fresh = Paths(network, ladder), Memo(_MOST_CHANGES)
@@ -333,10 +323,10 @@ def _traffic(
 ) -> Workload | None:
     """Return the given puts, else the lake's messages if it has any."""
     snapshot, name = paths.network.snapshot, paths.network.snapshot_id
-    counts: dict[Place, float] = defaultdict(float)
+    counts: dict[Put, float] = defaultdict(float)
     for put in map(_put, puts):
         check_qmgr(put.qmgr, snapshot.qmgrs() | changed.qmgrs(), name)
-        counts[Place.of(put.request(name))] += put.messages
+        counts[Put.of(put.request(name))] += put.messages
     if counts:
         return Workload(Basis.PUTS, counts, paths)
     limits = length_limits(snapshot, changed)

@@ -4,15 +4,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.semantics import semantics_of
-from clwl_spark.studies.where.find import where_is, with_dispositions
-from clwl_spark.studies.where.message_query import MessageQuery, wanted_of
+from clwl_spark.analyses.where import MessageQuery, wanted_of, where_is, with_dispositions
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
 from clwl_spark.tables import ROUTED, SNAPSHOTS
 from clwl_spark.time_options import Moment
 
-FOOTPRINT: Final = Footprint(ROUTED, needs=SNAPSHOTS.name)
+FOOTPRINT: Final = TableAccess(ROUTED, needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,18 +6,21 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Any
 
+from clwl_spark.analyses.reallocate.events import check_who_waits
+from clwl_spark.analyses.xmitq.associations import Association, associations, beside_sentences
+from clwl_spark.analyses.xmitq.steps import Pace
+from clwl_spark.analyses.xmitq.switch import (
+    WRITTEN,
+    SwitchRequest,
+    SwitchSummary,
+    simulate,
+    step_sentences,
+)
 from clwl_spark.errors import UsageError
-from clwl_spark.services.context import Context, Footprint
-from clwl_spark.snapshots.queue_managers import UnknownQueueManagerError
-from clwl_spark.studies.reallocate.events import check_who_waits
-from clwl_spark.studies.switch.associations import Association, associations
-from clwl_spark.studies.switch.beside import beside_sentences
-from clwl_spark.studies.switch.playing import SwitchRequest
-from clwl_spark.studies.switch.simulate import WRITTEN, SwitchSummary, simulate
-from clwl_spark.studies.switch.steps import Pace
-from clwl_spark.studies.switch.timeline_text import step_sentences
+from clwl_spark.services.context import Context, TableAccess
+from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tables import ROUTED, SNAPSHOTS
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables.timestamps import micros
 from clwl_spark.time_options import Moment, moment_of
 
 Interruption = tuple[Moment, Moment | None]
@@ -43,11 +46,11 @@ class XmitqOptions:
     def __post_init__(self) -> None:
         _check(self)
 
-    def footprint(self) -> Footprint:
+    def footprint(self) -> TableAccess:
         """Return the tables that these options read and write."""
         if self.start_at is None:
-            return Footprint(needs=SNAPSHOTS.name)
-        return Footprint(ROUTED, [x.name for x in WRITTEN], needs=SNAPSHOTS.name)
+            return TableAccess(needs=SNAPSHOTS.name)
+        return TableAccess(ROUTED, [x.name for x in WRITTEN], needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)

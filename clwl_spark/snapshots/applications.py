@@ -6,14 +6,13 @@ instance, so an even spread is given as a range.
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 
 from clwl_spark.errors import first_names
+from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-
-Row = Mapping[str, Any]
 
 TABLE: Final = "application_findings"
 UNBALANCED: Final = "UNBALANCED"

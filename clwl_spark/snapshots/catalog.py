@@ -1,21 +1,26 @@
-"""The snapshots of a lake: which there are, from when on they are in force, how large they are."""
+"""Which snapshots exist, when each is in force, and which semantics apply."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 
-from clwl_spark.errors import InputError
-from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.errors import InputError, LakeStateError
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
+from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId, SnapshotStatus
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
+from clwl_spark.tables import CHANNEL_STATUS, RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import micros, moment_at, moment_text
+from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+
+# MERGED catalog:
+# The snapshots of a lake: which there are, from when on they are in force, how large they are.
+
 
 _NAMED: Final = 10
 _VALID: Final = SnapshotStatus.VALID.value
@@ -28,7 +33,7 @@ class MissingSnapshotError(InputError):
     """The lake has no such snapshot, or no valid one at all."""
 
 
-class Pin(NamedTuple):
+class SnapshotRef(NamedTuple):
     """A snapshot that a run uses: its id and the microsecond from which it is in force.
 
     Attributes:
@@ -42,12 +47,12 @@ class Pin(NamedTuple):
     continues: bool = False
 
 
-def heads_of(pins: Iterable[Pin]) -> tuple[Pin, ...]:
+def heads_of(pins: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
     """The snapshots that messages are planned under: those that continue none before."""
     return tuple(x for x in pins if not x.continues)
 
 
-def apart(pins: Iterable[Pin]) -> tuple[Pin, ...]:
+def apart(pins: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
     """Snapshots that share no plans, as for an exit, which may look at anything."""
     return tuple(x._replace(continues=False) for x in pins)
 
@@ -118,17 +123,17 @@ class SnapshotCatalog:
         return [x for x in self.ordered if x.is_valid]
 
     @cached_property
-    def pins(self) -> tuple[Pin, ...]:
+    def pins(self) -> tuple[SnapshotRef, ...]:
         """Those that routing uses, in order of validity."""
         return self.pins_of(x.snapshot_id for x in self.valid)
 
-    def pins_of(self, names: Iterable[str]) -> tuple[Pin, ...]:
+    def pins_of(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
         """Those of some names that are there, whatever their status."""
         used = set(names)
         heads = [x for x in self.ordered if x.snapshot_id in used]
         before = [None, *(x.snapshot_id for x in heads)]
         return tuple(
-            Pin(x.snapshot_id, x.valid_from or 0, continues=x.continues(earlier))
+            SnapshotRef(x.snapshot_id, x.valid_from or 0, continues=x.continues(earlier))
             for x, earlier in zip(heads, before, strict=False)
         )
 
@@ -326,3 +331,38 @@ def require_snapshots(lake: TableSource, *snapshot_ids: str) -> None:
         MissingSnapshotError: a name is not one of them; it says which there are.
     """
     snapshot_catalog(lake).require(*snapshot_ids)
+
+
+# MERGED semantics:
+# Which semantics a lake is routed with, as its newest run says.
+
+
+def semantics_of(lake: TableSource) -> Semantics:
+    """The semantics that the lake was first routed with; v9 and the newest edition if it was not.
+
+    A lake that was routed before there were editions is of the first one, and one that does not
+    say what messages without an open_id belong to is of opens of their own.
+    """
+    rows = lake.greatest(RUNS.name, "batch_id") if lake.exists(RUNS.name) else []
+    if not rows:
+        return NEWEST
+    return semantics_in(rows[0])
+
+
+def semantics_in(row: Mapping[str, Any]) -> Semantics:
+    """The semantics that a row of `runs` says.
+
+    Raises:
+        LakeStateError: it says one that this version does not know.
+    """
+    try:
+        return Semantics(
+            Algorithm(row["algorithm"]),
+            Edition(row.get("edition") or Edition.FIRST),
+            NullOpenId(row.get("null_open_id") or NullOpenId.OWN),
+        )
+    except ValueError as error:
+        raise LakeStateError(
+            "the lake was routed by another version of clwl with options that this one does "
+            f"not support ({error}). Use that version or a newer one."
+        ) from error

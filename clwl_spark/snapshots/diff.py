@@ -11,8 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
-from clwl_spark.snapshots.comparison import effective_values
-from clwl_spark.snapshots.inspection import STATE
+from clwl_spark.snapshots.comparison import STATE, effective_values
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import TABLES, Table

@@ -15,16 +15,20 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.snapshots.catalog import require_snapshots
+from clwl_spark.snapshots.definitions import Omission
 from clwl_spark.snapshots.mqsc_writer import texts_of
-from clwl_spark.snapshots.own_display import (
+from clwl_spark.snapshots.qmgr_rows import (
+    OF,
+    ROW,
     TABLES_DISPLAYED,
+    TEXT_OF,
+    by_table,
     is_displayed,
     is_own,
     key_of,
     own_key,
+    owned_rows,
 )
-from clwl_spark.snapshots.row_owners import OF, ROW, TEXT_OF, by_table, owned_rows
-from clwl_spark.snapshots.spelling import Omission
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULTS
 

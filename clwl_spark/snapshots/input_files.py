@@ -13,9 +13,16 @@ from clwl_spark.mq.read.deployments import read_deployment
 from clwl_spark.mq.read.owners import Owners, observer_notes
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading, read_states
-from clwl_spark.snapshots.environments import check_one_environment, environments_of, refusal
-from clwl_spark.snapshots.project import Project, find_project, project_of, why_skipped
-from clwl_spark.spark.processes import map_in_processes
+from clwl_spark.snapshots.project import (
+    Project,
+    check_one_environment,
+    environments_of,
+    find_project,
+    project_of,
+    refusal,
+    why_skipped,
+)
+from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.text import limits
 from clwl_spark.text.archives import members
 from clwl_spark.text.encoding import decode

@@ -1,45 +1,43 @@
-"""What texts of one queue manager make of the rows that a snapshot has of it: pure Python.
+"""Apply one queue manager's files to the rows that a snapshot has for it."""
 
-A text tells a row whole (a DEFINE), in part (a DISPLAY) or changes it (an ALTER, a SUSPEND). What
-it does not tell stays as it was; of two tellings the one with the newer ALTDATE or CLUSDATE
-counts, and where MQ does not tell both, the one that is ingested later.
-
-What a queue manager's DISPLAY shows of its own objects comes before their definitions (SEMANTICS,
-S2), and often it shows a few attributes alone: what it leaves open has the definition's value, and
-what a later text changes of the definition is changed there as well.
-
-Source: CONTRACT, "What MQ's texts become", 1, 6, 8 and 9.
-"""
-
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.mq.attributes import OBJECT_TABLES
-from clwl_spark.mq.read import other_attributes
-from clwl_spark.mq.read.assemble import cluster_topics, rows_of, with_remote
+from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES, OBJECT_TABLES
+from clwl_spark.mq.read import values
+from clwl_spark.mq.read import values as other_attributes
+from clwl_spark.mq.read.assemble import cluster_topics, rows_of, surroundings, together, with_remote
 from clwl_spark.mq.read.base import earlier_state
-from clwl_spark.mq.read.inserts import with_repository_names
+from clwl_spark.mq.read.deployments import with_repository_names
 from clwl_spark.mq.read.merge import KEYS, merge
 from clwl_spark.mq.read.mqsc import defined_name, parse
 from clwl_spark.mq.read.records import (
     IN_PART,
+    Definition,
     PieceRefusedError,
     Reject,
-    Row,
+    Script,
+    SourcedRow,
     TextState,
 )
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS
-from clwl_spark.snapshots.cluster_moves import is_newer, move, take_out
-from clwl_spark.snapshots.completeness import note_completeness
-from clwl_spark.snapshots.for_everybody import NOT_PLACED, OUTSIDE_FILTER, filter_of, is_shown
-from clwl_spark.snapshots.memberships import say_memberships, seen_of_new_repository
-from clwl_spark.snapshots.namelists import without_use
-from clwl_spark.snapshots.own_display import (
+from clwl_spark.mq.read.values import INCOMPLETE, PREFIX
+from clwl_spark.mq.syntax import cook_list
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, QmType
+from clwl_spark.snapshots.default_view import (
+    NOT_PLACED,
+    OUTSIDE_FILTER,
+    TABLES_SHOWN,
+    filter_of,
+    full_repositories,
+    is_shown,
+)
+from clwl_spark.snapshots.qmgr_rows import EVERYBODY as EVERYBODY__FROM_ROW_OWNERS
+from clwl_spark.snapshots.qmgr_rows import (
     Key,
     Tables,
     Values,
@@ -47,11 +45,295 @@ from clwl_spark.snapshots.own_display import (
     is_displayed,
     is_own,
     key_of,
+    note_completeness,
     own_key,
     own_objects,
     supersede,
 )
+from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
+
+# MERGED cluster_moves:
+# Objects that a text has in other clusters than before: pure Python.
+
+
+_CHANNELS: Final = {
+    "cluster_channels": ("CLUSRCVR",),
+    "cluster_senders": ("CLUSSDR",),
+    "message_channels": MESSAGE_CHANNEL_TYPES,
+}
+"""Table -> the types of its channels."""
+
+
+def move(
+    rows: dict[Key, Values], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
+) -> None:
+    """Drop the rows of objects in clusters that a text no longer has them in.
+
+    The other attributes of a row that is told in part go along to its new cluster, or to one more;
+    so does what was displayed before of an object that a later text moves.
+
+    Args:
+        rows: (table, key) -> row of the queue manager.
+        qmgr: the queue manager.
+        merged: what its texts tell.
+        merging: the texts are no later than the rows.
+    """
+    if not rows:
+        return
+    objects: dict[Key, list[SourcedRow]] = {}
+    for row in merged:
+        if (
+            row.values.get(c.OBSERVER) == EVERYBODY__FROM_ROW_OWNERS
+            and row.values.get(c.CLUSTER) is not None
+        ):
+            objects.setdefault(key_of(row.table, row.values)[:-1], []).append(row)
+    earlier: dict[Key, list[Key]] = {}
+    for key in rows:
+        earlier.setdefault(key[:-1], []).append(key)
+    for name, new_rows in objects.items():
+        clusters = {row.values[c.CLUSTER] for row in new_rows}
+        old_keys = earlier.get(name, [])
+        if not merging:
+            old_keys = [*old_keys, *earlier.get(own_key(name, qmgr), [])]
+        elsewhere = [key for key in old_keys if key[-1] not in clusters]
+        if not all(row.knows(c.CLUSTER) for row in new_rows):
+            continue
+        _leave(rows, elsewhere, new_rows)
+        _join(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
+
+
+def _leave(
+    rows: dict[Key, Values], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]
+) -> None:
+    """Drop an object's rows elsewhere, unless they are newer than the ones that move it."""
+    newest = max(row.stamp for row in new_rows)
+    for key in elsewhere:
+        if is_newer(rows[key], newest):
+            continue
+        old = rows.pop(key)
+        for row in new_rows:
+            if row.partial:
+                cluster = row.values[c.CLUSTER]
+                rows.setdefault((*key[:-1], cluster), {**old, c.CLUSTER: cluster})
+
+
+def _join(rows: dict[Key, Values], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
+    """Let a row of a cluster that is new have what is known of the object in one that stays."""
+    for key in sorted(old_keys):
+        for row in new_rows:
+            if row.partial and not is_newer(rows[key], row.stamp):
+                cluster = row.values[c.CLUSTER]
+                rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
+
+
+def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: bool) -> bool:
+    """Drop the rows of channels that a text has in no cluster, or of another type.
+
+    No row of the text takes their place.
+
+    Args:
+        rows: (table, key) -> row of the queue manager.
+        states: its texts.
+        merging: the texts are no later than the rows.
+
+    Returns:
+        Whether there were any.
+    """
+    qmgr = states[0].qmgr
+    observers = (EVERYBODY__FROM_ROW_OWNERS,) if merging else (EVERYBODY__FROM_ROW_OWNERS, qmgr)
+    channels = _channels(states) if rows else {}
+    gone = [
+        key
+        for key, row in rows.items()
+        if key[0] in _CHANNELS
+        and row[c.QMGR] == qmgr
+        and row.get(c.OBSERVER, EVERYBODY__FROM_ROW_OWNERS) in observers
+        and _is_out(key[0], row, channels.get(row[c.CHANNEL]))
+    ]
+    for key in gone:
+        del rows[key]
+    return bool(gone)
+
+
+def _channels(states: Sequence[TextState]) -> dict[str, Definition]:
+    """The channels that texts have in the end, by name."""
+    definitions = (x for state in together(states) for x in state.objects.values())
+    return {x.name: x for x in definitions if x.kind == "channel"}
+
+
+def _is_out(table: str, row: Values, new: Definition | None) -> bool:
+    """Whether a channel's definition, no older than a row, is none of the row's table."""
+    if new is None or new.implied or is_newer(row, values.stamp(new.attributes, "ALT")):
+        return False
+    if new.subtype not in _CHANNELS[table]:
+        return bool(new.subtype)
+    unsaid = None if new.shown else ""
+    return c.CLUSTER in row and all(
+        new.attributes.get(x, unsaid) == "" for x in ("CLUSTER", "CLUSNL")
+    )
+
+
+def is_newer(old: Mapping[str, Any], stamp: str) -> bool:
+    """True where MQ says that a row was altered after this moment."""
+    return bool(stamp) and (old.get(c.ALTERED) or "") > stamp
+
+
+# MERGED memberships:
+# What a queue manager is in its clusters, where its own channels' rows leave that open.
+#
+# Source: CONTRACT, "What MQ's texts become", 2, 4 and 10.
+
+
+def say_memberships(rows: Mapping[Key, Values], states: Sequence[TextState]) -> None:
+    """Say of own channels that are only displayed what texts say of the queue manager.
+
+    Args:
+        rows: (table, key) -> row of the queue manager; they are changed.
+        states: its texts.
+    """
+    displayed = [
+        row
+        for key, row in rows.items()
+        if key[0] == CLUSTER_CHANNELS.name
+        and is_own(row)
+        and (key[0], EVERYBODY__FROM_ROW_OWNERS, *key[2:]) not in rows
+    ]
+    if not displayed:
+        return
+    around, _ = surroundings(together(states))
+    for row in displayed:
+        if row[c.QMTYPE] is None and around.repositories is not None:
+            is_full = row[c.CLUSTER] in around.repositories
+            row[c.QMTYPE] = (QmType.REPOS if is_full else QmType.NORMAL).value
+        if row[c.SUSPENDED] is None:
+            row[c.SUSPENDED] = around.suspended.get(row[c.CLUSTER])
+
+
+def seen_of_new_repository(rows: Mapping[Key, Values], earlier: Tables, qmgr: str) -> set[Key]:
+    """What a queue manager shows of others in clusters of which it is a full repository since now.
+
+    Of texts that are merged it does not matter which come first. A later text (`--base`) does not
+    make what was shown before it newer than what has changed meanwhile.
+
+    Args:
+        rows: (table, key) -> row of the queue manager, after its texts.
+        earlier: its rows before them, by table.
+        qmgr: the queue manager.
+
+    Returns:
+        Keys of `rows`.
+    """
+    before = _full_in(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
+    channels = [row for key, row in rows.items() if key[0] == CLUSTER_CHANNELS.name]
+    anew = _full_in(channels, qmgr) - before
+    return {
+        key
+        for key, row in rows.items()
+        if key[0] in TABLES_SHOWN and key[1] == qmgr != key[2] and row[c.CLUSTER] in anew
+    }
+
+
+def _full_in(channels: Sequence[Values], qmgr: str) -> set[str]:
+    return {cluster for name, cluster in full_repositories(channels) if name == qmgr}
+
+
+# MERGED namelists:
+# Name lists that a later text changes: snapshots of earlier releases do not store them.
+#
+# Source: CONTRACT, "What MQ's texts become", 8.
+
+
+_LISTS: Final = ("CLUSNL", "REPOSNL")
+_SHARED: Final = ("CLUSTER", "REPOS", *_LISTS)
+
+
+def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject]:
+    """Name lists that a text defines while objects that only the snapshot has may hang on them.
+
+    Which of them do is not known, so that such a definition moves nothing: it is a reject, like
+    an ALTER of it.
+
+    Args:
+        base: what the snapshot has of the queue manager.
+        states: the texts.
+    """
+    anew = {key for state in states for key, x in state.objects.items() if not x.implied}
+    # A script's ALTER QMGR is never whole, but any REPOSNL in it was stored.
+    is_current = any(
+        INCOMPLETE not in x.attributes for x in base.objects.values() if x.kind == "channel"
+    )
+    unknown = (
+        x
+        for key, x in base.objects.items()
+        if key not in anew
+        and INCOMPLETE in x.attributes
+        and not (x.kind == "qmgr" and is_current)
+        and not any(PREFIX + name in x.attributes for name in _LISTS)
+    )
+    clusters = [set(_clusters(x, base)) for x in unknown]
+    used = {name for kind, name in base.objects if kind == "namelist"}
+    used |= {x for state in states for x in _lists_used(state)}
+    used |= {x for state in states for script in state.open for x in _lists_named(script)}
+    for state in states:
+        for namelist in state.objects.values():
+            names = _names(namelist)
+            if names and namelist.name not in used and any(x and x != names for x in clusters):
+                reason = (
+                    f"the snapshot has no namelists, so changing {namelist.name} has no effect. "
+                    f"Set CLUSNL({namelist.name}) or REPOSNL({namelist.name}) again on each "
+                    "object that uses it."
+                )
+                yield Reject(state.source, namelist.line, f"NAMELIST({namelist.name})", reason)
+
+
+def _names(definition: Definition) -> set[str]:
+    """What a name list says that is defined, and not only shown."""
+    if definition.kind != "namelist" or definition.shown:
+        return set()
+    return set(cook_list(definition.attributes.get("NAMES", ""))) - {""}
+
+
+def _clusters(definition: Definition, base: TextState) -> list[str]:
+    """The clusters of an object of the snapshot."""
+    clusters: list[str] = []
+    for keyword in _SHARED:
+        value = definition.attributes.get(keyword, "")
+        listed = base.objects.get(("namelist", value)) if keyword in _LISTS else None
+        clusters += cook_list(listed.attributes["NAMES"]) if listed else [value] if value else []
+    return clusters
+
+
+def _lists_used(state: TextState) -> Iterator[str]:
+    """The name lists that a text's definitions, and its SUSPEND and RESUME, name."""
+    for definition in state.objects.values():
+        yield from (definition.attributes[x] for x in _LISTS if x in definition.attributes)
+    yield from (name for keyword, name in state.suspensions if keyword in _LISTS)
+
+
+def _lists_named(script: Script) -> Iterator[str]:
+    """The name lists that a command about an object of another text names."""
+    try:
+        attributes = parse(script.text, lenient=True).attributes
+    except PieceRefusedError:
+        return
+    yield from (attributes[x] for x in _LISTS if x in attributes)
+
+
+# MERGED qmgr_update:
+# What texts of one queue manager make of the rows that a snapshot has of it: pure Python.
+#
+# A text tells a row whole (a DEFINE), in part (a DISPLAY) or changes it (an ALTER, a SUSPEND). What
+# it does not tell stays as it was; of two tellings the one with the newer ALTDATE or CLUSDATE
+# counts, and where MQ does not tell both, the one that is ingested later.
+#
+# What a queue manager's DISPLAY shows of its own objects comes before their definitions (SEMANTICS,
+# S2), and often it shows a few attributes alone: what it leaves open has the definition's value,
+# and
+# what a later text changes of the definition is changed there as well.
+#
+# Source: CONTRACT, "What MQ's texts become", 1, 6, 8 and 9.
+
 
 EVERYBODY: Final = "*"
 _EARLIER: Final = "\0earlier"
@@ -176,17 +458,19 @@ def settle(
     return settled
 
 
-def _take_all(settled: SettledRows, qmgr: str, rows: Sequence[Row], *, merging: bool) -> None:
+def _take_all(
+    settled: SettledRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
+) -> None:
     # Definitions first: what these texts display of the same objects is no older.
     for row in sorted(rows, key=lambda x: is_displayed(x.values)):
         settled.count(row.table)
-        for key, values in _aimed_at(settled, row):
-            stated = _take(settled, row, key, values)
+        for key, targeted in _aimed_at(settled, row):
+            stated = _take(settled, row, key, targeted)
             if not (merging or is_newer(settled.rows.get(own_key(key, qmgr), {}), row.stamp)):
                 supersede(settled.rows, key, stated, own_key(key, qmgr))
 
 
-def _forget_outdated(settled: SettledRows, qmgr: str, rows: Sequence[Row]) -> None:
+def _forget_outdated(settled: SettledRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
     """Drop the records that new output replaces: refused DISPLAYs, and application status."""
     for table in {row.table for row in rows if row.partial}:
         if settled.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
@@ -199,7 +483,7 @@ def _forget_outdated(settled: SettledRows, qmgr: str, rows: Sequence[Row]) -> No
         del settled.rows[key]
 
 
-def _forget_unlisted(settled: SettledRows, rows: Sequence[Row]) -> None:
+def _forget_unlisted(settled: SettledRows, rows: Sequence[SourcedRow]) -> None:
     """Drop the earlier status of whatever a later, complete DISPLAY no longer lists."""
     whole = {x.values[c.SUBJECT] for x in rows if x.table == "captures" and x.values[c.WHOLE]}
     if not whole:
@@ -238,7 +522,7 @@ def _object_name(key: Key) -> str:
 
 def _rows_of_texts(
     base: TextState, states: Sequence[TextState]
-) -> tuple[list[Row], dict[Key, Row], list[Reject]]:
+) -> tuple[list[SourcedRow], dict[Key, SourcedRow], list[Reject]]:
     """Rows of the texts, earlier definitions after the texts' commands, and what was refused."""
     rows, rejects = rows_of([base, *states])
     fresh = [row for row in rows if row.file != _EARLIER]
@@ -246,7 +530,7 @@ def _rows_of_texts(
     return fresh, after, [x for x in rejects if x.file != _EARLIER]
 
 
-def _before(base: TextState) -> dict[Key, Row]:
+def _before(base: TextState) -> dict[Key, SourcedRow]:
     """Earlier definitions as they come back of their rows: what `after` is compared with."""
     rows, _ = rows_of([base])
     return {key_of(row.table, row.values): row for row in rows}
@@ -269,8 +553,8 @@ def _places(states: Sequence[TextState]) -> dict[tuple[str, str], str]:
 
 def _change(
     settled: SettledRows,
-    before: Mapping[Key, Row],
-    after: Mapping[Key, Row],
+    before: Mapping[Key, SourcedRow],
+    after: Mapping[Key, SourcedRow],
     places: Mapping[tuple[str, str], str],
 ) -> None:
     """Change the rows whose definitions the texts' commands changed, and drop deleted ones."""
@@ -323,13 +607,13 @@ def _change_displayed(
     return [x for x in rejects if (x.file, x.line) in still or _refused_object(x)]
 
 
-def _new_of(before: Row | None, after: Row) -> Values:
+def _new_of(before: SourcedRow | None, after: SourcedRow) -> Values:
     """The attributes that commands changed."""
     old = {} if before is None else before.values
     return {x: value for x, value in after.values.items() if x not in old or old[x] != value}
 
 
-def _place(row: Row, key: Key, places: Mapping[tuple[str, str], str]) -> str | None:
+def _place(row: SourcedRow, key: Key, places: Mapping[tuple[str, str], str]) -> str | None:
     """Where a text changes a definition."""
     if row.table not in _KINDS:
         return places.get(key[2:])
@@ -338,8 +622,8 @@ def _place(row: Row, key: Key, places: Mapping[tuple[str, str], str]) -> str | N
 
 
 def _with_remote(
-    fresh: Sequence[Row], settled: SettledRows, owners: Mapping[str, Iterable[str]]
-) -> list[Row]:
+    fresh: Sequence[SourcedRow], settled: SettledRows, owners: Mapping[str, Iterable[str]]
+) -> list[SourcedRow]:
     """The rows, a CLUSSDR's status with the queue manager that only other rows name."""
     blank = {
         str(row.values[c.CHANNEL])
@@ -355,11 +639,11 @@ def _with_remote(
         for channel in sorted(blank & owners.keys())
         for qmgr in owners[channel]
     ]
-    helpers = [Row(table, dict(values), _EARLIER, 0) for values in known]
+    helpers = [SourcedRow(table, dict(values), _EARLIER, 0) for values in known]
     return list(with_remote([*fresh, *helpers]))[: len(fresh)]
 
 
-def _aimed_at(settled: SettledRows, row: Row) -> list[tuple[Key, Values]]:
+def _aimed_at(settled: SettledRows, row: SourcedRow) -> list[tuple[Key, Values]]:
     """The keys that a row is about, and its values with that key."""
     key = key_of(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
@@ -372,7 +656,7 @@ def _aimed_at(settled: SettledRows, row: Row) -> list[tuple[Key, Values]]:
     return [(key, row.values)]
 
 
-def _take(settled: SettledRows, row: Row, key: Key, values: Values) -> Values:
+def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Values) -> Values:
     """Take a row in: whole, or what it tells of one that is there; give what it told."""
     old = settled.rows.get(key)
     if old is not None:
@@ -401,7 +685,7 @@ def _take(settled: SettledRows, row: Row, key: Key, values: Values) -> Values:
     return stated
 
 
-def _read_from(row: Row, values: Values) -> str:
+def _read_from(row: SourcedRow, values: Values) -> str:
     """The source of a row that a text tells."""
     is_placed = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
     return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
@@ -415,7 +699,7 @@ def _source(old: Values, stated: Values) -> str | None:
     return source if same and not is_shown(source) and not is_open else None
 
 
-def _stated_columns(row: Row, values: Values) -> frozenset[str] | None:
+def _stated_columns(row: SourcedRow, values: Values) -> frozenset[str] | None:
     """The columns that a row tells; None = all.
 
     ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone. What a dump leaves out

@@ -1,6 +1,7 @@
-"""One snapshot of the configuration: its rows, lookups by name, and edits that write nothing."""
+"""One snapshot of the configuration: its rows, lookups by name, and edits in memory."""
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, reduce
 from itertools import groupby
@@ -13,18 +14,255 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_of
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
-from clwl_spark.snapshots.caveats import Caveat, read_caveats
-from clwl_spark.snapshots.contradictions import consistent_topology
-from clwl_spark.snapshots.inspection import CONTENT
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
-from clwl_spark.snapshots.views import EVERYBODY, FILLED, TopologyFrames, read_topology
+from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, FILLED, TopologyFrames, read_topology
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, TABLES, Table
+from clwl_spark.spark.materialize import Materialize, as_it_is, is_seen_to_differ
+from clwl_spark.tables import (
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNEL_STATUS,
+    MESSAGE_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TABLES,
+    VIEWS,
+    Table,
+)
 from clwl_spark.tables import columns as c
 
-Row = dict[str, Any]
+# MERGED contradictions:
+# Two rows of one key, as only other programs write them: no plan can be made of them.
+
+
+_SHOWN: Final = 3
+
+
+def consistent_topology(
+    lake: TableSource, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
+) -> TopologyFrames:
+    """`read_topology` for plans, which can be made where no key is there twice.
+
+    Args:
+        lake: the lake.
+        snapshot_ids: of the snapshots that are planned with.
+        keep: what to do with tables that several steps read.
+
+    Raises:
+        LakeStateError: a key is there twice; with the first keys.
+
+    Source: CONTRACT, "Topology" (nulls and ranges).
+    """
+    topology = read_topology(lake, snapshot_ids, keep)
+    _refuse_contradictions(topology)
+    return topology
+
+
+def _refuse_contradictions(topology: TopologyFrames) -> None:
+    """Refuse a topology that has a key twice, in one query over all its tables."""
+    unseen = [
+        name
+        for name in DEFAULTS
+        if not is_seen_to_differ(getattr(topology, name), TABLES[name].keys)
+    ]
+    names = _suspected(topology, unseen)
+    if not names:
+        return
+    duplicates = reduce(DataFrame.unionAll, (_repeated(topology, name) for name in names))
+    rows = duplicates.limit(_SHOWN + 1).collect()
+    if not rows:
+        return
+    keys = [f"{row['table']} ({row['row']}) {row['count']} times" for row in rows[:_SHOWN]]
+    more = " and more" if rows[_SHOWN:] else ""
+    raise LakeStateError(
+        "cannot calculate routes, because the stored cluster configuration has duplicate keys: "
+        f"{'; '.join(keys)}{more}. Keep one row per key, or ingest the files into a new snapshot."
+    )
+
+
+def _suspected(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
+    """The tables of which two rows' keys have one hash, as those of one key have.
+
+    Many statuses are grouped by a number each in a twentieth of the time that their keys take.
+    """
+    if not names:
+        return []
+    collisions = reduce(DataFrame.unionAll, (_hashes(topology, name) for name in names))
+    return [row["table"] for row in collisions.collect()]
+
+
+def _hashes(topology: TopologyFrames, name: str) -> DataFrame:
+    """The table's name, if a hash is there twice.
+
+    Grain: one row at the most.
+    """
+    frame: DataFrame = getattr(topology, name)
+    hashes = frame.select(F.xxhash64(*TABLES[name].keys).alias("hash"))
+    counts = hashes.groupBy("hash").agg(F.count(F.lit(1)).alias("rows"))
+    most = counts.agg(F.max("rows").alias("rows")).where(F.col("rows") > 1)
+    return most.select(F.lit(name).alias("table"))
+
+
+def _repeated(topology: TopologyFrames, name: str) -> DataFrame:
+    """The keys that a table has more than once.
+
+    Grain: one row per such key: table, row (the key as text), count.
+    """
+    frame: DataFrame = getattr(topology, name)
+    keys = TABLES[name].keys
+    shown = F.concat_ws(", ", *(F.coalesce(F.col(x).cast("string"), F.lit("null")) for x in keys))
+    counted = frame.groupBy(*keys).count().where(F.col("count") > 1)
+    return counted.select(F.lit(name).alias("table"), shown.alias("row"), "count")
+
+
+# MERGED caveats:
+# Caveats: what a snapshot contains that routing does not model, and that can change an answer.
+
+
+_MOST_IN_MEMORY: Final = 100_000
+_ONLY_PUBLICATIONS: Final = frozenset({c.PSMODE, c.PSCLUS, c.PARENT})
+_OBJECTS: Final = [x for x in OBJECT_TABLES if columns_of(x, Role.CAVEAT)]
+
+
+@dataclass(frozen=True, slots=True)
+class Caveat:
+    """One reason to doubt the answers that involve an object.
+
+    Attributes:
+        qmgr: the queue manager that owns the object.
+        kind: QMGR, QUEUE, TOPIC, SUB or CHANNEL.
+        name: the object's name; for QMGR, the queue manager's.
+        attribute: the MQSC keyword, or DISPLAY for a command that MQ refused.
+        value: the attribute's value; for DISPLAY, the tables that the commands would have filled.
+        applies_to: TOPIC if it affects only publications, else None.
+        text: a sentence for the user.
+    """
+
+    qmgr: str
+    kind: str
+    name: str
+    attribute: str
+    value: str
+    applies_to: ObjectType | None
+    text: str
+
+
+def read_caveats(lake: TableSource, snapshot_id: str) -> list[Caveat]:
+    """Read all caveats of a snapshot, ordered by queue manager and object."""
+    caveats = {x for table in _OBJECTS for x in _of_attributes(lake, snapshot_id, table)}
+    return sorted({*caveats, *_of_refusals(lake, snapshot_id)}, key=lambda x: (x.qmgr, x.text))
+
+
+def caveats_for(
+    caveats: Iterable[Caveat], objects: Collection[tuple[str, str, str]], object_type: str
+) -> list[str]:
+    """Select the sentences for the objects on a message's path.
+
+    Args:
+        caveats: the result of `read_caveats`.
+        objects: (qmgr, kind, name) of each object, as in `Caveat`.
+        object_type: QUEUE for a put, TOPIC for a publication.
+    """
+    relevant = (x for x in caveats if x.applies_to in (None, object_type))
+    return [x.text for x in relevant if (x.qmgr, x.kind, x.name) in objects]
+
+
+def _of_attributes(lake: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
+    kind, name_column = OBJECT_TABLES[table].kind.upper(), OBJECT_TABLES[table].name
+    columns = columns_of(table, Role.CAVEAT)
+    names = [*dict.fromkeys((c.QMGR, name_column)), *columns]
+    rows = lake.few_in_memory(table, c.SNAPSHOT_ID, [snapshot_id], _MOST_IN_MEMORY, names=names)
+    if rows is None:
+        every = lake.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id]).select(*names)
+        flagged = every.where(F.concat_ws("", *columns) != "").distinct().collect()
+        rows = pa.Table.from_pylist([x.asDict() for x in flagged], TABLES[table].arrow(names))
+    for column in columns:
+        attribute = ATTRIBUTES[table][column]
+        applies_to = ObjectType.TOPIC if column in _ONLY_PUBLICATIONS else None
+        for row in rows.filter(pc.field(column) != "").to_pylist():
+            qmgr, name, value = row[c.QMGR], row[name_column], row[column]
+            subject = qmgr if kind == "QMGR" else f"{kind}({name}) on {qmgr}"
+            text = f"{subject} has {attribute.keyword}({value}): {attribute.effect}."
+            yield Caveat(qmgr, kind, name, attribute.keyword, value, applies_to, text)
+
+
+def _of_refusals(lake: TableSource, snapshot_id: str) -> Iterator[Caveat]:
+    unknown: dict[tuple[str, ObjectType | None], list[str]] = {}
+    for row in lake.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
+        if row[c.WHOLE] is False:
+            applies_to = ObjectType.TOPIC if row[c.TABLE] in ("topics", "subscriptions") else None
+            unknown.setdefault((row[c.OBSERVER], applies_to), []).append(row[c.TABLE])
+    for (qmgr, applies_to), tables in unknown.items():
+        names = ", ".join(sorted(tables))
+        text = (
+            f"{qmgr} refused a DISPLAY or did not answer, so clwl does not know which "
+            f"{names.replace('_', ' ')} it sees. Repeat the command with authority to display "
+            "them, and ingest the output."
+        )
+        yield Caveat(qmgr, "QMGR", qmgr, "DISPLAY", names, applies_to, text)
+
+
+# MERGED channel_links:
+# Where transmission queues lead: a sender channel's other end is the receiver of the same name.
+
+
+_RECEIVING: Final = ("RCVR", "RQSTR")
+
+
+def channel_links(lake: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
+    """Map (queue manager, transmission queue) to the queue manager at the other end.
+
+    The RQMNAME in the sender's status decides. Without it, if several queue managers have a
+    receiver of the sender's name, the one whose CLUSRCVR has the sender's CONNAME is taken. A
+    transmission queue that remains ambiguous is left out.
+    """
+    rows = lake.in_memory(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    receivers: dict[str, set[str]] = defaultdict(set)
+    for row in rows:
+        if row[c.CHLTYPE] in _RECEIVING:
+            receivers[row[c.CHANNEL]].add(row[c.QMGR])
+    senders = [(x, receivers[x[c.CHANNEL]] - {x[c.QMGR]}) for x in rows if x[c.XMITQ]]
+    rivals = {name for _, names in senders if len(names) > 1 for name in names}
+    addresses = _addresses(lake, snapshot_id, rivals)
+    ends: dict[tuple[str, str], set[str]] = defaultdict(set)
+    for sender, names in senders:
+        wanted = _split(sender[c.CONNAME])
+        matching = {x for x in names if addresses[x] & wanted}
+        ends[sender[c.QMGR], sender[c.XMITQ]] |= matching or names
+    xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x, _ in senders}
+    for row in lake.in_memory(
+        MESSAGE_CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]
+    ).to_pylist():
+        xmitq = xmitqs.get((row[c.QMGR], row[c.CHANNEL]), row[c.XMITQ])
+        if xmitq and row[c.REMOTE_QMGR]:
+            ends[row[c.QMGR], xmitq] = {row[c.REMOTE_QMGR]}
+    return {xmitq: min(names) for xmitq, names in ends.items() if len(names) == 1}
+
+
+def _addresses(lake: TableSource, snapshot_id: str, qmgrs: set[str]) -> dict[str, set[str]]:
+    addresses: dict[str, set[str]] = defaultdict(set)
+    if qmgrs:
+        channels = lake.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
+        own = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
+        for qmgr, conname in own.distinct().collect():
+            addresses[qmgr] |= _split(conname)
+    return addresses
+
+
+def _split(conname: str | None) -> set[str]:
+    """The addresses of a CONNAME; 1414 is the default port, and host names ignore case."""
+    return set((conname or "").lower().replace(" ", "").replace("(1414)", "").split(",")) - {""}
+
+
+# MERGED snapshot:
+# One snapshot of the configuration: its rows, lookups by name, and edits that write nothing.
+
+
 Condition = Callable[[Callable[[str], Any]], Any]
 """Builds a row filter from a function that returns a column, either Spark's or Arrow's."""
 

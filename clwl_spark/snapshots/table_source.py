@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
 from clwl_spark.tables import TABLES
-from clwl_spark.tables.arrow import to_arrow_schema
+from clwl_spark.tables.declare import to_arrow_schema
 
 Values = Sequence[str] | Sequence[int]
 

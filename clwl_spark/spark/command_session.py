@@ -9,8 +9,7 @@ from typing import Any, Final
 from py4j.protocol import Py4JError
 from pyspark.sql import SparkSession
 
-from clwl_spark.spark.repeating import repeating
-from clwl_spark.spark.signals import on_stop
+from clwl_spark.spark.signals import on_stop, repeating
 
 _CANCEL_SECONDS: Final = 0.2
 

@@ -1,15 +1,83 @@
-"""Settings of a session: changed for a block, and made lighter to send."""
+"""Session settings, and the features that a session allows."""
 
 import threading
+import uuid
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from py4j.protocol import Py4JError
 from pyspark.sql import SparkSession
 
-from clwl_spark.spark.limits import takes_setting
+from clwl_spark.spark.embedded import is_embedded
+
+# MERGED limits:
+# What a session may be asked for: all that Spark has, or what serverless compute takes.
+#
+# Serverless compute refuses `cache`, `persist` and checkpoints, all settings but a few, and
+# whatever
+# is Java's. A session that is limited so keeps rows in files of a folder that the caller names, and
+# leaves settings as they are. Nothing else tells the two apart: what differs is in this room.
+#
+# Source: docs/how-to/deploy.md, Databricks.
+
+
+SETTINGS_TAKEN: Final = frozenset(
+    {
+        "spark.databricks.execution.timeout",
+        "spark.sql.ansi.enabled",
+        "spark.sql.files.maxPartitionBytes",
+        "spark.sql.legacy.timeParserPolicy",
+        "spark.sql.session.timeZone",
+        "spark.sql.shuffle.partitions",
+    }
+)
+"""The settings that serverless compute lets a session have otherwise; others it refuses, even to
+tell."""
+_FOLDER: Final = "clwl_rows_in"
+"""Attribute of a limited session: the folder of the rows that it keeps."""
+
+
+def limit(spark: SparkSession, folder: str) -> None:
+    """From now on the session is asked for no more than serverless compute takes.
+
+    Args:
+        spark: the session.
+        folder: where rows are kept that several steps read; '' = the session takes all again.
+    """
+    if folder:
+        setattr(spark, _FOLDER, folder.rstrip("/"))
+    elif limited_to(spark):
+        delattr(spark, _FOLDER)
+
+
+def limited_to(spark: SparkSession) -> str:
+    """The folder that a limited session keeps rows in; '' = it takes all that Spark has."""
+    folder: str = getattr(spark, _FOLDER, "")
+    return folder
+
+
+def new_folder(spark: SparkSession) -> str:
+    """A folder of a limited session that is not there yet."""
+    return f"{limited_to(spark)}/{uuid.uuid4().hex}"
+
+
+def takes_setting(spark: SparkSession, name: str) -> bool:
+    """Whether the session may be asked about a setting, and given another one."""
+    return not limited_to(spark) or name in SETTINGS_TAKEN
+
+
+def setting(spark: SparkSession, name: str, absent: str) -> str:
+    """A setting's value; `absent` where it has none, or nobody may ask."""
+    # Spark refuses an absent value that the setting could not have, unless it is none at all.
+    value = spark.conf.get(name, None) if takes_setting(spark, name) else None
+    return absent if value is None else str(value)
+
+
+# MERGED conf:
+# Settings of a session: changed for a block, and made lighter to send.
+
 
 MOMENTS_AS_NUMBERS: Final = {"spark.sql.parquet.outputTimestampType": "TIMESTAMP_MICROS"}
 """Moments in Parquet files are numbers of microseconds. Spark's own default is an older type, which
@@ -67,3 +135,165 @@ def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[
                     spark.conf.unset(name)
                 else:
                     spark.conf.set(name, value)
+
+
+# MERGED local_settings:
+# Spark's settings for a session that is started here.
+
+
+SHARED_SETTINGS: Final[Mapping[str, str]] = {
+    "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
+    "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+    "spark.sql.session.timeZone": "UTC",
+    **MOMENTS_AS_NUMBERS,
+}
+INTERPRETED: Final = {
+    "spark.sql.adaptive.enabled": "false",
+    "spark.sql.codegen.factoryMode": "NO_CODEGEN",
+    "spark.sql.codegen.wholeStage": "false",
+    "spark.sql.optimizer.runtime.bloomFilter.enabled": "false",
+}
+"""For few rows, compiling Spark's plans takes longer than interpreting them.
+
+Frames whose size Spark does not know count as huge: their joins would each get a Bloom filter.
+"""
+
+LAPTOP_SETTINGS: Final[Mapping[str, str]] = {
+    "spark.master": "local[*]",
+    "spark.driver.host": "127.0.0.1",
+    "spark.driver.bindAddress": "127.0.0.1",
+    "spark.buffer.pageSize": "4m",
+    "spark.ui.enabled": "false",
+    "spark.ui.showConsoleProgress": "false",
+    "spark.python.sql.dataFrameDebugging.enabled": "false",
+    "spark.sql.dataFrameQueryContext.enabled": "false",
+    "spark.python.unix.domain.socket.enabled": "true",
+    "spark.sql.adaptive.enabled": "false",
+    "spark.sql.execution.arrow.maxRecordsPerBatch": "50000",
+    "spark.sql.sources.parallelPartitionDiscovery.parallelism": "4",
+    "spark.databricks.delta.snapshotPartitions": "2",
+    "spark.databricks.delta.allFilesInCrc.enabled": "false",
+    "spark.sql.codegen.cache.maxEntries": "1000",
+}
+"""Defaults on one machine, where a small query's time is mostly overhead.
+
+Without unix sockets each job waits for acknowledgements between Java and Python, and with debugging
+every column is looked up in both stacks. Each sort, aggregation and broadcast takes pages, 64 MB
+each by default, which Java has to clear and collect. Spark keeps 100 compiled classes, fewer than
+one planning of many requests needs. A version's checksum need not list the table's files, and that
+list is most of what it takes to create a table. Omitting it more than halves the JVM's work.
+"""
+
+SMALL_WORK: Final = {
+    "spark.driver.memory": "2g",
+    "spark.driver.extraJavaOptions": (
+        "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC "
+        "-XX:MetaspaceSize=256m"
+    ),
+    "spark.buffer.pageSize": "1m",
+    **INTERPRETED,
+}
+"""Settings for few rows, where neither the JVM's C2 compiler nor code generation pays off.
+
+Every broadcast and sort allocates its own memory page, 64 MB by default, however few rows it has.
+Without C2, the JVM's code cache defaults to 48 MB, which is too small for Spark's planning.
+"""
+
+ROWS_BEYOND_JAVA: Final = {
+    "spark.driver.extraJavaOptions": (
+        "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseParallelGC"
+    )
+}
+"""Settings for work that reads few rows, or reads them quickly.
+
+The JVM then mostly plans queries, which the C2 compiler only delays.
+"""
+
+QUIET_LOG: Final = """\
+status = error
+rootLogger.level = error
+rootLogger.appenderRef.stderr.ref = stderr
+appender.stderr.type = Console
+appender.stderr.name = stderr
+appender.stderr.target = SYSTEM_ERR
+appender.stderr.layout.type = PatternLayout
+appender.stderr.layout.pattern = %d{HH:mm:ss} %p %c{1}: %m%n%ex
+logger.gateway.name = org.apache.spark.api.python.PythonGatewayServer
+logger.gateway.level = error
+logger.batch.name = org.apache.spark.sql.execution.streaming.runtime.MicroBatchExecution
+logger.batch.level = fatal
+logger.executor.name = org.apache.spark.executor.Executor
+logger.executor.level = fatal
+logger.tasks.name = org.apache.spark.scheduler.TaskSetManager
+logger.tasks.level = fatal
+logger.listeners.name = org.apache.spark.TaskContextImpl
+logger.listeners.level = fatal
+"""
+"""A task's error, and a stream's, is told where its end is awaited: the exception holds it. A batch
+that asks for plans, or for what is known of duplicates, ends with one and is tried again."""
+
+
+# MERGED small_queries:
+# Settings for queries on few rows, where Spark's fixed costs are nearly all of the time.
+#
+# They last for a block, after which the session has its own settings again. Adaptive execution
+# starts
+# a job for every shuffle, and a broadcast is a job too.
+
+
+ONE_TASK_ROWS: Final = 50_000
+"""Up to this many rows, one task is faster than several."""
+INTERPRETED_REQUESTS: Final = 2_000
+"""Up to this many requests, compiling the planning queries takes longer than interpreting them."""
+_LOG_PARTITIONS: Final = "spark.databricks.delta.snapshotPartitions"
+_PARTITIONS: Final = ("spark.sql.shuffle.partitions", "spark.sql.leafNodeDefaultParallelism")
+_FEW_PARTITIONS: Final = 16
+_ONE_TASK: Final = {
+    **INTERPRETED,
+    **dict.fromkeys(_PARTITIONS, "1"),
+    "spark.sql.autoBroadcastJoinThreshold": "-1",
+    "spark.sql.optimizer.disableHints": "true",
+}
+
+
+def small_logs(spark: SparkSession) -> dict[str, str]:
+    """Return the setting that keeps Delta from replaying a log in 50 tasks, unless it is set."""
+    return {_LOG_PARTITIONS: setting(spark, _LOG_PARTITIONS, "2")}
+
+
+def reading_logs(spark: SparkSession) -> AbstractContextManager[None]:
+    """Let Delta replay a table's log in one job of few tasks."""
+    return _on_the_jvm(spark, {"spark.sql.adaptive.enabled": "false"})
+
+
+def interpreting(spark: SparkSession) -> AbstractContextManager[None]:
+    """Suit the session to queries with small results: no code generation, and few tasks."""
+    return _on_the_jvm(spark, {**INTERPRETED, **_few_partitions(spark)})
+
+
+def in_few_tasks(spark: SparkSession) -> AbstractContextManager[None]:
+    """Suit the session to an aggregation of many rows into few."""
+    partitions = setting(spark, _PARTITIONS[0], "")
+    is_few = partitions.isdecimal() and int(partitions) <= _FEW_PARTITIONS
+    return _on_the_jvm(spark, {} if is_few else {_PARTITIONS[0]: str(_FEW_PARTITIONS)})
+
+
+def in_one_task(spark: SparkSession, *, when: bool = True) -> AbstractContextManager[None]:
+    """Run each query as one job with one task per shuffle. All of its inputs must be small."""
+    return _on_the_jvm(spark, _ONE_TASK) if when else nullcontext()
+
+
+def _few_partitions(spark: SparkSession) -> dict[str, str]:
+    # Without adaptive execution, nothing merges a cluster's many partitions. With 128 of them,
+    # planning a thousand requests took 6,000 tasks.
+    partitions = setting(spark, _PARTITIONS[0], "")
+    if not partitions:  # Spark's default is 200, and the leaves follow the number of cores.
+        return {_PARTITIONS[0]: str(_FEW_PARTITIONS)}
+    is_many = partitions.isdecimal() and int(partitions) > _FEW_PARTITIONS
+    return dict.fromkeys(_PARTITIONS, str(_FEW_PARTITIONS)) if is_many else {}
+
+
+def _on_the_jvm(spark: SparkSession, settings: Mapping[str, str]) -> AbstractContextManager[None]:
+    if is_embedded(spark):
+        return nullcontext()
+    return with_settings(spark, {**small_logs(spark), **settings})

@@ -25,13 +25,11 @@ from typing import Any, Final
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
-from clwl_spark.spark.machine import machine_cores, machine_memory_mib
+from clwl_spark.filesystem.access import sail_variables
+from clwl_spark.spark.libraries import SAIL, install_command
+from clwl_spark.spark.machine import TemporaryFolder, machine_cores, machine_memory_mib
 from clwl_spark.spark.private_port import LOOPBACK, private_port
-from clwl_spark.spark.repeating import repeating
-from clwl_spark.spark.runtime.libraries import SAIL, install_command
-from clwl_spark.spark.signals import uninterrupted
-from clwl_spark.spark.temporary import TemporaryFolder
-from clwl_spark.storage.access import sail_variables
+from clwl_spark.spark.signals import repeating, uninterrupted
 
 _CLIENT: Final = ("grpc", "grpc_status", "google.rpc", "google.protobuf", "zstandard")
 """What PySpark's Connect client imports, beside pandas and pyarrow."""

@@ -15,9 +15,9 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import EngineError
+from clwl_spark.filesystem import files
+from clwl_spark.spark.conf import limited_to
 from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.spark.limits import limited_to
-from clwl_spark.storage import files
 
 _GLOB: Final = frozenset("{}[]*?\\")
 

@@ -1,19 +1,27 @@
-"""Rows of this process as frames of Spark's."""
+"""DataFrame helpers that work on both Spark and Sail."""
 
 import importlib
-from collections.abc import Iterable, Mapping, Sequence
+import re
+import uuid
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache
+from itertools import count
 from typing import Any, Final, cast
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow.parquet import write_table
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import DataType, StructField, StructType
 
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
-from clwl_spark.tables.arrow import from_arrow_schema, to_arrow_schema
+from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
+
+# MERGED frames:
+# Rows of this process as frames of Spark's.
+
 
 MOST_ROWS: Final = 2**31 - 1
 """The greatest limit that a frame takes."""
@@ -223,3 +231,84 @@ def _in_a_file(spark: SparkSession, table: pa.Table) -> DataFrame:
 
 def _in_order(row: Cells, names: Sequence[str]) -> Sequence[Any]:
     return [row.get(x) for x in names] if isinstance(row, Mapping) else row
+
+
+# MERGED aggregates:
+# Aggregates that are written otherwise than Spark's own, so that every engine has them.
+
+
+_FIELDS: Final = count()
+"""Sail tells two aggregates of structs apart by the names of their fields alone."""
+
+
+def greatest_by(value: Column | str, *order: Column | str, where: Column | None = None) -> Column:
+    """`max_by` of several columns, for groups whose rows fit into an array.
+
+    Where `max_by` or `min_by` is given a struct to order by, Sail charges each group with a whole
+    batch of rows: some thousand groups use up any memory.
+
+    Args:
+        value: of the group's greatest row; of equal rows, the greatest value.
+        order: what rows are compared by; null is least.
+        where: the rows that count; None = all. A group without one gives null.
+    """
+    cells = {f"_{next(_FIELDS)}": F.col(x) if isinstance(x, str) else x for x in (*order, value)}
+    row = F.struct(*(x.alias(name) for name, x in cells.items()))
+    rows = F.collect_list(row if where is None else F.when(where, row))
+    return F.get(F.sort_array(rows, asc=False), 0)[[*cells][-1]]
+
+
+# MERGED temp_views:
+# Frames that SQL calls by name, in a session that is left as it was.
+
+
+class NamedFrames:
+    """Frames by the names that SQL has for them, whatever the session calls so.
+
+    A frame of a query that was asked by these names can be read as long as they are kept.
+    """
+
+    def __init__(self, spark: SparkSession) -> None:
+        """Name nothing yet."""
+        self._spark = spark
+        self._mark = f"clwl_{uuid.uuid4().hex[:12]}"
+        self._names: list[str] = []
+
+    def add(self, name: str, frame: DataFrame) -> None:
+        """Give a frame a name, which may replace an earlier frame."""
+        frame.createOrReplaceTempView(f"{self._mark}_{name}")
+        if name not in self._names:
+            self._names.append(name)
+
+    def query(self, sql: str) -> DataFrame:
+        """The rows of a query, as a frame."""
+        used = set(re.findall(r"\w+", sql)).intersection(self._names)
+        named = ", ".join(f"`{x}` AS (TABLE `{self._mark}_{x}`)" for x in sorted(used))
+        # A query within parentheses may begin with a WITH of its own.
+        return self._spark.sql(f"WITH {named} (\n{sql}\n)" if named else sql)
+
+    def forget(self) -> None:
+        """Take all names back."""
+        while self._names:
+            self._spark.catalog.dropTempView(f"{self._mark}_{self._names.pop()}")
+
+
+@contextmanager
+def named_frames(spark: SparkSession) -> Iterator[NamedFrames]:
+    """Lend names for frames, for the block."""
+    named = NamedFrames(spark)
+    try:
+        yield named
+    finally:
+        named.forget()
+
+
+@contextmanager
+def named_frame(frame: DataFrame) -> Iterator[str]:
+    """Lend a name for a frame, for the block; it is the frame's session that knows it."""
+    name = f"clwl_{uuid.uuid4().hex[:12]}"
+    frame.createOrReplaceTempView(name)
+    try:
+        yield name
+    finally:
+        frame.sparkSession.catalog.dropTempView(name)

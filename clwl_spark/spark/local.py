@@ -1,7 +1,4 @@
-"""Where a Spark session comes from: the one that is there, or a local one that needs no set-up.
-
-A session that somebody else made (a notebook, a cluster's job) is used as it is and left running.
-"""
+"""Find the active Spark session, or start a local one."""
 
 import atexit
 import os
@@ -10,30 +7,59 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import pyspark
+from py4j.java_gateway import JavaClass, JavaMember, JVMView
 from py4j.protocol import Py4JJavaError, Py4JNetworkError
 from pyspark import SparkConf, SparkContext
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import SetupError, WorkerLostError
-from clwl_spark.spark.conf import forget_hadoop_sources
+from clwl_spark.spark.conf import LAPTOP_SETTINGS, QUIET_LOG, SHARED_SETTINGS, forget_hadoop_sources
 from clwl_spark.spark.embedded import CONNECT_MODE
-from clwl_spark.spark.java_names import remember_java_names
-from clwl_spark.spark.local_settings import (
-    LAPTOP_SETTINGS,
-    QUIET_LOG,
-    SHARED_SETTINGS,
-)
-from clwl_spark.spark.machine import machine_cores, machine_memory_mib
+from clwl_spark.spark.machine import TemporaryFolder, machine_cores, machine_memory_mib
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.classes import archive_options
 from clwl_spark.spark.runtime.jars import delta_jars
 from clwl_spark.spark.runtime.java import java_home
 from clwl_spark.spark.signals import uninterrupted
-from clwl_spark.spark.temporary import TemporaryFolder
+
+# MERGED java_names:
+# What Java says of its classes and methods is asked once.
+#
+# PySpark asks for `functions` and its methods with each column, and Java looks through all JARs for
+# some of these names: a seventh of the time of a small route.
+
+
+def remember_java_names() -> None:
+    """Keep classes and methods of Java as they are found, in this process, from now on."""
+    _remember(JVMView, JavaClass)
+    _remember(JavaClass, JavaMember)
+
+
+def _remember(owner: type, kind: type) -> None:
+    """Let instances of `owner` keep what they look up, where it is of a kind."""
+    look_up = owner.__getattr__  # type: ignore[attr-defined]
+    if getattr(look_up, "remembers", False):
+        return
+
+    def remembering(self: Any, name: str) -> Any:  # noqa: ANN401  (as py4j's)
+        member = look_up(self, name)
+        if isinstance(member, kind):
+            vars(self)[name] = member
+        return member
+
+    remembering.remembers = True  # type: ignore[attr-defined]
+    owner.__getattr__ = remembering  # type: ignore[attr-defined]
+
+
+# MERGED local:
+# Where a Spark session comes from: the one that is there, or a local one that needs no set-up.
+#
+# A session that somebody else made (a notebook, a cluster's job) is used as it is and left running.
+
 
 MOST_MEMORY_GIGABYTES: Final = 6
 

@@ -21,6 +21,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
+from clwl_spark.spark.conf import limited_to, new_folder
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder, scratch_released
 from clwl_spark.spark.files import forget_folder
 from clwl_spark.spark.frames import (
@@ -30,8 +31,7 @@ from clwl_spark.spark.frames import (
     typed_rows,
     with_rows,
 )
-from clwl_spark.spark.limits import limited_to, new_folder
-from clwl_spark.tables.arrow import from_arrow_schema
+from clwl_spark.tables.declare import from_arrow_schema
 
 Materialize = Callable[[DataFrame], DataFrame]
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import SetupError
-from clwl_spark.spark.repeating import repeating
+from clwl_spark.spark.signals import repeating
 
 LOOPBACK: Final = "127.0.0.1"
 

@@ -1,14 +1,47 @@
-"""Ctrl-C and SIGTERM: handled, put off, or the end of a block. The main thread gets them."""
+"""Handle or defer Ctrl-C and SIGTERM, and repeat work in the background."""
 
 import signal
 import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
-from clwl_spark.spark.repeating import repeating
+# MERGED repeating:
+# Something that is done again and again, beside a block.
+
+
+@contextmanager
+def repeating(
+    do: Callable[[], object], seconds: float, faults: tuple[type[Exception], ...]
+) -> Iterator[None]:
+    """For the block, a thread does something now and then; its last turn ends before the block.
+
+    Args:
+        do: it.
+        seconds: before the first turn, and between two.
+        faults: with which a turn may fail; the next one comes all the same.
+    """
+    ended = threading.Event()
+
+    def repeat() -> None:
+        while not ended.wait(seconds):
+            with suppress(*faults):
+                do()
+
+    thread = threading.Thread(target=repeat, name="clwl-repeating", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+# MERGED signals:
+# Ctrl-C and SIGTERM: handled, put off, or the end of a block. The main thread gets them.
+
 
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
 _LOOK_SECONDS: Final = 0.1

@@ -9,8 +9,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.listener import StreamingQueryProgress
 
 from clwl_spark.errors import raised_within
-from clwl_spark.spark.limits import limit, limited_to
-from clwl_spark.spark.small_queries import reading_logs
+from clwl_spark.spark.conf import limit, limited_to, reading_logs
 
 BatchFunction = Callable[[DataFrame, int], None]
 _SLOW_START: Final = "Python worker failed to connect back"

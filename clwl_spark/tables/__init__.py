@@ -16,8 +16,21 @@ from clwl_spark.tables.administration import (
     MESSAGE_CHANNELS,
     QUEUE_STATUS,
 )
+from clwl_spark.tables.analyses import (
+    CHANNEL_EVENTS,
+    GATE_FAILURES,
+    GATE_RESULTS,
+    OBSERVED_COUNTS,
+    REALLOCATION_CHOICES,
+    REALLOCATION_EVENTS,
+    REALLOCATIONS,
+    SWITCHED_MESSAGES,
+    SWITCHES,
+    TOPIC_CONFLICTS,
+    TOPIC_COSTS,
+)
 from clwl_spark.tables.declare import Column, Table
-from clwl_spark.tables.journeys import (
+from clwl_spark.tables.hops import (
     HOP_BATCHES,
     HOP_ENDINGS,
     HOP_SAVED_STATES,
@@ -34,8 +47,6 @@ from clwl_spark.tables.loading import (
     REPEATED_PUTS,
     STATUS_EVENTS,
 )
-from clwl_spark.tables.publishing import TOPIC_CONFLICTS, TOPIC_COSTS
-from clwl_spark.tables.quality import GATE_FAILURES, GATE_RESULTS, OBSERVED_COUNTS
 from clwl_spark.tables.routing import (
     MESSAGES,
     OUTCOMES,
@@ -51,7 +62,6 @@ from clwl_spark.tables.runs import (
     SAVED_STATES,
     SNAPSHOT_RESETS,
 )
-from clwl_spark.tables.stored_changes import SNAPSHOT_CHANGES
 from clwl_spark.tables.topology import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -60,19 +70,12 @@ from clwl_spark.tables.topology import (
     INGESTED_FILES,
     QUEUE_MANAGERS,
     QUEUES,
+    SNAPSHOT_CHANGES,
     SNAPSHOT_REPLACEMENTS,
     SNAPSHOTS,
     SUBSCRIPTIONS,
     TOPICS,
     VIEWS,
-)
-from clwl_spark.tables.waiting import (
-    CHANNEL_EVENTS,
-    REALLOCATION_CHOICES,
-    REALLOCATION_EVENTS,
-    REALLOCATIONS,
-    SWITCHED_MESSAGES,
-    SWITCHES,
 )
 
 __all__ = [

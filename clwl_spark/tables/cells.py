@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.tables.moments import (
+from clwl_spark.tables.timestamps import (
     DAY,
     FIRST,
     ISO_8601,

@@ -16,7 +16,7 @@ from clwl_spark.errors import MissingColumnsError
 from clwl_spark.tables import Column as TableColumn
 from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import ISO_8601, PARTS, SPELLED
+from clwl_spark.tables.timestamps import ISO_8601, PARTS, SPELLED
 
 _KINDRED: Final = (
     ("tinyint", "smallint", "int", "bigint"),

@@ -1,12 +1,17 @@
-"""Snapshots, the topology and what was not understood of it."""
+"""The tables of a snapshot."""
 
+import json
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import ATTRIBUTES, Attribute
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, number, text, word
+
+# MERGED topology:
+# Snapshots, the topology and what was not understood of it.
+
 
 _SNAPSHOT = key(c.SNAPSHOT_ID, "The snapshot that the row belongs to")
 _OBSERVER = key(
@@ -214,3 +219,44 @@ INGESTED_FILES: Final = Table(
         Column("row_counts", "map<string,bigint>", "Rows that the files gave, by table"),
     ),
 )
+
+
+# MERGED stored_changes:
+# Snapshots of which only the changes against their base are stored.
+
+
+ROW_KEY: Final = "row_key"
+CHANGE: Final = "change"
+ROW_VALUES: Final = "row_values"
+ADDED: Final = "ADDED"
+CHANGED: Final = "CHANGED"
+REMOVED: Final = "REMOVED"
+
+SNAPSHOT_CHANGES: Final = Table(
+    "snapshot_changes",
+    "One row per row that differs between a timeline snapshot and its base",
+    (
+        key(c.SNAPSHOT_ID, "The snapshot"),
+        key(c.TABLE, "Topology table that the row belongs to"),
+        key(ROW_KEY, "JSON: the row's key without snapshot_id, in column order"),
+        word(CHANGE, (ADDED, CHANGED, REMOVED), "How the row changed from the base"),
+        text(ROW_VALUES, "JSON: the row, without snapshot_id and nulls; null = it was removed"),
+        Column(c.SOURCE, "string", "Source of the change record"),
+    ),
+)
+
+
+def parsed_row(table: Table, row_key: str, row_values: str | None) -> dict[str, Any]:
+    """A changed row by its columns, without snapshot_id; one that is not told is null.
+
+    Args:
+        table: whose row it is.
+        row_key: as `snapshot_changes` has it.
+        row_values: the same.
+    """
+    content = [x for x in table.names if x != c.SNAPSHOT_ID]
+    keys = [x for x in table.keys if x != c.SNAPSHOT_ID]
+    row: dict[str, Any] = dict.fromkeys(content)
+    row |= dict(zip(keys, json.loads(row_key), strict=True))
+    row |= json.loads(row_values or "{}")
+    return row

@@ -11,17 +11,16 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
-from clwl_spark.tables.moments import DAY, HOUR
+from clwl_spark.tables.timestamps import DAY, HOUR
 from clwl_spark.traffic.model import CountedFrame
-from clwl_spark.traffic.numbering import last_of_lake
+from clwl_spark.traffic.numbering import Last, last_of_lake, prefix_frame
 from clwl_spark.traffic.overlap import IS_REPEAT, has_message_id, mark_repeats
-from clwl_spark.traffic.restarts import Last, prefix_frame
 
 _HIGHEST: Final = "highest"
 _NEWEST: Final = "newest"

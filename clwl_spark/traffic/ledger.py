@@ -1,18 +1,98 @@
-"""Which contents of files a lake has loaded already, by their bytes and not by their names."""
+"""Track which file contents a lake has loaded."""
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from mmap import mmap
 from typing import Any, Final
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.protocol import Transaction
-from clwl_spark.delta.spark_writes import is_appended
-from clwl_spark.tables import LOADS, TABLES
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.protocol import Transaction
+from clwl_spark.store.spark_tables import is_appended
+from clwl_spark.tables import (
+    CONFIG_EVENTS,
+    COUNTER_READINGS,
+    LOADS,
+    MESSAGES,
+    OBSERVED_COUNTS,
+    OBSERVED_ROUTES,
+    REPEATED_PUTS,
+    STATUS_EVENTS,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.traffic.bounds import TimeBounds
+from clwl_spark.traffic.records.counters import FROM, TO
+
+# MERGED bounds:
+# Rows between two moments: what else files hold is left in them.
+
+
+_MOMENTS: Final = {
+    MESSAGES.name: (c.PUT_TIME, c.PUT_TIME),
+    REPEATED_PUTS.name: (c.PUT_TIME, c.PUT_TIME),
+    OBSERVED_ROUTES.name: (c.PUT_TIME, c.PUT_TIME),
+    OBSERVED_COUNTS.name: (FROM, TO),
+    STATUS_EVENTS.name: (t.AT, t.AT),
+    CONFIG_EVENTS.name: (t.AT, t.AT),
+    COUNTER_READINGS.name: (t.AT, t.AT),
+}
+"""Table -> the columns that begin and end what its rows are about."""
+
+
+@dataclass(frozen=True, slots=True)
+class TimeBounds:
+    """What is loaded.
+
+    Attributes:
+        since: rows of before are not; None = all of them are.
+        until: rows of this moment and later are not; None = all of them are.
+    """
+
+    since: datetime | None = None
+    until: datetime | None = None
+
+    @property
+    def name(self) -> str:
+        """What tells these bounds from others; "" = there are none."""
+        moments = [x.isoformat() if x else "" for x in (self.since, self.until)]
+        return "/".join(moments) if any(moments) else ""
+
+    def within(self, table: str, rows: pa.Table) -> pa.Table:
+        """The rows between the bounds; a count whole in them; those without a moment are not."""
+        if not self.name or table not in _MOMENTS:
+            return rows
+        return rows.filter(self._hold(table, rows))
+
+    def without(self, table: str, rows: pa.Table) -> pa.Table:
+        """The rows that `within` leaves out."""
+        if not self.name or table not in _MOMENTS:
+            return rows.slice(0, 0)
+        return rows.filter(pc.invert(self._hold(table, rows)))
+
+    def _hold(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
+        """(rows,) whether each is between the bounds."""
+        begin, end = _MOMENTS[table]
+        inside = pc.is_valid(rows[begin])
+        if self.since is not None:
+            inside = pc.and_kleene(inside, pc.greater_equal(rows[begin], _scalar(self.since)))
+        if self.until is not None:
+            before = pc.less if begin == end else pc.less_equal
+            inside = pc.and_kleene(inside, before(rows[end], _scalar(self.until)))
+        return inside
+
+
+def _scalar(moment: datetime) -> pa.Scalar:
+    return pa.scalar(moment, pa.timestamp("us", "UTC"))
+
+
+# MERGED ledger:
+# Which contents of files a lake has loaded already, by their bytes and not by their names.
+
 
 _APPLICATION: Final = "clwl-load-"
 _ID_LENGTH: Final = 16
@@ -155,7 +235,7 @@ def _not_written(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str
     Each lookup reads the table's log, or takes a write on Spark, so finished loads are trusted.
     """
     doubted = [x for x in rows if x[c.LOADED_AT] is None]
-    if lake.is_here:
+    if lake.uses_delta_rs:
         finished = sorted((x for x in rows if x[c.LOADED_AT]), key=lambda x: x[c.LOADED_AT])
         oldest = dict(map(_write_of, reversed(finished)))
         recreated = {x for x in oldest if x and not _is_written(lake, x, oldest[x])}
@@ -168,6 +248,6 @@ def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
     """Whether a table has a run's transaction; a MERGE of Spark's has none, and is done again."""
     if not lake.exists(table):
         return False
-    if lake.is_here:
+    if lake.uses_delta_rs:
         return lake.has_transaction(table, once(transaction_id))
     return is_appended(lake, TABLES[table], once(transaction_id))

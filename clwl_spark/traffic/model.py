@@ -17,8 +17,7 @@ from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables.columns import PUT_SEQ
 from clwl_spark.tables.loading import COPIES
-from clwl_spark.traffic.bounds import TimeBounds
-from clwl_spark.traffic.ledger import NewPart
+from clwl_spark.traffic.ledger import NewPart, TimeBounds
 from clwl_spark.traffic.records.parts import FilePart
 from clwl_spark.traffic.spool import rows_where, slices, spooled
 from clwl_spark.traffic.tabular.cells import Reading

@@ -1,22 +1,50 @@
-"""put_seq of messages whose files do not give it: in put order, on from where the lake ends."""
+"""Assign put_seq, and keep it increasing after restarts and late files."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 from numpy.typing import NDArray
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.horizon import horizon
-from clwl_spark.pipeline.ledger.clocks import credible_until
-from clwl_spark.pipeline.maintenance.memory_listing import list_memories
-from clwl_spark.tables import MESSAGES, ROUTER_MEMORY
+from clwl_spark.pipeline.ledger.staleness import (
+    changing_messages,
+    credible_until,
+    record_stale,
+    recorded,
+)
+from clwl_spark.pipeline.maintenance.restate import check_restatement, preview
+from clwl_spark.pipeline.maintenance.state_export import list_memories
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, with_one_of
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import DAY, LAST
-from clwl_spark.traffic.spool import Gatherer, Longs, TableSpool, ranges, scratch, slices
+from clwl_spark.tables import loading as t
+from clwl_spark.tables.runs import ChangeKind
+from clwl_spark.tables.timestamps import DAY, FIRST, HOUR, LAST, MINUTE, micros, moment_at
+from clwl_spark.traffic.ledger import current_loads
+from clwl_spark.traffic.spool import (
+    Gatherer,
+    Longs,
+    TableSpool,
+    ranges,
+    repeated_keys,
+    scratch,
+    slices,
+    spooled,
+)
+
+# MERGED numbering:
+# put_seq of messages whose files do not give it: in put order, on from where the lake ends.
+
 
 _NONE: Final = np.iinfo(np.int64).min
 
@@ -207,3 +235,135 @@ def _raise_to(greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Arra
     table = pa.table({"code": codes[is_given], "seq": given.drop_null()})
     for row in table.group_by("code").aggregate([("seq", "max")]).to_pylist():
         greatest[row["code"]] = max(greatest.get(row["code"], 0), row["seq_max"])
+
+
+# MERGED restarts:
+# Keep put_seq increasing when a queue manager's sequence numbers start again, such as each day.
+#
+# The number is prefixed with the put's minute. That needs no state, so a put gets the same put_seq
+# in whichever file and order it arrives, and it works for a restart at midnight in any time zone.
+
+
+PREFIXED: Final = 10**15
+"""Prefixed numbers are above this. They stay below 2**53, so JSON readers keep them exact."""
+_PER_MINUTE: Final = 10**8
+_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
+_NEVER: Final = (0, -1)
+
+Last = Mapping[str, tuple[int, int]]
+"""By queue manager, the lake's highest put_seq and latest time."""
+
+
+def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[str]]:
+    """Return messages with restarted numbers prefixed, and the queue managers that this affects."""
+    keys = rows.select(_KEYS)
+    if keys[c.PUT_SEQ].null_count == keys.num_rows:
+        return rows, []
+    lowest = keys.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "min")]).drop_null().to_pylist()
+    is_reused = any(x[c.QMGR] in last and x["put_seq_min"] <= last[x[c.QMGR]][0] for x in lowest)
+    if not is_reused and not len(repeated_keys(keys)):
+        return rows, []
+    periods = _restarting(lake, frame_from_arrow(lake.spark, keys), last)
+    if not periods:
+        return rows, []
+    names, bounds = pa.array([*periods]), np.array([*periods.values()])
+
+    def prefixed(part: pa.Table) -> pa.Table:
+        at = pc.index_in(part[c.QMGR], names).fill_null(-1).to_numpy()
+        micros = part[c.PUT_TIME].cast(pa.int64()).to_numpy()
+        is_plain = (at < 0) | ((bounds[at, 0] <= micros) & (micros <= bounds[at, 1]))
+        is_plain |= part[c.PUT_SEQ].fill_null(0).to_numpy() >= PREFIXED
+        numbers = pc.add(part[c.PUT_SEQ], np.where(is_plain, 0, micros // MINUTE * _PER_MINUTE))
+        return part.set_column(part.column_names.index(c.PUT_SEQ), c.PUT_SEQ, numbers)
+
+    return spooled(rows.schema, (prefixed(x) for _, x in slices(rows))), sorted(periods)
+
+
+def prefix_frame(lake: Lake, messages: DataFrame, last: Last) -> tuple[DataFrame, list[str]]:
+    """Do the same as `prefix_rows` for a DataFrame."""
+    periods = _restarting(lake, messages.select(*_KEYS), last)
+    if not periods:
+        return messages, []
+    rows = [(qmgr, *period) for qmgr, period in periods.items()]
+    plain = frame_from_rows(lake.spark, rows, "qmgr string, plain_from bigint, plain_to bigint")
+    micros, number = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ)
+    is_prefixed = ~micros.between(F.col("plain_from"), F.col("plain_to")) & (number < PREFIXED)
+    prefix = F.when(is_prefixed, F.floor(micros / MINUTE) * _PER_MINUTE).otherwise(0)
+    joined = messages.join(F.broadcast(plain), c.QMGR, "left")
+    return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), sorted(periods)
+
+
+def _restarting(lake: Lake, keys: DataFrame, last: Last) -> dict[str, tuple[int, int]]:
+    """Find the queue managers whose numbers restart, each with the period of its plain numbers.
+
+    Numbers restart if two puts at least an hour apart share one. Puts within the period that the
+    lake stores with plain numbers stay plain, so that they still match their copies.
+    """
+    micros, is_plain = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ) < _PER_MINUTE
+    new = keys.where(is_plain).dropna()
+    lowest = {x[0]: x[1] for x in new.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ)).collect()}
+    reusing = [x for x in lowest if x in last and lowest[x] <= last[x][0]]
+    found = {x for x in reusing if last[x][0] >= PREFIXED}
+    stored = new.limit(0)
+    if reusing:
+        stored = lake.read(MESSAGES.name, c.QMGR, reusing).select(*_KEYS).where(is_plain).dropna()
+    if found != lowest.keys():
+        both = new.unionByName(stored.join(new, [c.QMGR, c.PUT_SEQ], "left_semi"))
+        gaps = both.groupBy(c.QMGR, c.PUT_SEQ).agg((F.max(micros) - F.min(micros)).alias("gap"))
+        shared = gaps.where(F.col("gap") >= HOUR).select(c.QMGR).distinct()
+        found |= {x[0] for x in shared.collect()}
+    spans = stored.groupBy(c.QMGR).agg(F.min(micros), F.max(micros)).collect() if found else []
+    periods = {x[0]: (x[1], x[2]) for x in spans}
+    return {x: periods.get(x, _NEVER) for x in found}
+
+
+# MERGED late_puts:
+# Put the numbers that `load` generated into time order, after a file arrived late.
+#
+# A late file is numbered after the lake's last put, so that no routed message changes its key.
+# `restate` then exchanges the numbers, and the result is that of loading the files in time order.
+
+
+_REASON: Final = "puts were loaded after later ones"
+"""It identifies the rows of `data_changes`, so keep it."""
+_OLD: Final = "old_put_seq"
+_SAME: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, t.LOAD_ID)
+
+
+def mark_late(lake: Lake, times: Collection[int]) -> None:
+    """Record that generated numbers are out of time order, given each day's first late put."""
+    record_stale(lake, times, _REASON)
+
+
+@releasing()
+def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
+    """Prepare a restatement. Numbers that the user gave are never changed.
+
+    Raises:
+        LakeStateError: the restatement is not possible; nothing is changed.
+    """
+    marks = [micros(x.put_time) for x in recorded(lake, ChangeKind.STALE) if x.reason == _REASON]
+    loads = sorted({x[t.LOAD_ID] for x in current_loads(lake) if x[t.NUMBERED]}) if marks else []
+    if not loads:
+        return
+    period = preview(lake, restated_from).period
+    since = max(min(marks), (period.since if period else None) or FIRST)
+    tables = [x for x in (OBSERVED_ROUTES, MESSAGES) if lake.exists(x.name)]
+    lake.check_writable([x.name for x in tables], deletes=True)
+    check_restatement(lake)
+    with changing_messages(lake, moment_at(since), _REASON):
+        rows = with_one_of(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, loads)
+        rows = rows.where(F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *marks))
+        by_time, by_number = (
+            F.row_number().over(Window.partitionBy(c.QMGR).orderBy(*x)).alias("place")
+            for x in ([c.PUT_TIME, c.PUT_SEQ], [c.PUT_SEQ])
+        )
+        moved = checkpoint(
+            rows.select(*_SAME, F.col(c.PUT_SEQ).alias(_OLD), by_time)
+            .join(rows.select(c.QMGR, c.PUT_SEQ, by_number), [c.QMGR, "place"])
+            .where(F.col(c.PUT_SEQ) != F.col(_OLD))
+        )
+        # `messages` goes last, so that a retry after a kill finds the same moves.
+        for table in tables:
+            lake.create([table])
+            lake.update(table.name, moved, {**{x: x for x in _SAME}, c.PUT_SEQ: _OLD})

@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
 from clwl_spark.time_options import Moment, span_of
-from clwl_spark.traffic.bounds import TimeBounds
+from clwl_spark.traffic.ledger import TimeBounds
 from clwl_spark.traffic.records.timeline import TimelineOptions
 from clwl_spark.traffic.tabular.cells import Reading
 from clwl_spark.traffic.tabular.timestamps import check_time_format

@@ -19,14 +19,14 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.spark.materialize import checkpoint, rows_in_files
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables.timestamps import micros
 from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.records.duplicate_operations import rows_alike
+from clwl_spark.traffic.records.operations import rows_alike
 from clwl_spark.traffic.spool import Gatherer, Longs, pieces, scratch, slices, spooled
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables.timestamps import micros
 from clwl_spark.traffic.tabular.series import expanded, series_of
 
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from clwl_spark.mq.read.records import PassedOver
-from clwl_spark.tables.moments import moment_text
+from clwl_spark.tables.timestamps import moment_text
 from clwl_spark.traffic.model import LoadReject, LoadWarning
 from clwl_spark.traffic.records.reader import TraceNotes
 from clwl_spark.traffic.records.timeline import TimelineSummary

@@ -15,27 +15,27 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError, first_names
-from clwl_spark.pipeline.ledger.changes import changing_messages
+from clwl_spark.pipeline.ledger.staleness import changing_messages
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.input_files import sources_of
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.moments import moment_at, moment_text
+from clwl_spark.tables.timestamps import moment_at, moment_text
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
-from clwl_spark.traffic.new_content import identifying_bytes
+from clwl_spark.traffic.load import identifying_bytes
+from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.records.parts import contents
-from clwl_spark.traffic.restarts import PREFIXED
 from clwl_spark.traffic.tabular.containers import Unpacking
 from clwl_spark.traffic.tabular.delta_tables import apart, version_hashes
 from clwl_spark.traffic.tabular.file_table import writable
 from clwl_spark.traffic.writing import WITH_LOAD_ID
 
-Row = Mapping[str, Any]
 _SHOWN: Final = 5
 _OLD: Final = {c.PUT_SEQ: "old_put_seq", t.LOAD_ID: "old_load_id"}
 

@@ -13,6 +13,7 @@ from fastapi import APIRouter, Depends, HTTPException, Query, Request
 from fastapi.responses import Response, StreamingResponse
 
 from clwl_spark.errors import ClwlError, InputError, UsageError
+from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.services import inventory
@@ -34,7 +35,6 @@ from clwl_spark.services.trace import trace
 from clwl_spark.services.traffic import whole_paths
 from clwl_spark.services.what_if import explain_change, trace_change, what_if
 from clwl_spark.services.where import WhereOptions, where
-from clwl_spark.storage.secrets import without_secrets
 from clwl_spark.web import queries as q
 from clwl_spark.web.schemas import responses
 from clwl_spark.web.workers import Workers
@@ -216,13 +216,13 @@ async def get_instances(app: _App, query: Annotated[q.Named, Query()]) -> Respon
 
 
 @router.get("/explain", responses=responses("explain"))
-async def get_explain(app: _App, query: Annotated[q.Put, Query()]) -> Response:
+async def get_explain(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl explain --json`."""
     return await app.answer(lambda x: explain(x, query.for_explain()))
 
 
 @router.get("/trace", responses=responses("trace"))
-async def get_trace(app: _App, query: Annotated[q.Put, Query()]) -> Response:
+async def get_trace(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl trace --json`."""
     return await app.answer(lambda x: trace(x, query.for_trace()))
 

@@ -42,7 +42,7 @@ class MapArea(InSnapshot):
     cluster: str | None = Field(None, description="Cluster to show a part of.")
 
 
-class Put(InSnapshot):
+class PutQuery(InSnapshot):
     """One put."""
 
     qmgr: str = Field(description="Queue manager that the application is connected to.")
@@ -54,11 +54,11 @@ class Put(InSnapshot):
 
     def for_explain(self) -> ExplainOptions:
         """Return the options of `clwl explain`."""
-        return ExplainOptions(**self.model_dump(include=set(Put.model_fields)))
+        return ExplainOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
     def for_trace(self) -> TraceOptions:
         """Return the options of `clwl trace`."""
-        return TraceOptions(**self.model_dump(include=set(Put.model_fields)))
+        return TraceOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
 
 class Changes(InSnapshot):
@@ -75,7 +75,7 @@ class Changes(InSnapshot):
         return WhatIfOptions(change=tuple(self.change), snapshot=self.snapshot, method=method)
 
 
-class ChangedPut(Put, Changes):
+class ChangedPut(PutQuery, Changes):
     """One put, before and after some changes."""
 
 
@@ -85,7 +85,7 @@ class _AfterChanges(InSnapshot):
     )
 
 
-class RoundTrip(Put, _AfterChanges):
+class RoundTrip(PutQuery, _AfterChanges):
     """One put and its replies."""
 
     length: int = Field(0, ge=0, description="Message length in bytes; 0 = unknown.")

@@ -6,11 +6,11 @@ that ends with "?" can be null or absent, and the key "*" stands for any name.
 
 from typing import Any, Final
 
+from clwl_spark.analyses.review.result import Kind
 from clwl_spark.checks.findings import Impact
-from clwl_spark.checks.review.result import Kind
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.services.estate import STATES
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables.hops import Disposition
 
 _Shape = dict[str, Any]
 _TYPES: Final[dict[object, str]] = {

@@ -17,9 +17,9 @@ from fastapi.responses import Response
 from fastapi.staticfiles import StaticFiles
 from starlette.exceptions import HTTPException
 
-from clwl_spark.delta.sessions import Engine
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.quoting import named
+from clwl_spark.filesystem.locations import without_secrets
+from clwl_spark.mq.syntax import named
 from clwl_spark.services.cached import recorded_puts
 from clwl_spark.services.context import Context
 from clwl_spark.services.estate import estate
@@ -29,7 +29,7 @@ from clwl_spark.services.inventory import inventory
 from clwl_spark.services.path import paths_in
 from clwl_spark.services.what_if import WhatIfOptions, what_if
 from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.storage.secrets import without_secrets
+from clwl_spark.store.sessions import Engine
 from clwl_spark.version import __version__
 from clwl_spark.web.api import Explorer, router
 from clwl_spark.web.guard import MOST_URL_BYTES, Access, Guard, error_response

@@ -1,7 +1,7 @@
 # Gates for `clwl validate --outcomes`, which checks the results of routing.
 # Rules can query outcome_counts, rejected_counts, message_words, ordered_words, plans, candidates,
 # routes, ways, picks, accounts, message_offences and binding_offences. These are defined in
-# clwl_spark/checks/quality/outcomes.py. They can also query the lake's tables.
+# clwl_spark/checks/gates/outcomes.py. They can also query the lake's tables.
 suite: outcomes
 scope: outcomes
 rules:

@@ -9,11 +9,10 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 import clwl_spark as cw
+from clwl_spark.analyses.explain import explain as book_module
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
 from clwl_spark.paths import engine
 from clwl_spark.paths.put_plans import planned
-from clwl_spark.studies.explain import plan_cache as book_module
-from clwl_spark.studies.explain.plan_cache import PlanCache, explain_by
-from clwl_spark.studies.explain.request import ExplainRequest, explain
 from clwl_spark.tables import ROUTE_CANDIDATES
 
 

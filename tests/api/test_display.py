@@ -1,6 +1,6 @@
 """How answers are shown: frames that keep whole numbers whole, and HTML that is safe anywhere."""
 
-from clwl_spark.present.notebook import HtmlTable, fragment, frame_of
+from clwl_spark.render.notebook import HtmlTable, fragment, frame_of
 
 
 def test_whole_numbers_with_gaps_stay_whole():

@@ -12,12 +12,12 @@ from screens import lines_of
 from worlds import World, put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline import run as routing
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.present.text.route import summary_table
+from clwl_spark.render.route import summary_table
 from clwl_spark.services import doctor
-from clwl_spark.spark.runtime.doctor import Check
+from clwl_spark.spark.doctor import Check
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.traffic.samples import samples_folder
 

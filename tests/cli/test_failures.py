@@ -9,7 +9,6 @@ from pyspark.errors import AnalysisException, PySparkException, StreamingQueryEx
 
 from clwl_spark.cli import main
 from clwl_spark.cli.failures import failure
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import (
     MAKERS,
     CannotWriteError,
@@ -18,8 +17,9 @@ from clwl_spark.errors import (
     SetupError,
     UsageError,
 )
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.snapshots.semantics import semantics_in
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.snapshots.catalog import semantics_in
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
 
 

@@ -17,7 +17,7 @@ from clwl_spark.cli.entry import PANELS
 from clwl_spark.cli.handlers import doctor
 from clwl_spark.errors import GateError
 from clwl_spark.services.generate import generate_spec
-from clwl_spark.synthetic import GenerateSpec
+from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 COMMANDS = [command.name for command in cli.app.registered_commands]
 LATER = "2026-09-15T00:00:00Z"

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from clwl_spark.errors import UsageError
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables.timestamps import micros
 from clwl_spark.time_options import micros_before, micros_of, moment_of
 
 LAST = micros(datetime(2026, 9, 14, 15, tzinfo=UTC))

@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from clwl_spark.analyses.where import wanted_of
 from clwl_spark.cli.commands.share_queue import ShareQueueWords
 from clwl_spark.cli.handlers.share_queue import parse_options
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.studies.where.message_query import wanted_of
 from clwl_spark.traffic.options import bounds_of, timeline_of, zone_named
 
 NOON = "2026-09-14T12:00:00Z"

@@ -4,11 +4,9 @@ import pytest
 from screens import lines_of
 
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
-from clwl_spark.present.text.diff import attribute_text, render
-from clwl_spark.present.text.snapshots import snapshots_table
-from clwl_spark.snapshots.comparison import effective_values
+from clwl_spark.render.snapshots import attribute_text, render, snapshots_table
+from clwl_spark.snapshots.comparison import STATE, WRITABLE, effective_values
 from clwl_spark.snapshots.diff import SnapshotDiff
-from clwl_spark.snapshots.inspection import STATE, WRITABLE
 
 
 def shown(*parts):

@@ -5,13 +5,13 @@ import pytest
 from deltalake import DeltaTable, TableFeatures, write_deltalake
 
 from clwl_spark.cli import main
-from clwl_spark.delta import sessions
-from clwl_spark.delta.sessions import Engine, EngineChoice
 from clwl_spark.errors import UsageError
 from clwl_spark.services import session
-from clwl_spark.services.context import Footprint
+from clwl_spark.services.context import TableAccess
 from clwl_spark.services.session import _session_settings
-from clwl_spark.spark.local_settings import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.store import sessions
+from clwl_spark.store.sessions import Engine, EngineChoice
 from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 
 CASES = {
@@ -30,7 +30,7 @@ CASES = {
 @pytest.mark.parametrize(("rows", "needs", "reads", "wanted"), CASES.values(), ids=CASES)
 def test_java_keeps_its_second_compiler_where_many_rows_may_come(rows, needs, reads, wanted):
     assert (
-        _session_settings(EngineChoice(Engine.SPARK, rows=rows), Footprint(reads, needs=needs))
+        _session_settings(EngineChoice(Engine.SPARK, rows=rows), TableAccess(reads, needs=needs))
         == wanted
     )
 

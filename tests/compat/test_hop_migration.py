@@ -10,10 +10,10 @@ from compat import release_hops, release_lake
 from compat.release_hops import clwl
 from killed_lakes import environment
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.hops.following import follow_messages
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.store.lake import Lake
 
 LAKES = Path(__file__).with_name("releases") / "hops" / "lakes.tar.xz"
 COLUMNS = ["put_seq", "hop", "at_qmgr", "dest_qmgr", "channel", "ends"]

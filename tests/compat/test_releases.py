@@ -15,7 +15,7 @@ from clwl_spark.cli import main
 pytestmark = pytest.mark.core
 
 RELEASES = Path(__file__).with_name("releases")
-FORMAT_1 = Path(__file__).parents[1] / "routing" / "golden"
+FORMAT_1 = Path(__file__).parents[1] / "pipeline" / "golden"
 
 
 def unpacked(archive, folder):

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from clwl_spark.checks.quality.results import Scope
-from clwl_spark.checks.quality.suites import load_gates
+from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli.entry import PANELS
-from clwl_spark.mq.algorithm.ladder import EXIT, LADDER, ORDER
+from clwl_spark.mq.algorithm.rules import EXIT, LADDER, ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, RejectError
-from clwl_spark.present.questions.texts import all_questions, all_views
+from clwl_spark.render.questions.sql import all_questions, all_views
 from clwl_spark.settings import Settings
 from clwl_spark.tables import TABLES
 

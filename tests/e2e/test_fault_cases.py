@@ -22,11 +22,11 @@ from lakes import share_plans
 from pyspark.sql import SparkSession
 from worlds import World, put_rows
 
-from clwl_spark.delta import attempts
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.store import local_writes
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 
 CASES = {
@@ -89,8 +89,10 @@ def test_case_02_without_the_transaction_rows_would_be_there_twice(
         with pytest.raises(Stopped):
             world.route()
     with monkeypatch.context() as patched:
-        has = attempts.has_transaction
-        patched.setattr(attempts, "has_transaction", lambda *x: "rejected" not in x[2] and has(*x))
+        has = local_writes.has_transaction
+        patched.setattr(
+            local_writes, "has_transaction", lambda *x: "rejected" not in x[2] and has(*x)
+        )
         patched.setattr(Lake, "has_transaction", lambda *_: False)  # the check before a write
         world.route()
     there, once = (killed.tables(x.lake)["rejected_messages"] for x in (world, killed.world))

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from clwl_spark.analyses.incident.incident import remedy
 from clwl_spark.mq import commands
 from clwl_spark.mq.read.mqsc import parse
 from clwl_spark.mq.read.scan import scan
-from clwl_spark.paths.changes.change_parser import UnknownChangeError, understood
-from clwl_spark.studies.incident.wording import remedy
+from clwl_spark.paths.changes.parser import UnknownChangeError, understood
 
 NAMES = st.text("ABab09./_%", min_size=1, max_size=48)
 PIECES = [*"aZ/+-*#;,()' é", "   ", "DEFINE QL(X)", "x" * 30, "ON QM1"]

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from clwl_spark.paths.chances import chances
+from clwl_spark.paths.flows import chances
 
 
 def test_shares_are_multiplied_along_the_way():

@@ -13,12 +13,12 @@ from post_office import (
 )
 
 from clwl_spark.mq.read.texts import read_states
+from clwl_spark.paths.changes.effect import lost_sources
 from clwl_spark.paths.channels import sender_crossing
-from clwl_spark.paths.model import Place
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import as_nonpersistent, dead_lettering, delivery
-from clwl_spark.paths.sources import lost_sources
-from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
@@ -53,7 +53,7 @@ def network(spark):
 
 def crossing(network, length=0):
     found = sender_crossing(network, "SHOP", "GATE", "GATE", length)
-    return found.delivering(network, Place("GATE", "ORDERS.IN", "GATE"))
+    return found.delivering(network, Put("GATE", "ORDERS.IN", "GATE"))
 
 
 def answer(network):

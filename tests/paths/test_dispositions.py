@@ -3,13 +3,12 @@
 import pytest
 
 import clwl_spark
-from clwl_spark.delta.lake import Lake
+from clwl_spark.analyses.fixes import simulate_fixes
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.model import ANY_QUEUE, Place
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.model import ANY_QUEUE, Put
+from clwl_spark.paths.network import entry_points, network_of
 from clwl_spark.paths.verdicts import assess
-from clwl_spark.studies.fixes import simulate_fixes
+from clwl_spark.store.lake import Lake
 
 pytestmark = pytest.mark.core
 
@@ -95,41 +94,41 @@ AMQ8409I: Display Queue details.
 
 
 def topic(qmgr, string, **options):
-    return Place(qmgr, string, object_type="TOPIC", **options)
+    return Put(qmgr, string, object_type="TOPIC", **options)
 
 
 BAD_NEWS = ("harm", "1 dead_lettered SRV 2085 GONE", "1 delivered SRV")
 # put: verdict, and "share disposition qmgr reason object" of each ending
 EXPECTED = {
-    Place("APP", "WORK"): ("ok", "1 delivered SRV"),
-    Place("APP", ANY_QUEUE, "SRV"): ("ok", "1 delivered SRV"),
-    Place("APP", "UNREAD"): ("ok", "1 no_reader HUB UNREAD"),
-    Place("APP", "GONE"): ("harm", "1 refused APP 2085 GONE"),
-    Place("APP", "FULL"): ("harm", "0.5 dead_lettered HUB 2053 FULL", "0.5 delivered SRV"),
-    Place("HUB", "FULL"): ("harm", "1 refused HUB 2053 FULL"),
-    Place("APP", "SMALL", length=100): ("ok", "1 delivered HUB"),
-    Place("APP", "SMALL", length=101): ("harm", "1 dead_lettered HUB 2030 SMALL"),
-    Place("APP", "DANGLING"): ("harm", "1 dead_lettered HUB 2082 GONE"),
-    Place("APP", "BLOCKS"): ("harm", "1 blocking BARE 2082 GONE"),
-    Place("APP", "STREAMS"): ("harm", "1 delivered HUB"),
-    Place("EXIT", "WORK"): ("unknown", "1 delivered SRV"),
-    Place("USAGE", "WORK"): ("harm", "1 refused USAGE 2092 SYSTEM.CLUSTER.TRANSMIT.QUEUE"),
-    Place("CUT", "WORK"): ("harm", "1 refused CUT 2189 WORK"),
-    Place("CUT", "FULL"): ("ok", "1 delivered SRV"),
-    Place("EDGE", "GOOD"): ("ok", "1 delivered FAR"),
-    Place("EDGE", "TRIGGERED"): ("ok", "1 delivered FAR"),
-    Place("EDGE", "IDLE"): ("harm", "1 waiting EDGE IDLE"),
-    Place("EDGE", "STOPPED"): ("harm", "1 waiting EDGE STOPPED"),
-    Place("EDGE", "NOGET"): ("harm", "1 waiting EDGE X.NOGET"),
-    Place("EDGE", "UNSERVED"): ("harm", "1 waiting EDGE X.UNSERVED"),
-    Place("EDGE", "NORCVR"): ("harm", "1 waiting EDGE NORCVR"),
-    Place("EDGE", "TLS"): ("harm", "1 waiting EDGE TLS"),
-    Place("EDGE", "XFULL"): ("harm", "1 refused EDGE 2053 X.XFULL"),
-    Place("EDGE", "NARROW", length=572): ("ok", "1 delivered FAR"),
-    Place("EDGE", "NARROW", length=573): ("harm", "1 dead_lettered EDGE 2218 NARROW"),
-    Place("EDGE", "STRICT"): ("harm", "1 blocking FAR 2085 GONE"),
-    Place("EDGE", "OUT"): ("unknown", "1 unknown PARTNER PARTNER"),
-    Place("EDGE", "LOOP"): ("harm", "1 looping EDGE LOOP"),
+    Put("APP", "WORK"): ("ok", "1 delivered SRV"),
+    Put("APP", ANY_QUEUE, "SRV"): ("ok", "1 delivered SRV"),
+    Put("APP", "UNREAD"): ("ok", "1 no_reader HUB UNREAD"),
+    Put("APP", "GONE"): ("harm", "1 refused APP 2085 GONE"),
+    Put("APP", "FULL"): ("harm", "0.5 dead_lettered HUB 2053 FULL", "0.5 delivered SRV"),
+    Put("HUB", "FULL"): ("harm", "1 refused HUB 2053 FULL"),
+    Put("APP", "SMALL", length=100): ("ok", "1 delivered HUB"),
+    Put("APP", "SMALL", length=101): ("harm", "1 dead_lettered HUB 2030 SMALL"),
+    Put("APP", "DANGLING"): ("harm", "1 dead_lettered HUB 2082 GONE"),
+    Put("APP", "BLOCKS"): ("harm", "1 blocking BARE 2082 GONE"),
+    Put("APP", "STREAMS"): ("harm", "1 delivered HUB"),
+    Put("EXIT", "WORK"): ("unknown", "1 delivered SRV"),
+    Put("USAGE", "WORK"): ("harm", "1 refused USAGE 2092 SYSTEM.CLUSTER.TRANSMIT.QUEUE"),
+    Put("CUT", "WORK"): ("harm", "1 refused CUT 2189 WORK"),
+    Put("CUT", "FULL"): ("ok", "1 delivered SRV"),
+    Put("EDGE", "GOOD"): ("ok", "1 delivered FAR"),
+    Put("EDGE", "TRIGGERED"): ("ok", "1 delivered FAR"),
+    Put("EDGE", "IDLE"): ("harm", "1 waiting EDGE IDLE"),
+    Put("EDGE", "STOPPED"): ("harm", "1 waiting EDGE STOPPED"),
+    Put("EDGE", "NOGET"): ("harm", "1 waiting EDGE X.NOGET"),
+    Put("EDGE", "UNSERVED"): ("harm", "1 waiting EDGE X.UNSERVED"),
+    Put("EDGE", "NORCVR"): ("harm", "1 waiting EDGE NORCVR"),
+    Put("EDGE", "TLS"): ("harm", "1 waiting EDGE TLS"),
+    Put("EDGE", "XFULL"): ("harm", "1 refused EDGE 2053 X.XFULL"),
+    Put("EDGE", "NARROW", length=572): ("ok", "1 delivered FAR"),
+    Put("EDGE", "NARROW", length=573): ("harm", "1 dead_lettered EDGE 2218 NARROW"),
+    Put("EDGE", "STRICT"): ("harm", "1 blocking FAR 2085 GONE"),
+    Put("EDGE", "OUT"): ("unknown", "1 unknown PARTNER PARTNER"),
+    Put("EDGE", "LOOP"): ("harm", "1 looping EDGE LOOP"),
     topic("APP", "news/good"): ("ok", "1 delivered SRV"),
     topic("APP", "news/bad"): BAD_NEWS,
     topic("HUB", "news/bad"): BAD_NEWS,
@@ -165,12 +164,12 @@ def test_each_flow_ends_in_its_disposition_with_a_cause_and_a_fix(paths, put):
 
 
 def test_ok_says_when_it_assumes_that_channels_run(paths):
-    assert "APP" in assess(paths.flow(Place("APP", "WORK"))).assumption
-    assert not assess(paths.flow(Place("EDGE", "GOOD"))).assumption
+    assert "APP" in assess(paths.flow(Put("APP", "WORK"))).assumption
+    assert not assess(paths.flow(Put("EDGE", "GOOD"))).assumption
 
 
 def test_a_path_beyond_the_hop_limit_is_unknown(paths):
-    assert assess(paths.flow(Place("APP", "WORK"), most_hops=1)).verdict == "unknown"
+    assert assess(paths.flow(Put("APP", "WORK"), most_hops=1)).verdict == "unknown"
 
 
 @pytest.mark.parametrize(
@@ -182,26 +181,26 @@ def test_a_path_beyond_the_hop_limit_is_unknown(paths):
     ],
 )
 def test_a_reply_needs_its_own_route_back(paths, reply_to, verdict, ending):
-    request = paths.flow(Place("EDGE", "GOOD"))
+    request = paths.flow(Put("EDGE", "GOOD"))
     replies = paths.replies(request, *reply_to)
     assert [described(x) for x, _ in replies] == [[ending]]
     assert assess(request, replies).verdict == verdict
 
 
 def test_suggested_commands_make_the_messages_arrive(paths):
-    puts = [Place("APP", x) for x in ("FULL", "BOUND", "PRIVATE")] + [Place("USAGE", "WORK")]
-    puts += [Place("EDGE", x) for x in ("STOPPED", "IDLE", "NOGET", "NORCVR")]
+    puts = [Put("APP", x) for x in ("FULL", "BOUND", "PRIVATE")] + [Put("USAGE", "WORK")]
+    puts += [Put("EDGE", x) for x in ("STOPPED", "IDLE", "NOGET", "NORCVR")]
     check = simulate_fixes(paths, paths.flows(puts).values())
     assert (len(check.commands), check.assessment.verdict) == (len(puts), "ok"), check
 
 
 def test_a_fix_that_uncovers_a_second_fault_is_not_called_enough(paths):
-    check = simulate_fixes(paths, [paths.flow(Place("EDGE", "TWICE"))])
+    check = simulate_fixes(paths, [paths.flow(Put("EDGE", "TWICE"))])
     assert check.assessment.verdict == "harm"
     assert "2085" in check.text
 
 
 def test_entry_points_are_the_names_that_each_sender_knows(paths):
     puts = {*entry_points(paths.network)}
-    assert {Place("APP", "WORK"), Place("FAR", ANY_QUEUE, "HOME"), topic("APP", "news/bad")} <= puts
-    assert not {Place("APP", "PRIVATE"), Place("EDGE", "WORK"), Place("EDGE", "X.GOOD")} & puts
+    assert {Put("APP", "WORK"), Put("FAR", ANY_QUEUE, "HOME"), topic("APP", "news/bad")} <= puts
+    assert not {Put("APP", "PRIVATE"), Put("EDGE", "WORK"), Put("EDGE", "X.GOOD")} & puts

@@ -7,14 +7,20 @@ import pytest
 from pyspark.sql import DataFrame, SparkSession
 from small_worlds import Definition
 
-from clwl_spark.mq.algorithm.request import REQUEST_TYPES, Request
+from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.snapshots.first_opens import with_first_opens, without_asking
-from clwl_spark.snapshots.views import FILLED, VIEWER, TopologyFrames, viewers
+from clwl_spark.snapshots.views import (
+    FILLED,
+    VIEWER,
+    TopologyFrames,
+    viewers,
+    with_first_opens,
+    without_asking,
+)
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import frame_at_hand, inline
 from clwl_spark.tables import TABLES
-from clwl_spark.tables.arrow import to_arrow_schema
+from clwl_spark.tables.declare import to_arrow_schema
 
 
 class Planning:

@@ -8,20 +8,22 @@ from random_clusters import merged_tables, random_case
 from small_worlds import qmgr, queue, rcvr, seen_by, tables
 from worlds import put_rows
 
-from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.paths.put_plans import planned
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots import views
-from clwl_spark.snapshots.first_opens import (
+from clwl_spark.snapshots.views import (
     QUEUES_FULL_IN,
     QUEUES_SIGHT,
+    VIEWER,
+    read_topology,
     sight_of,
+    viewers,
     with_first_opens,
     without_asking,
 )
-from clwl_spark.snapshots.views import VIEWER, read_topology, viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import inline
 
@@ -51,7 +53,7 @@ def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypa
     for name, rows in merged_tables(cases).items():
         put_rows(lake, name, rows)
     asked = [request for case in cases for request in asked_in(case, rng)]
-    ladder = Ladder(Semantics(edition=Edition(edition)))
+    ladder = RuleSet(Semantics(edition=Edition(edition)))
     at_hand = read_topology(lake, ["S1"])
     monkeypatch.setattr(views, "_MOST_HERE", 0)
     read = read_topology(lake, ["S1"])

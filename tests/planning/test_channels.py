@@ -3,9 +3,8 @@
 import pytest
 from small_worlds import at, rcvr, receiver, seen_by, sender
 
-from clwl_spark.snapshots.channels import channels_in_view, with_channel_status
-from clwl_spark.snapshots.history_resets import neighbours, resets
-from clwl_spark.snapshots.neighbour_deltas import Differences, pair_rows
+from clwl_spark.snapshots.history_resets import Differences, neighbours, pair_rows, resets
+from clwl_spark.snapshots.views import channels_in_view, with_channel_status
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.core

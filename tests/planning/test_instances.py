@@ -3,9 +3,13 @@
 import pytest
 from small_worlds import alias, qmgr, queue, rcvr, receiver, remote, sender
 
-from clwl_spark.planning.candidates import candidates
-from clwl_spark.planning.instances import qmgr_instances, queue_instances, topic_instances
-from clwl_spark.snapshots.channels import channels_asked, with_channel_status
+from clwl_spark.planning.candidates import (
+    candidates,
+    qmgr_instances,
+    queue_instances,
+    topic_instances,
+)
+from clwl_spark.snapshots.views import channels_asked, with_channel_status
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.core

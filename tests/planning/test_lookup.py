@@ -3,9 +3,9 @@
 import pytest
 from small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType
-from clwl_spark.planning.lookup import MET_BY, LookupContext
+from clwl_spark.planning.plans import MET_BY, LookupContext
 from clwl_spark.spark.materialize import inline
 
 # L's own view has A, and queues on A and B; of B's and C's channels it knows nothing yet.

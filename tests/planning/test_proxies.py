@@ -4,7 +4,7 @@ import pytest
 from small_worlds import at, proxy, rcvr, topic
 
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.planning.proxies import handed_to, subscribed, with_scopes
+from clwl_spark.planning.topic_tree import handed_to, subscribed, with_scopes
 from clwl_spark.spark.materialize import inline
 
 

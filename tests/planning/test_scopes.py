@@ -5,8 +5,13 @@ from dataclasses import replace
 import pytest
 from small_worlds import at, rcvr, seen_by, topic
 
-from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.planning.scopes import has_no_scope, kept_local, scopes_above, scopes_with_origin
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.planning.topic_tree import (
+    has_no_scope,
+    kept_local,
+    scopes_above,
+    scopes_with_origin,
+)
 
 DEFINITIONS = (
     rcvr("L"),

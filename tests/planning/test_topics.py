@@ -3,7 +3,7 @@
 import pytest
 from small_worlds import proxy, rcvr, seen_by, topic
 
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topics import (
     destinations,
@@ -14,7 +14,7 @@ from clwl_spark.planning.topics import (
     topic_ends,
     topic_resolutions,
 )
-from clwl_spark.snapshots.channels import channels_asked
+from clwl_spark.snapshots.views import channels_asked
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.core

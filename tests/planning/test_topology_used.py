@@ -8,7 +8,7 @@ from small_worlds import at, queue, rcvr, seen_by, sender, tables
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.snapshots.contradictions import consistent_topology
+from clwl_spark.snapshots.snapshot import consistent_topology
 
 Q = queue("A", "Q", "K")
 BY_SNAPSHOT = {

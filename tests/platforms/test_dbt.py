@@ -9,7 +9,7 @@ import duckdb
 import pytest
 from platform_home import DBT, platform_program
 from platform_lake import in_order, routed_lake, view_of
-from present.questions.asking import rows_of, select_all
+from render.questions.asking import rows_of, select_all
 
 from clwl_spark.cli import main
 

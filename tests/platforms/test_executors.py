@@ -12,7 +12,7 @@ from lake_rows import differing
 from standalone import standalone_cluster
 
 from clwl_spark.cli import main
-from clwl_spark.spark.local_settings import INTERPRETED
+from clwl_spark.spark.conf import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 

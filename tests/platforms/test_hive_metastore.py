@@ -9,7 +9,7 @@ import pytest
 from hive_metastore import hive_settings
 from lake_rows import differing
 
-from clwl_spark.spark.local_settings import INTERPRETED
+from clwl_spark.spark.conf import INTERPRETED
 
 SAMPLES = Path(__file__).parents[2] / "data" / "samples" / "topology"
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--messages", "2000")

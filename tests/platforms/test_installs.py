@@ -14,7 +14,7 @@ from platform_jars import platform_jars
 from reference import Reference
 from worlds import comparable
 
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 from clwl_spark.tables import TOPOLOGY

@@ -11,7 +11,7 @@ import pytest
 from deltalake import DeltaTable
 from platform_lake import in_order, routed_lake, view_of
 
-from clwl_spark.spark.local_settings import INTERPRETED
+from clwl_spark.spark.conf import INTERPRETED
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import delta_jars, jars_for
 from clwl_spark.spark.runtime.java import java_home

@@ -15,9 +15,9 @@ from platform_jars import ABFS, ABFS_EXCLUDED, GCS, S3A, S3A_EXCLUDED, platform_
 from store_faults import Handler, proxy_before
 from working_day import MORNING, OF_THE_NIGHT, assert_as_on_the_disk, worked
 
+from clwl_spark.filesystem import access
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
-from clwl_spark.storage import access
 
 pytestmark = pytest.mark.timeout(2400)
 TOKEN = "planted-access-token"  # noqa: S105

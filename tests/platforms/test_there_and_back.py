@@ -9,8 +9,8 @@ from damaged_lakes import compact_and_vacuum
 from deltalake import DeltaTable, write_deltalake
 from worlds import World, comparable, put_rows
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.present.metrics.reading import read_figures
+from clwl_spark.render.metrics import read_figures
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
 pytestmark = pytest.mark.spark

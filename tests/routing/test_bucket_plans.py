@@ -18,11 +18,11 @@ from clwl_spark.pipeline.maintenance.replay import (
     replayed,
 )
 from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
-from clwl_spark.routing.intake.blocks import from_ipc
-from clwl_spark.routing.state.answers import Answers
-from clwl_spark.routing.state.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
-from clwl_spark.routing.state.history import Memory
-from clwl_spark.routing.state.sender import Sender
+from clwl_spark.routing.answers import Answers
+from clwl_spark.routing.blocks import from_ipc
+from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
+from clwl_spark.routing.history import RoutingState
+from clwl_spark.routing.sender import Sender
 from clwl_spark.tables import OUTCOMES
 
 SNAPSHOTS = ["S0", "S1", "S2"]
@@ -132,7 +132,7 @@ def test_routes_of_restored_bindings_come_behind_each_queue_managers_own(bucket)
     assert [x[0] for x in routes_of(bucket, 2, 3)] == ["B", "C", "OLD.N"]
 
 
-def sender_with(memory: Memory) -> Sender:
+def sender_with(memory: RoutingState) -> Sender:
     """Of one plan, with A at weight 20 and B at 50; S1 resets."""
     document = facts([plan(1)], [route(1, "A", clwlwght=20), route(1, "B")], resets=["S1"])
     return Sender(read_facts({"L": document}, SNAPSHOTS), 0, memory, SNAPSHOTS)
@@ -154,7 +154,7 @@ def history(a: tuple, b: tuple, old: tuple) -> dict:
 
 
 def test_a_sender_goes_on_with_its_memory_and_keeps_channels_that_no_plan_has():
-    memory = Memory(counter=9, balance=history((9, 100), (8, 70), (3, 40)))
+    memory = RoutingState(counter=9, balance=history((9, 100), (8, 70), (3, 40)))
     sender = sender_with(memory)
     assert not sender.has_routed
     assert chosen_in(sender, 0, 0, 0) == "BBA"
@@ -173,13 +173,15 @@ def test_a_sender_goes_on_with_its_memory_and_keeps_channels_that_no_plan_has():
 def test_a_message_brings_the_reset_of_an_earlier_snapshot_unless_it_was_brought(
     brought, goes, after
 ):
-    memory = Memory(counter=9, brought={*brought}, balance=history((8, 100), (9, 70), (3, 40)))
+    memory = RoutingState(
+        counter=9, brought={*brought}, balance=history((8, 100), (9, 70), (3, 40))
+    )
     assert chosen_in(sender_with(memory), 2) == goes
     assert (memory.balance, memory.brought) == (after, {*SNAPSHOTS})
 
 
 def test_a_put_seq_that_is_not_above_the_highest_is_late_in_whichever_window():
-    memory = Memory(highest_put_seq=5)
+    memory = RoutingState(highest_put_seq=5)
     sender = sender_with(memory)
     assert sender.late(np.array([1, 2])).tolist() == [True, True]
     assert sender.late(np.array([5, 6, 6, 7])).tolist() == [True, False, True, False]
@@ -251,13 +253,15 @@ def went(put_seq: int, to: str, **cells) -> dict:
 def test_outcomes_are_replayed_by_put_seq_and_those_that_chose_nothing_move_nothing():
     rows = [went(5, "A", bound=True), went(3, "A"), went(2, "L"), went(1, "A")]
     (memory,) = replay_of((NOT_KNOWN, [*rows, went(4, "B", reason=2051)])).memories.values()
-    assert memory == Memory(3, 5, {"S0"}, {("A", "TO.A"): (3, 100), ("L", "TO.L"): (2, 20)})
+    assert memory == RoutingState(3, 5, {"S0"}, {("A", "TO.A"): (3, 100), ("L", "TO.L"): (2, 20)})
 
 
 def test_a_late_outcome_is_replayed_in_its_batch_and_takes_no_reset_back():
     first, late = [went(5, "A"), went(6, "B", snapshot_id="S2")], went(1, "B", out_of_order=True)
     (memory,) = replay_of((1, [late]), (0, first)).memories.values()
-    assert memory == Memory(3, 6, {*SNAPSHOTS}, {("A", "TO.A"): (1, 0), ("B", "TO.B"): (3, 40)})
+    assert memory == RoutingState(
+        3, 6, {*SNAPSHOTS}, {("A", "TO.A"): (1, 0), ("B", "TO.B"): (3, 40)}
+    )
 
 
 @pytest.mark.parametrize(

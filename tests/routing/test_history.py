@@ -9,10 +9,10 @@ import pytest
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.intake.blocks import bucket_of
-from clwl_spark.routing.state.history import (
+from clwl_spark.routing.blocks import bucket_of
+from clwl_spark.routing.history import (
     STATE_SCHEMA,
-    Memory,
+    RoutingState,
     chosen_channels,
     from_bytes,
     from_state,
@@ -21,8 +21,8 @@ from clwl_spark.routing.state.history import (
     to_state,
 )
 
-FRESH = Memory()
-USED = Memory(
+FRESH = RoutingState()
+USED = RoutingState(
     counter=7,
     highest_put_seq=2**40,
     brought={"S1", "S2"},
@@ -35,7 +35,7 @@ USED = Memory(
 
 
 @pytest.mark.parametrize("memory", [FRESH, USED])
-def test_a_memory_comes_back(memory: Memory) -> None:
+def test_a_memory_comes_back(memory: RoutingState) -> None:
     assert from_bytes(to_bytes(memory)) == memory
 
 

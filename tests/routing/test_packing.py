@@ -9,16 +9,15 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from clwl_spark.pipeline.engines.batch_results import distinct_requests, rejected_of
+from clwl_spark.pipeline.engines.embedded import distinct_requests, rejected_of
 from clwl_spark.pipeline.engines.tasks import PackTask, RouteResult, pack
-from clwl_spark.pipeline.intake import splits
-from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW
-from clwl_spark.pipeline.intake.splits import Split
+from clwl_spark.pipeline.intake import by_arrow
+from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, Split
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import MESSAGES
 
-PINS = (Pin("S1", 0),)
+PINS = (SnapshotRef("S1", 0),)
 
 
 def task(folder: Path, packing: str, *puts: tuple[str, str | None]) -> PackTask:
@@ -71,7 +70,7 @@ def test_rejected_messages_wait_on_disk_until_they_are_written(tmp_path: Path) -
 def test_duplicates_are_stored_once_each_when_their_file_takes_several_batches(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(splits, "_BATCH_ROWS", 4)
+    monkeypatch.setattr(by_arrow, "_BATCH_ROWS", 4)
     (split,) = task(tmp_path, "7", *(("A", f"Q{x}") for x in range(18))).splits
     # Buckets report their rows in any order. The second batch of the file has none.
     blocks = [pa.table({SPLIT_ROW: pa.array(x, pa.int32())}) for x in ([17, 3, 8], [11, 0, 12])]

@@ -4,8 +4,8 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from clwl_spark.routing.intake.blocks import to_ipc
-from clwl_spark.routing.state.spool import Spool
+from clwl_spark.routing.blocks import to_ipc
+from clwl_spark.routing.window import Spool
 
 BLOCKS, ROWS = 8, 20_000
 """A block has 160 KB of keys and a payload of 200; of one MiB half is for blocks that wait."""

@@ -5,7 +5,7 @@ import struct
 import pytest
 from pyspark.sql import functions as F
 
-from clwl_spark.routing.hops.tickets import ticket, unpacked
+from clwl_spark.routing.hops import ticket, unpacked
 from clwl_spark.spark.frames import frame_from_rows
 
 TYPES = (

@@ -11,9 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.routing.intake.blocks import WITH_IDS, to_ipc
-from clwl_spark.routing.state.spool import Slice, Spool
-from clwl_spark.routing.state.window import Payloads, Window, in_order, is_ascending
+from clwl_spark.routing.blocks import WITH_IDS, to_ipc
+from clwl_spark.routing.window import Payloads, Slice, Spool, Window, in_order, is_ascending
 
 
 class Message(NamedTuple):

@@ -5,11 +5,11 @@ import sys
 from types import ModuleType
 
 import pytest
+from analyses.trace.way_files import lake_of
 from builders import candidates, dest
 from pyspark.sql import functions as F
 from scenario_files import START
 from small_worlds import qmgr, queue, rcvr, remote, sender, tables
-from studies.trace.way_files import lake_of
 from worlds import put_rows
 
 from clwl_spark.cli import main

@@ -14,8 +14,7 @@ from pyspark.sql.types import LongType, StringType, StructField, StructType
 from seed import SEED
 
 from clwl_spark.mq.algorithm.choose import Choices, recent_routes
-from clwl_spark.rules.recently_used import keep_most_recently_used
-from clwl_spark.rules.routes import ROUTE_ORDER
+from clwl_spark.rules.marking import ROUTE_ORDER, keep_most_recently_used
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES
 

@@ -8,12 +8,11 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.mq.algorithm.ladder import later_than_put_enabled
+from clwl_spark.mq.algorithm.rules import later_than_put_enabled
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.rules import AFTER_EXIT, BEFORE_EXIT, eliminate
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.rules.marking import CHOICE_KEY
-from clwl_spark.rules.routes import choice_reason
+from clwl_spark.rules.marking import CHOICE_KEY, choice_reason
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 
 pytestmark = pytest.mark.core

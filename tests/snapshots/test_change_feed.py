@@ -9,8 +9,8 @@ from deltalake import DeltaTable
 from small_worlds import qmgr, queue, rcvr
 from topology_frames import frames, write_snapshot
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.snapshots.write import Snapshot
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, TOPOLOGY
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 from readings import read_text
 
 from clwl_spark.mq.attributes import effective
-from clwl_spark.mq.quoting import cook_list
-from clwl_spark.snapshots.change_script import DEFINING_TABLES, change_scripts
+from clwl_spark.mq.syntax import cook_list
+from clwl_spark.snapshots.definitions import DEFINING_TABLES, change_scripts
 from clwl_spark.snapshots.mqsc_writer import texts_of
 
 START = """ALTER QMGR REPOS(K) DEADQ(DLQ) CHLAUTH(ENABLED)

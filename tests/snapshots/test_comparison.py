@@ -7,11 +7,10 @@ from random import Random
 import pytest
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
-from clwl_spark.paths.changes.differences import changed_rows
-from clwl_spark.snapshots.comparison import effective_values, stored_values
+from clwl_spark.paths.changes.scope import changed_rows
+from clwl_spark.snapshots.comparison import STATE, effective_values, stored_values
 from clwl_spark.snapshots.diff import compare
-from clwl_spark.snapshots.in_memory import as_table
-from clwl_spark.snapshots.inspection import STATE
+from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES

@@ -6,11 +6,11 @@ import pytest
 from small_worlds import qmgr, queue, rcvr, sender
 from topology_frames import frames, write_snapshot
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
 from clwl_spark.pipeline.snapshots.write import Snapshot
 from clwl_spark.snapshots.diff import compare, diff
+from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 BEFORE = (

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from clwl_spark.snapshots.display_rows import displayed
+from clwl_spark.snapshots.mqsc_writer import displayed
 
 
 def queue(name="Q", observer="L", **more):

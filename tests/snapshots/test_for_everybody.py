@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.snapshots.ingest import STEM, IngestOptions, ingest
+from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 RECEIVER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CONNAME('{0}(1414)') CLUSTER(K)\n"

@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 import pytest
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, LakeStateError
 from clwl_spark.pipeline.snapshots.ingest import STEM, IngestOptions, ingest
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_PLANS, TABLES
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

@@ -5,14 +5,14 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
-from clwl_spark.checks.quality.results import Scope
-from clwl_spark.checks.quality.suites import load_gates
+from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.changes.changed_tables import changed_by_words
+from clwl_spark.paths.changes.apply import changed_by_words
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import compare
+from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 CLUSTER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('{0}')\n"

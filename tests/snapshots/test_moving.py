@@ -2,12 +2,11 @@
 
 import pytest
 
-from clwl_spark.mq.read.records import Row
+from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.cluster_moves import move
-from clwl_spark.snapshots.in_memory import as_table, count_changes
-from clwl_spark.snapshots.memberships import say_memberships, seen_of_new_repository
-from clwl_spark.snapshots.own_display import key_of
+from clwl_spark.snapshots.qmgr_rows import key_of
+from clwl_spark.snapshots.qmgr_update import move, say_memberships, seen_of_new_repository
+from clwl_spark.snapshots.reading import as_table, count_changes
 
 MONDAY, TUESDAY = "2026-09-14 08.00.00", "2026-09-15 08.00.00"
 
@@ -27,7 +26,7 @@ def keyed(*rows):
 
 
 def told(row, **how):
-    return Row(*row, "later.mqsc", 1, **how)
+    return SourcedRow(*row, "later.mqsc", 1, **how)
 
 
 def moved(before, *later, merging=False):

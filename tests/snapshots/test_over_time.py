@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from worlds import put_rows
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
 from clwl_spark.pipeline.snapshots.write import DROPPED, withdraw
 from clwl_spark.snapshots import input_files as reading
 from clwl_spark.snapshots.diff import compare
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

@@ -10,7 +10,7 @@ from mq.read.mqsc_texts import session, two_columns
 from reference import Reference
 
 from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.tables import MESSAGES, TOPOLOGY_TABLES
 
 SEED = int(os.environ.get("CLWL_SEED") or Random().randrange(10**6))

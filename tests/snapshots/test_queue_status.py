@@ -6,14 +6,14 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
 
-from clwl_spark.checks.quality.results import Scope
-from clwl_spark.checks.quality.suites import load_gates
+from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.changes.changed_tables import NothingHitError, changed_to
+from clwl_spark.paths.changes.apply import NothingHitError, changed_to
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import diff
+from clwl_spark.store.lake import Lake
 
 COMMANDS = "SYSTEM.CLUSTER.COMMAND.QUEUE"
 DEFINED = HEADER.format(qmgr="QM1") + (

@@ -3,8 +3,8 @@
 import pytest
 
 from clwl_spark.mq.read.texts import read_states
+from clwl_spark.snapshots.qmgr_rows import by_table
 from clwl_spark.snapshots.qmgr_update import Neighbours, settle
-from clwl_spark.snapshots.row_owners import by_table
 from clwl_spark.tables import TABLES
 
 BASE = """

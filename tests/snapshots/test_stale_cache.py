@@ -7,7 +7,7 @@ from mq.read.mqsc_texts import queue, session, two_columns
 
 import clwl_spark as cw
 from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.reading import read_snapshot
 
 RECEIVER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CONNAME('{0}') CLUSTER(K)\n"
 FULL = "ALTER QMGR REPOS(K)\n" + RECEIVER.format("FR")

@@ -10,9 +10,9 @@ from readings import read_texts
 
 from clwl_spark.mq.attributes import default_of
 from clwl_spark.mq.read.merge import KEYS
+from clwl_spark.snapshots.definitions import key_of
 from clwl_spark.snapshots.mqsc_writer import texts_of
-from clwl_spark.snapshots.row_owners import owner
-from clwl_spark.snapshots.spelling import key_of
+from clwl_spark.snapshots.qmgr_rows import owner
 
 MQ_NAMES = st.text("ABCabc019./_%", min_size=1, max_size=20)
 STRINGS = st.text("ab/+#*() '-\"&<>[]{}=,;:é", max_size=30).map(lambda x: " ".join(x.split()))

@@ -10,16 +10,17 @@ from topology_frames import write_snapshot
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.pipeline.maintenance.dropping import drop_snapshot
-from clwl_spark.pipeline.snapshots.timeline import (
+from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
+from clwl_spark.pipeline.snapshots.write import (
     Moment,
     RowChange,
+    Snapshot,
+    first_used,
     line_of,
     refuse_followed,
     refuse_steps,
     write_moments,
 )
-from clwl_spark.pipeline.snapshots.write import Snapshot, first_used
 
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
 STATUS = {"qmgr": "L", "channel": "TO.A", "chltype": "CLUSSDR", "remote_qmgr": "A"}

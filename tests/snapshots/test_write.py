@@ -7,7 +7,6 @@ from pyspark.sql import functions as F
 from small_worlds import message_channel, qmgr, queue, rcvr, sender
 from topology_frames import frames, rows_of, versions, write_snapshot
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import (
     InputError,
     LakeStateError,
@@ -15,6 +14,7 @@ from clwl_spark.errors import (
     TopologyError,
 )
 from clwl_spark.pipeline.snapshots.write import Snapshot, write_topology
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_PLANS
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)

@@ -3,7 +3,7 @@
 import pytest
 from pyspark.sql import functions as F
 
-from clwl_spark.spark.aggregates import greatest_by
+from clwl_spark.spark.frames import greatest_by
 
 ROWS = [
     (1, 5, None, "z"), (1, 5, "A", "null is least"), (1, 4, "B", "z"),

@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import pytest
 from pyspark.errors import PySparkException
 
-from clwl_spark.delta.catalogs import refuse_forgotten
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.pipeline.hops.lakes import lake_at
+from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.spark_tables import refuse_forgotten
 from clwl_spark.tables import MESSAGES
 
 KEPT = {

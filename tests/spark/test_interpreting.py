@@ -2,8 +2,7 @@
 
 import pytest
 
-from clwl_spark.spark.conf import with_settings
-from clwl_spark.spark.small_queries import interpreting
+from clwl_spark.spark.conf import interpreting, with_settings
 
 PARTITIONS = "spark.sql.shuffle.partitions"
 

@@ -2,8 +2,7 @@
 
 import pytest
 
-from clwl_spark.spark.conf import with_settings
-from clwl_spark.spark.limits import limit, limited_to, setting
+from clwl_spark.spark.conf import limit, limited_to, setting, with_settings
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
 
 pytestmark = pytest.mark.spark

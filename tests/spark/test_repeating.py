@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from clwl_spark.spark.repeating import repeating
+from clwl_spark.spark.signals import repeating
 
 PATIENCE = 60
 """Seconds after which a test gives up; none that passes waits for them."""

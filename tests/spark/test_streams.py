@@ -7,18 +7,18 @@ from pyspark.errors import PySparkException, StreamingQueryException
 from pyspark.sql.streaming import StreamingQueryListener
 
 from clwl_spark.errors import LakeStateError, MissingLakeError, raised_within
-from clwl_spark.pipeline.engines.batch import PlansMissingError
+from clwl_spark.pipeline.engines.spark import PlansMissingError
 from clwl_spark.spark import streams
 from clwl_spark.spark.streams import figures_of, run_batches
 
 CONNECT = """\
 [STREAM_FAILED] Query terminated with exception: [PYTHON_EXCEPTION] Found error:
 Traceback (most recent call last):
-  File "clwl_spark/pipeline/engines/batch.py", line 9, in write
+  File "clwl_spark/pipeline/engines/spark.py", line 9, in write
 clwl_spark.errors.SplitError: a file is gone
 
 During handling of the above exception, another exception occurred:
-clwl_spark.pipeline.engines.batch.PlansMissingError: 3 plans are missing
+clwl_spark.pipeline.engines.spark.PlansMissingError: 3 plans are missing
  SQLSTATE: 38000
 
 JVM stacktrace:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from clwl_spark.spark import temporary
-from clwl_spark.spark.temporary import PREFIXES, TemporaryFolder
+from clwl_spark.spark import machine
+from clwl_spark.spark.machine import PREFIXES, TemporaryFolder
 
 HOLDS = """
 import sys
@@ -25,7 +25,7 @@ sys.stdin.read()
 def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The system's folder of temporary files, in which no folder is young."""
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    monkeypatch.setattr(temporary, "_YOUNG_SECONDS", -1)
+    monkeypatch.setattr(machine, "_YOUNG_SECONDS", -1)
     return tmp_path
 
 
@@ -68,10 +68,10 @@ def test_what_is_not_ours_or_young_stays(place: Path, monkeypatch: pytest.Monkey
     (place / f"{PREFIXES[0]}link").symlink_to(place / "elsewhere")
     (place / f"{PREFIXES[0]}file").write_text("x")
     before = {*place.iterdir()}
-    temporary.sweep()
+    machine.sweep()
     assert {*place.iterdir()} == before
     mine.close()
-    monkeypatch.setattr(temporary, "_YOUNG_SECONDS", 60)
+    monkeypatch.setattr(machine, "_YOUNG_SECONDS", 60)
     (place / f"{PREFIXES[1]}young").mkdir()
-    temporary.sweep()
+    machine.sweep()
     assert (place / f"{PREFIXES[1]}young").is_dir()

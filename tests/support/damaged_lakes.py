@@ -9,7 +9,7 @@ from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 from worlds import World
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.store.lake import Lake
 
 ROUTED = (
     "outcomes",

@@ -27,7 +27,7 @@ with atheris.instrument_imports(
         "clwl_spark.mq",
         "clwl_spark.traffic",
         "clwl_spark.text",
-        "clwl_spark.checks.diagnosis",
+        "clwl_spark.analyses.diagnose",
     ]
 ):
     import evidence_texts

@@ -15,9 +15,9 @@ from lakes import share_plans
 from pyspark.sql import DataFrame, SparkSession
 from worlds import World
 
-from clwl_spark.delta.lake import Lake
+from clwl_spark.store.lake import Lake
 
-SCRIPT = Path(__file__).parents[1] / "routing" / "killed_run.py"
+SCRIPT = Path(__file__).parents[1] / "pipeline" / "killed_run.py"
 STEPS = (
     "runs",
     "snapshot_resets",

@@ -6,9 +6,9 @@ from pathlib import Path
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 
-from clwl_spark.storage import access
-from clwl_spark.storage.files import is_file
-from clwl_spark.storage.places import is_store
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.files import is_file
+from clwl_spark.filesystem.locations import is_store
 from clwl_spark.tables import TABLES
 
 OF_A_RUN = {

@@ -19,8 +19,8 @@ from urllib.parse import unquote
 
 import trustme
 
-from clwl_spark.mq.read.other_attributes import interpreted
 from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.values import interpreted
 
 USER, PASSWORD = "clwl", "s3cr3t-pä$$ #word"
 DEMO = Path(__file__).parents[2] / "data" / "samples" / "topology"

@@ -19,8 +19,8 @@ import pytest
 from pyspark.sql import SparkSession
 
 import clwl_spark as cw
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.store.lake import Lake
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 DAYS = 6

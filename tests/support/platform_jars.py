@@ -9,9 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from clwl_spark.spark.runtime import cache_folder
-from clwl_spark.spark.runtime.jars import ATTEMPTS, PAUSE_SECONDS, resolve
+from clwl_spark.spark.runtime.jars import ATTEMPTS, PAUSE_SECONDS, resolve, trust_options
 from clwl_spark.spark.runtime.java import java_home
-from clwl_spark.spark.runtime.network import trust_options
 
 SDK = "2.57.8"
 S3A = (

@@ -8,8 +8,8 @@ from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import Reject, TextState
 from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.snapshots.qmgr_rows import owner
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, SettledRows, settle
-from clwl_spark.snapshots.row_owners import owner
 
 Rows = dict[str, list[dict[str, Any]]]
 

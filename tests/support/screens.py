@@ -7,7 +7,7 @@ from collections import Counter
 from rich.console import Console, Group
 
 from clwl_spark.cli.screen import Screen
-from clwl_spark.present.printable import SafeRenderable
+from clwl_spark.render.terminal import SafeRenderable
 
 WIDTHS = (60, 80, 120)
 _NAME = re.compile(r"[\w./%]*[A-Z0-9][\w./%]*")

@@ -35,16 +35,15 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.maintenance.permissions import is_running
+from clwl_spark.pipeline.maintenance.compaction import is_running, maintain
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.upkeep import maintain
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import WRITTEN, RouteOptions, route
+from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)

@@ -16,10 +16,10 @@ import pytest
 
 import clwl_spark
 from clwl_spark import cli
-from clwl_spark.delta.sessions import session_for
 from clwl_spark.pipeline.engines.workers import Workers, workers
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
+from clwl_spark.store.sessions import session_for
 
 TESTS = str(Path(__file__).parents[1])
 EXPENSIVE = (

@@ -7,10 +7,10 @@ from lakes import lake_with, made_once
 from pyspark.sql import SparkSession
 from worlds import put_rows
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.store.lake import Lake
 
 Row = dict[str, Any]
 FIRST = Semantics(edition=Edition.FIRST)

@@ -13,7 +13,7 @@ from worlds import World
 
 from clwl_spark.cli import main
 
-SCRIPT = Path(__file__).parents[1] / "routing" / "faulty_run.py"
+SCRIPT = Path(__file__).parents[1] / "pipeline" / "faulty_run.py"
 
 
 def clwl(

@@ -19,10 +19,10 @@ from deltalake import write_deltalake
 from e2e.connect.in_turn import answer
 from e2e.connect.sides import comparable, rows, tables
 
-from clwl_spark.delta.sessions import choose_engine, lake_of, session_for
+from clwl_spark.filesystem import access
 from clwl_spark.settings import read_settings
-from clwl_spark.spark.local_settings import SMALL_WORK
-from clwl_spark.storage import access
+from clwl_spark.spark.conf import SMALL_WORK
+from clwl_spark.store.sessions import choose_engine, lake_of, session_for
 from clwl_spark.tables import TABLES
 
 TESTS = Path(__file__).parents[1]

@@ -12,11 +12,11 @@ from pyspark.sql.types import StructField, StructType
 from random_clusters import Case, merged_tables, random_case
 from reference import Reference
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES, TABLES
 
 Row = dict[str, Any]

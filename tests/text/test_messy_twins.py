@@ -12,10 +12,10 @@ import pytest
 from readings import combine, read_text
 from seed import SEED
 
-from clwl_spark.checks.assertions.files import load_assertions
-from clwl_spark.checks.quality.positions import read_yaml
+from clwl_spark.analyses.assertions.files import load_assertions
+from clwl_spark.checks.gates.suites import read_yaml
 from clwl_spark.logs import ignore_progress
-from clwl_spark.paths.changes.change_parser import understood
+from clwl_spark.paths.changes.parser import understood
 from clwl_spark.small_files import read_small_text, read_toml
 from clwl_spark.snapshots.input_files import read_here, sources_of
 from clwl_spark.text import limits

@@ -7,7 +7,7 @@ from rich.console import Group
 from rich.text import Text
 
 from clwl_spark.cli.screen import Screen
-from clwl_spark.storage.secrets import without_secrets
+from clwl_spark.filesystem.locations import without_secrets
 
 COMMAND = "clwl repository --lake 'my lake' --qmgr QM1 --object A.VERY.LONG.QUEUE.NAME"
 LINES = f"{'word ' * 20}\nsee: {COMMAND}"

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from clwl_spark.text.limits import NESTING
-from clwl_spark.text.safe_json import is_too_deep, load_json
+from clwl_spark.text.parsers import is_too_deep, load_json
 
 
 def nested(depth):

@@ -3,7 +3,7 @@
 import pytest
 
 from clwl_spark.text.limits import NESTING
-from clwl_spark.text.safe_yaml import YamlError, load_yaml
+from clwl_spark.text.parsers import YamlError, load_yaml
 
 
 def aliases(levels, width):

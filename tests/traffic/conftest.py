@@ -5,7 +5,7 @@ import json
 import pytest
 
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
+from clwl_spark.store.lake import Lake
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.tables import TABLES
 from clwl_spark.text.limits import LimitError
 from clwl_spark.traffic.ledger import LoadedContents
+from clwl_spark.traffic.load import file_with
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.new_content import file_with
 from clwl_spark.traffic.records.reader import read_records
 from clwl_spark.traffic.records.trace_puts import traced
 from clwl_spark.traffic.tabular.cells import Reading

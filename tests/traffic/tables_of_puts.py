@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 from traffic.loading_laws import FILE, NOTHING
 
 from clwl_spark.traffic.ledger import LoadedContents
+from clwl_spark.traffic.load import file_with
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.new_content import file_with
 from clwl_spark.traffic.tabular.cells import Reading
 
 AT = "2026-09-14T08:00:00Z"

@@ -31,13 +31,13 @@ from traffic.reader_samples import (
 )
 from traffic.tool_texts import ALL
 
-from clwl_spark.mq import traffic
-from clwl_spark.mq.traffic import is_recorded, records_of
+from clwl_spark.mq.traffic import read as traffic
+from clwl_spark.mq.traffic.read import is_recorded, records_of
 from clwl_spark.text.encoding import decode
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.records.rows import recorded
+from clwl_spark.traffic.records.parts import recorded
 from clwl_spark.traffic.spool import mapped_bytes
-from clwl_spark.traffic.tabular import cells, delta_tables, series, span_tables
+from clwl_spark.traffic.tabular import cells, delta_tables, json_tables, series
 from clwl_spark.traffic.tabular import formats as files
 from clwl_spark.traffic.tabular.cells import Reading
 
@@ -159,7 +159,7 @@ def test_a_delta_table_that_is_damaged_gives_rows_or_rejects(tmp_path_factory, c
 
 
 IN_TRAFFIC = [x.name for x in pkgutil.iter_modules(traffic.__path__, f"{traffic.__name__}.")]
-READERS = [*map(import_module, IN_TRAFFIC), files, series, span_tables, cells, delta_tables]
+READERS = [*map(import_module, IN_TRAFFIC), files, series, json_tables, cells, delta_tables]
 
 
 def own_functions(module):

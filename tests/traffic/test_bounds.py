@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.traffic.bounds import TimeBounds
+from clwl_spark.traffic.ledger import TimeBounds
 
 MOMENT = pa.timestamp("us", "UTC")
 TICK = timedelta(microseconds=1)

@@ -9,7 +9,7 @@ from deltalake import DeltaTable
 from traffic.tool_texts import AMQSMON, SMF_WQ, chstatus, otlp, scrape
 
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
+from clwl_spark.store.lake import Lake
 
 
 @pytest.fixture

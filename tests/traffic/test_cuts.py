@@ -8,9 +8,14 @@ from traffic.loading_laws import read
 from traffic.tool_texts import AMQSMON, SMF_WQ, chstatus
 
 from clwl_spark.mq.read.records import BrokenPiece
-from clwl_spark.mq.traffic import records_of, text_of
-from clwl_spark.mq.traffic.cuts import beginnings, whole_size
-from clwl_spark.mq.traffic.documents import documents_of, is_cut
+from clwl_spark.mq.traffic.read import (
+    beginnings,
+    documents_of,
+    is_truncated_document,
+    records_of,
+    text_of,
+    whole_size,
+)
 from clwl_spark.traffic.ledger import LoadedContents
 
 SAMPLE = 'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"}'
@@ -122,7 +127,7 @@ def test_metrics_that_grew_by_any_lines_have_the_type_and_the_moment_that_stand_
     [("[", True), ('{"a": "}\\', True), ('{"a": "\\\\"}', False), ("{}}", False), ("x {", False)],
 )
 def test_brackets_within_texts_do_not_count(text, expected):
-    assert is_cut(text) is expected
+    assert is_truncated_document(text) is expected
 
 
 def items(text):

@@ -9,7 +9,7 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 from deltalake.transaction import AddAction
 
-from clwl_spark.delta.protocol import rows_of
+from clwl_spark.store.protocol import rows_of
 from clwl_spark.traffic.tabular import delta_tables
 
 BEGIN = datetime(2026, 9, 14, 8, tzinfo=UTC)

@@ -7,8 +7,8 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.tables import TABLES
-from clwl_spark.traffic.records.counter_deltas import added_up, counted, settled
-from clwl_spark.traffic.records.derivation import last_of_keys, with_counts
+from clwl_spark.traffic.records.counters import added_up, counted, settled
+from clwl_spark.traffic.writing import last_of_keys, with_counts
 
 GREATEST = 2**63 - 1
 CHANNEL = {"qmgr": "QM1", "object_type": "CHANNEL", "object_name": "TO.QM2", "remote_qmgr": "QM2"}

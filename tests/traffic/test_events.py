@@ -5,9 +5,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.mq.traffic import records_of
-from clwl_spark.mq.traffic.events import event_records
-from clwl_spark.mq.traffic.monitoring import monitoring_items
+from clwl_spark.mq.traffic.events import event_records, monitoring_items
+from clwl_spark.mq.traffic.read import records_of
 from clwl_spark.mq.traffic.records import NeedlessRecord, RecordRefusedError, UnusablePiece
 
 TIMES = {

@@ -4,8 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.mq.traffic.counters import Counter
-from clwl_spark.mq.traffic.metrics import OTHERS, counter_of, metric_items, whole
+from clwl_spark.mq.traffic.counters import OTHERS, Counter, counter_of, metric_items, whole
 from clwl_spark.mq.traffic.records import RecordRefusedError
 
 PUTS = "ibmmq_queue_mqput_mqput1_count"

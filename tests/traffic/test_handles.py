@@ -6,10 +6,8 @@ import pytest
 
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.records.connections import Connections
-from clwl_spark.traffic.records.duplicate_operations import looked_through, several
-from clwl_spark.traffic.records.handles import handles_of, lone_ids, taken_of
-from clwl_spark.traffic.records.operations import SCHEMA
+from clwl_spark.traffic.records.operations import SCHEMA, Connections, looked_through, several
+from clwl_spark.traffic.records.trace_puts import handles_of, lone_ids, taken_of
 
 OPEN, CLOSE, PUT, PUT1 = (
     {"kind": x}

@@ -5,16 +5,16 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.mq.traffic import is_recorded
-from clwl_spark.mq.traffic.headings import Headings
+from clwl_spark.mq.traffic.counters import status_items
+from clwl_spark.mq.traffic.read import is_recorded
 from clwl_spark.mq.traffic.records import (
+    Headings,
     LocalMoment,
     NeedlessRecord,
     RecordRefusedError,
     UnusablePiece,
     local_moment,
 )
-from clwl_spark.mq.traffic.statuses import status_items
 
 EIGHT = datetime(2026, 9, 14, 8, tzinfo=UTC)
 NINE = EIGHT.replace(hour=9)

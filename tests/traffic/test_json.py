@@ -6,7 +6,7 @@ import pytest
 from traffic.tables_of_puts import AT, column, rejected, table
 
 from clwl_spark.text import limits
-from clwl_spark.traffic.tabular import json_records, json_tables
+from clwl_spark.traffic.tabular import json_tables
 
 
 def put(name, **more):
@@ -21,8 +21,8 @@ def lines(*documents):
 def sizes(request, monkeypatch):
     """With small sizes, values are read member by member and Arrow reads the later lines."""
     if request.param == "small":
-        monkeypatch.setattr(json_records, "WINDOW_BYTES", 50)
-        monkeypatch.setattr(json_records, "WHOLE_BYTES", 300)
+        monkeypatch.setattr(json_tables, "WINDOW_BYTES", 50)
+        monkeypatch.setattr(json_tables, "WHOLE_BYTES", 300)
         monkeypatch.setattr(json_tables, "BLOCK_BYTES", 200)
 
 
@@ -92,7 +92,7 @@ def test_a_single_line_with_puts_and_a_reject_is_loaded_once():
 
 @pytest.mark.parametrize("depth", [60, 100_000])
 def test_a_record_that_is_nested_too_deeply_is_rejected(monkeypatch, depth):
-    monkeypatch.setattr(json_records, "WHOLE_BYTES", 4 << 20)
+    monkeypatch.setattr(json_tables, "WHOLE_BYTES", 4 << 20)
     deep = json.dumps(put("A", x=0)).replace("0}", '{"a":' * depth + "1" + "}" * (depth + 1))
     file = table(lines(*[put("A")] * 7, deep, put("B")))
     assert ({*rejected(file)}, column(file, "object_name")) == ({8}, ["A"] * 7 + ["B"])
@@ -100,7 +100,7 @@ def test_a_record_that_is_nested_too_deeply_is_rejected(monkeypatch, depth):
 
 def test_a_huge_value_ends_the_load(monkeypatch):
     monkeypatch.setattr(limits, "JSON_RECORD_BYTES", 1 << 20)
-    monkeypatch.setattr(json_records, "WHOLE_BYTES", 1 << 10)
+    monkeypatch.setattr(json_tables, "WHOLE_BYTES", 1 << 10)
     with pytest.raises(limits.LimitError, match="folder/file:1:"):
         table(lines(put("A", body="x" * (3 << 20))))
 

@@ -16,8 +16,8 @@ from traffic.loading_laws import read
 from clwl_spark.logs import ignore_progress
 from clwl_spark.tables import LOADS, MESSAGES
 from clwl_spark.traffic.ledger import LoadedContents
+from clwl_spark.traffic.load import load as load_files
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.run import load as load_files
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 from clwl_spark.traffic.tabular.cells import Reading, messages_of
 

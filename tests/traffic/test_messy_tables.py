@@ -11,7 +11,7 @@ from seed import SEED
 from traffic.tables_of_puts import table
 
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.tabular import csv_tables, json_records, json_tables
+from clwl_spark.traffic.tabular import csv_tables, json_tables
 
 NAMES = {
     "qmgr": ["QMGR", "Queue Manager", "QMgrName"],
@@ -109,8 +109,8 @@ def test_a_messy_table_gives_the_puts_of_its_clean_twin(monkeypatch, save, case)
         monkeypatch.setattr(spool, "SLICE", 5)
         monkeypatch.setattr(csv_tables, "BLOCK_BYTES", rng.randint(1, 400))
         monkeypatch.setattr(json_tables, "BLOCK_BYTES", rng.randint(300, 900))
-        monkeypatch.setattr(json_records, "WINDOW_BYTES", rng.randint(20, 400))
-        monkeypatch.setattr(json_records, "WHOLE_BYTES", 600)
+        monkeypatch.setattr(json_tables, "WINDOW_BYTES", rng.randint(20, 400))
+        monkeypatch.setattr(json_tables, "WHOLE_BYTES", 600)
     text = save([*respelled(puts, rng)], rng)
     text = text.rstrip("\r\n") if rng.random() < 0.3 else text
     messy = table(text.encode(rng.choice(["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])))

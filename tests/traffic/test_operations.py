@@ -3,8 +3,14 @@
 import pytest
 
 from clwl_spark.mq.read.records import BrokenPiece
-from clwl_spark.mq.traffic.activity import FIELDS, OperationKind, Operations, plain, take_operations
-from clwl_spark.mq.traffic.amqsact import records_of_amqsact
+from clwl_spark.mq.traffic.activity import (
+    FIELDS,
+    OperationKind,
+    Operations,
+    plain,
+    records_of_amqsact,
+    take_operations,
+)
 from clwl_spark.mq.traffic.records import RecordRefusedError
 
 START = "MonitoringType: MQI Activity Trace\n"

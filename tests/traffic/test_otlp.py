@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.mq.traffic.otlp_metrics import metric_records
+from clwl_spark.mq.traffic.counters import metric_records
 from clwl_spark.mq.traffic.records import RecordRefusedError
 from clwl_spark.mq.traffic.spans import attributes, span_records
 

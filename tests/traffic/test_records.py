@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from clwl_spark.cli import main
-from clwl_spark.mq.traffic import configuration, records_of
+from clwl_spark.mq.traffic import events
+from clwl_spark.mq.traffic.read import records_of
 
 CREATED = {"timeStamp": "2026-09-14T08:00:05Z", "epoch": 1789372805}
 AT = datetime(2026, 9, 14, 8, 0, 5, tzinfo=UTC)
@@ -137,7 +138,7 @@ def test_fields_of_configuration_events_are_what_amqsevt_makes_of_mq_s_constants
         _, *words = constant.replace("_Q_", "_QUEUE_", 1).split("_")
         return words[0].lower() + "".join(x.title() for x in words[1:])
 
-    of_words, numbers, names = configuration._WORDS, configuration._NUMBERS, configuration._NAMES
+    of_words, numbers, names = events._WORDS, events._NUMBERS, events._NAMES
     assert {*map(field_of, CONSTANTS.split())} == {*of_words, *numbers, *names}
 
 

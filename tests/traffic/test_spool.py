@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic import spool
 from clwl_spark.traffic.numbering import numbered
-from clwl_spark.traffic.records.rows import recorded
+from clwl_spark.traffic.records.parts import recorded
 from clwl_spark.traffic.records.trace_puts import FILE, traced
 from clwl_spark.traffic.tabular.cells import Reading
 

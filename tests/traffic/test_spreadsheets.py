@@ -10,7 +10,7 @@ from traffic.reader_samples import TEXTS
 
 from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.tabular.cells import Reading, messages_of
-from clwl_spark.traffic.tabular.header import header_of
+from clwl_spark.traffic.tabular.csv_tables import header_of
 
 NAMES = "qmgr;put_time;object_name;put_seq\n"
 ABOVE = ["\n", "sep=;\n", ";;;\r\n", "Puts, of Monday;;;\n;;;\n", "Made by;ops\nOn;Monday\n\n"]

@@ -8,11 +8,10 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
-from clwl_spark.traffic.bounds import TimeBounds
-from clwl_spark.traffic.ledger import LoadedContents
+from clwl_spark.traffic.ledger import LoadedContents, TimeBounds
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.records.derivation import made_of_counts
-from clwl_spark.traffic.records.puts_from_counts import identity, is_usable, puts_of
+from clwl_spark.traffic.records.counters import identity, is_usable, puts_of
+from clwl_spark.traffic.writing import made_of_counts
 
 TICK = timedelta(microseconds=1)
 

@@ -12,14 +12,14 @@ from seed import SEED
 from worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.traffic import records_of
+from clwl_spark.mq.traffic.read import records_of
 from clwl_spark.pipeline.snapshots.write import write_topology
-from clwl_spark.synthetic import GenerateSpec, messages, topology
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.records.clocks import clock_differences, out_of_order
-from clwl_spark.traffic.records.definitions import Definitions
+from clwl_spark.traffic.records.timeline import Definitions, clock_differences, out_of_order
+from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 START = datetime(2026, 3, 2, 8, tzinfo=UTC)
 REASONS = {

@@ -16,7 +16,7 @@ from traffic.tool_texts import (
     scrape,
 )
 
-from clwl_spark.mq.traffic import is_recorded, records_of
+from clwl_spark.mq.traffic.read import is_recorded, records_of
 
 
 def rows(text, *columns):

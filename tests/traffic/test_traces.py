@@ -14,9 +14,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.traffic import is_recorded, records_of, whole_size
+from clwl_spark.mq.traffic.read import is_recorded, records_of, whole_size
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic.records import parts
 from clwl_spark.traffic.records.operations import operations_of

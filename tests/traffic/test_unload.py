@@ -11,8 +11,8 @@ import pytest
 from seed import SEED
 
 import clwl_spark as cw
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.store.lake import Lake
 
 HEADER = "qmgr,put_seq,put_time,object_name,message_id\n"
 

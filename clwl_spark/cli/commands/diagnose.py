@@ -8,8 +8,8 @@ import typer
 
 from clwl_spark.cli.options import Common, Encoding, Members, Observer, run_command
 from clwl_spark.cli.shared_options import At, PutObjectQmgr, PutObjectType, Snapshot
+from clwl_spark.filesystem.locations import path_of
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.storage.places import path_of
 
 
 @dataclass(frozen=True, slots=True)

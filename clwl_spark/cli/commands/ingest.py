@@ -8,7 +8,7 @@ import typer
 
 from clwl_spark.cli.options import Common, run_command
 from clwl_spark.cli.shared_options import not_blank
-from clwl_spark.storage.places import path_of
+from clwl_spark.filesystem.locations import path_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from clwl_spark.cli.options import Common, run_command
-from clwl_spark.storage.places import path_of
+from clwl_spark.filesystem.locations import path_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from clwl_spark.cli.shared_options import (
     Exit,
 )
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.spark.allocators import prepare_long_run
+from clwl_spark.spark.machine import prepare_long_run
 
 
 @dataclass(frozen=True, slots=True)

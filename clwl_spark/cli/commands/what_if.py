@@ -6,10 +6,9 @@ from typing import Annotated
 
 import typer
 
+from clwl_spark.analyses.options import Method, Swept
 from clwl_spark.cli.options import LakeOrFiles, run_command
 from clwl_spark.cli.shared_options import At, Exit, Limit, Snapshot
-from clwl_spark.studies.sweep.swept import Swept
-from clwl_spark.studies.what_if.method import Method
 
 
 @dataclass(frozen=True, slots=True)

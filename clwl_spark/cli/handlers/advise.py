@@ -1,11 +1,11 @@
 """`clwl advise`: weights for the wanted shares, or the definitions for another host."""
 
+from clwl_spark.analyses.shares.advice import NotAdvisableError, wanted_shares
 from clwl_spark.cli.commands.advise import AdviseWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.advise import render
+from clwl_spark.render.what_if import render
 from clwl_spark.services.advise import FOOTPRINT, AdviseOptions, advise
-from clwl_spark.studies.shares.advice import NotAdvisableError, wanted_shares
 
 
 def run(common: Common, options: AdviseWords) -> int:

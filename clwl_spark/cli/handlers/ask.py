@@ -8,8 +8,8 @@ from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.listing import Listing
-from clwl_spark.present.text.ask import answer_table, view_parts
+from clwl_spark.render.questions.answers import answer_table, view_parts
+from clwl_spark.render.terminal import Listing
 from clwl_spark.services import ask as service
 
 

@@ -1,11 +1,11 @@
 """`clwl assert`: check your own requirements, for example in continuous integration."""
 
-from clwl_spark.checks.assertions.results import AssertionVerdict
+from clwl_spark.analyses.assertions.results import AssertionVerdict
 from clwl_spark.cli.commands.assert_ import AssertWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.assertions import explained, report_table
+from clwl_spark.render.assertions import explained, report_table
 from clwl_spark.services.assert_ import FOOTPRINT, AssertOptions, assert_
 
 

@@ -11,11 +11,11 @@ from clwl_spark.cli.commands.collect import CollectWords
 from clwl_spark.cli.exit_codes import ANYTHING_ELSE
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import Screen, note
-from clwl_spark.collect.commands import script
 from clwl_spark.errors import GateError, UsageError
 from clwl_spark.logs import start_logs
 from clwl_spark.services.collect import Collection, CollectOptions, collect, ingest_collection
 from clwl_spark.settings import read_settings
+from clwl_spark.snapshots.collect.client import script
 
 
 def run(common: Common, words: CollectWords) -> int:
@@ -62,7 +62,7 @@ def run(common: Common, words: CollectWords) -> int:
 def _ingest(common: Common, collection: Collection) -> None:
     from clwl_spark.cli.handlers.ingest import note_rejects
     from clwl_spark.cli.work import at_work
-    from clwl_spark.present.text.snapshots import ingest_table
+    from clwl_spark.render.snapshots import ingest_table
 
     with at_work("collect", common, uses=collection.footprint()) as work:
         with work.progress("ingesting") as context:

@@ -4,7 +4,7 @@ from clwl_spark.cli.commands.conform import ConformWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.conform import render
+from clwl_spark.render.conform import render
 from clwl_spark.services.conform import FOOTPRINT, ConformOptions, conform
 
 

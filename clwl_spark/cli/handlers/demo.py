@@ -11,7 +11,7 @@ from clwl_spark.cli.commands.demo import DemoWords
 from clwl_spark.cli.handlers.ingest import note_rejects
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, at_work
-from clwl_spark.present.text.demo import put_parts, review_parts, traffic_parts
+from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
 from clwl_spark.services.demo import (
     FOOTPRINT,
     NIGHT,

@@ -1,11 +1,11 @@
 """`clwl diagnose`: why messages do not arrive."""
 
-from clwl_spark.checks.diagnosis.result import Diagnosis
+from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.cli.commands.diagnose import DiagnoseWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.setup import screen_of, settings_of
-from clwl_spark.present.text.diagnose import render
+from clwl_spark.render.diagnose import render
 from clwl_spark.services.diagnose import DiagnoseOptions, diagnose, diagnose_files
 
 

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.diff import DiffWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.diff import render
+from clwl_spark.render.snapshots import render
 from clwl_spark.services.diff import FOOTPRINT, diff
 
 

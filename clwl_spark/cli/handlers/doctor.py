@@ -4,9 +4,7 @@ from clwl_spark.cli.options import Common
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.errors import SetupError
 from clwl_spark.services.doctor import doctor
-from clwl_spark.spark.runtime.doctor import (
-    doctor_report,
-)
+from clwl_spark.spark.doctor import doctor_report
 
 
 def run(common: Common) -> int:

@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator
 
+from clwl_spark.analyses.explain.explain import Explanation
 from clwl_spark.cli.commands.explain import ExplainWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import Work, at_work
-from clwl_spark.present.text.explain import render
+from clwl_spark.render.explain import render
 from clwl_spark.services.explain import FOOTPRINT, ExplainOptions, explain
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.studies.explain.request import Explanation
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import moment_at, moment_text
+from clwl_spark.tables.timestamps import moment_at, moment_text
 
 
 def run(common: Common, options: ExplainWords) -> int:

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.explain_reallocation import ExplainReallocationWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.reallocate import render_message
+from clwl_spark.render.transmission import render_message
 from clwl_spark.services.explain_reallocation import (
     FOOTPRINT,
     ExplainReallocationOptions,

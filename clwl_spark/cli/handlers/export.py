@@ -8,7 +8,7 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.text.snapshots import export_table
+from clwl_spark.render.snapshots import export_table
 from clwl_spark.services.export import FOOTPRINT, ExportOptions, export
 
 

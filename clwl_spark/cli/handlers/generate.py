@@ -5,7 +5,7 @@ from dataclasses import asdict
 from clwl_spark.cli.commands.generate import GenerateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.snapshots import generated_table
+from clwl_spark.render.snapshots import generated_table
 from clwl_spark.services.generate import footprint, generate, generate_spec
 
 

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.incident import IncidentWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.incident import render
+from clwl_spark.render.incident import render
 from clwl_spark.services.incident import FOOTPRINT, IncidentOptions, incident
 
 

@@ -7,7 +7,7 @@ from clwl_spark.cli.commands.ingest import IngestWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.snapshots import ingest_table
+from clwl_spark.render.snapshots import ingest_table
 from clwl_spark.services.ingest import IngestOptions, ingest
 
 _AFTER_REJECTS: Final = (

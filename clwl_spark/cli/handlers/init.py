@@ -5,7 +5,7 @@ from clwl_spark.cli.commands.init import InitWords
 from clwl_spark.cli.handlers import ddl
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.maintain import creation_table
+from clwl_spark.render.lake import creation_table
 from clwl_spark.services.init import FOOTPRINT, init
 
 

@@ -3,16 +3,16 @@
 from collections.abc import Iterator
 from typing import Final
 
+from clwl_spark.analyses.explain.explain import UNKNOWN_NAMES
+from clwl_spark.analyses.insights import Insights
 from clwl_spark.cli.commands.insights import InsightsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.mq.vocabulary import ObjectType, Via
-from clwl_spark.present.text.dispositions import disposition_lines
-from clwl_spark.present.text.insights import failing, parts
-from clwl_spark.present.text.verdicts import verdict_lines
+from clwl_spark.render.dispositions import disposition_lines
+from clwl_spark.render.shares import failing, parts
+from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.services.insights import FOOTPRINT, insights
-from clwl_spark.studies.explain.request import UNKNOWN_NAMES
-from clwl_spark.studies.insights import Insights
 from clwl_spark.tables import columns as c
 
 _QUEUE: Final = ObjectType.QUEUE.value

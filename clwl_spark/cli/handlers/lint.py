@@ -1,11 +1,11 @@
 """`clwl lint`: advice on the design of a cluster."""
 
-from clwl_spark.checks.quality.judge import refuse_broken
+from clwl_spark.checks.gates.evaluate import refuse_broken
 from clwl_spark.cli.commands.lint import LintWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.gates import explained, rule_list
+from clwl_spark.render.gates import explained, rule_list
 from clwl_spark.services.lint import FOOTPRINT, LintOptions, lint, lint_rules
 
 

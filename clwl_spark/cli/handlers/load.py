@@ -7,9 +7,9 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import first_names
-from clwl_spark.present.text.load import MOST_SHOWN, load_table, mapping_lines
+from clwl_spark.render.load import MOST_SHOWN, load_table, mapping_lines
 from clwl_spark.services.load import LoadOptions, load
-from clwl_spark.traffic.new_content import WHEN_WHOLE
+from clwl_spark.traffic.load import WHEN_WHOLE
 from clwl_spark.traffic.records.reader import TraceNotes
 from clwl_spark.traffic.records.timeline import TimelineSummary
 from clwl_spark.traffic.summary import LoadSummary

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.maintain import MaintainWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.maintain import upkeep_notes, upkeep_table
+from clwl_spark.render.lake import upkeep_notes, upkeep_table
 from clwl_spark.services.maintain import MaintainOptions, MaintainResult, maintain
 
 

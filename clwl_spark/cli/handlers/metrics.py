@@ -12,9 +12,9 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.metrics.exposing import registry_of
+from clwl_spark.filesystem.locations import without_secrets
+from clwl_spark.render.metrics import registry_of
 from clwl_spark.services.metrics import FOOTPRINT, MetricsOptions, metrics
-from clwl_spark.storage.secrets import without_secrets
 
 _App = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 _PORTS: Final = range(1, 65_536)

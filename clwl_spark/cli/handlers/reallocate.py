@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.reallocate import ReallocateWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.reallocate import events_table, notes
+from clwl_spark.render.transmission import events_table, notes
 from clwl_spark.services.reallocate import FOOTPRINT, ReallocateOptions, reallocate
 
 

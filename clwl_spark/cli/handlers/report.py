@@ -5,7 +5,7 @@ from typing import Final
 from clwl_spark.cli.commands.report import ReportWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.verdicts import verdict_lines
+from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.services.report import FOOTPRINT, ReportOptions, report, totals_text
 
 _SHOWN: Final = 5

@@ -3,12 +3,13 @@
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from clwl_spark.analyses.repository.view import NAME, RepositoryView
 from clwl_spark.cli.commands.repository import RepositoryWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.text.repository import render_costs, render_story, render_view
+from clwl_spark.render.repository import render_costs, render_story, render_view
 from clwl_spark.services.repository import (
     FOOTPRINT,
     RepositoryOptions,
@@ -17,8 +18,6 @@ from clwl_spark.services.repository import (
     simulate_repository,
 )
 from clwl_spark.settings import duration
-from clwl_spark.studies.repository.objects import NAME
-from clwl_spark.studies.repository.view import RepositoryView
 
 
 def run(common: Common, options: RepositoryWords) -> int:

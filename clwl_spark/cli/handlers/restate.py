@@ -7,7 +7,7 @@ from clwl_spark.cli.commands.restate import RestateWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
 from clwl_spark.services.restate import FOOTPRINT, RestateOptions, RestateResult, restate
-from clwl_spark.tables.moments import moment_text
+from clwl_spark.tables.timestamps import moment_text
 
 _CAUSES_SHOWN: Final = 10
 

@@ -10,12 +10,17 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.setup import settings_of
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.present.output_files import write_whole
-from clwl_spark.present.review import refusal_junit, review_junit, review_lines
-from clwl_spark.present.review_comment import refusal_markdown, review_markdown
+from clwl_spark.filesystem.git import SourceLinks
+from clwl_spark.filesystem.locations import without_secrets
+from clwl_spark.render.output_files import write_whole
+from clwl_spark.render.review import (
+    refusal_junit,
+    refusal_markdown,
+    review_junit,
+    review_lines,
+    review_markdown,
+)
 from clwl_spark.services.review import FOOTPRINT, ReviewOptions, review
-from clwl_spark.storage.git_links import SourceLinks
-from clwl_spark.storage.secrets import without_secrets
 
 
 def run(common: Common, options: ReviewWords) -> int:

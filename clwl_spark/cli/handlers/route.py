@@ -12,10 +12,10 @@ from clwl_spark.cli.commands.route import RouteWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Work, at_work
-from clwl_spark.pipeline.ledger.own_opens import own_opens_notes
-from clwl_spark.present.text.dispositions import disposition_lines
-from clwl_spark.present.text.route import hops_table, summary_table
-from clwl_spark.present.text.verdicts import verdict_lines
+from clwl_spark.pipeline.ledger.run_record import own_opens_notes
+from clwl_spark.render.dispositions import disposition_lines
+from clwl_spark.render.route import hops_table, summary_table
+from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.services.route import (
     FIRST_HOP_ONLY,
     QuarantinedSnapshot,

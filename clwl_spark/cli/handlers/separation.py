@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.separation import SeparationWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.separation import render
+from clwl_spark.render.transmission import render
 from clwl_spark.services.separation import FOOTPRINT, SeparationOptions, separation
 
 

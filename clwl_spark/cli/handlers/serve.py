@@ -9,7 +9,7 @@ from clwl_spark.cli.commands.serve import ServeWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.setup import settings_of
 from clwl_spark.cli.work import at_work
-from clwl_spark.services.context import Footprint
+from clwl_spark.services.context import TableAccess
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.web.guard import Access
 from clwl_spark.web.server import Limits, create_app, listen, server_for, url_of
@@ -22,7 +22,7 @@ def run(common: Common, options: ServeWords) -> int:
     needs = SNAPSHOTS.name if settings_of(common).catalog else None
     with (
         listen(options.host, options.port) as listener,
-        at_work("serve", common, uses=Footprint(scans_messages=True, needs=needs)) as work,
+        at_work("serve", common, uses=TableAccess(scans_messages=True, needs=needs)) as work,
     ):
         limits, url = Limits(seconds=options.timeout), url_of(listener, access)
         app = create_app(work.context, access, limits, common.config)

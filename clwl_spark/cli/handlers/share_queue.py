@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 from typing import TypeVar
 
+from clwl_spark.analyses.shared_queue.simulation import SharingResult
 from clwl_spark.cli.commands.share_queue import ShareQueueWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import Screen
 from clwl_spark.cli.setup import screen_of, settings_of
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.text.shared_queue import render
+from clwl_spark.render.shared_queue import render
 from clwl_spark.services.share_queue import FOOTPRINT, ShareQueueOptions, share_queue
-from clwl_spark.studies.shared_queue.simulation import SharingResult
 
 _Number = TypeVar("_Number", int, float)
 

@@ -7,9 +7,9 @@ from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.present.text.dispositions import disposition_lines
-from clwl_spark.present.text.shares import render, render_traffic
-from clwl_spark.present.text.verdicts import verdict_lines
+from clwl_spark.render.dispositions import disposition_lines
+from clwl_spark.render.shares import render, render_traffic
+from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.services.shares import (
     FOOTPRINT,
     TRAFFIC_FOOTPRINT,

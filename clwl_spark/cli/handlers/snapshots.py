@@ -4,7 +4,7 @@ from clwl_spark.cli.commands.snapshots import SnapshotsWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.snapshots import snapshots_table
+from clwl_spark.render.snapshots import snapshots_table
 from clwl_spark.services.route import stale_note
 from clwl_spark.services.snapshots import footprint, snapshots
 

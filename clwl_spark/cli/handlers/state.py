@@ -8,8 +8,8 @@ from clwl_spark.cli.commands.state import StateAction, StateWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import Work, at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.listing import Listing
-from clwl_spark.present.text.state import state_table
+from clwl_spark.render.lake import state_table
+from clwl_spark.render.terminal import Listing
 from clwl_spark.services import state as service
 
 _WITH_FILE: Final = (StateAction.EXPORT, StateAction.IMPORT)

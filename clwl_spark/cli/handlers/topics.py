@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.topics import TopicsWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.topics import render
+from clwl_spark.render.topics import render
 from clwl_spark.services.topics import TopicsOptions, topics
 
 

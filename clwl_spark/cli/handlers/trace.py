@@ -6,7 +6,7 @@ from clwl_spark.cli.commands.trace import TraceWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.present.text.trace import render
+from clwl_spark.render.trace import render
 from clwl_spark.services.trace import FOOTPRINT, TraceOptions, trace
 
 

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.upgrade import UpgradeWords
 from clwl_spark.cli.options import Common
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.listing import Listing
+from clwl_spark.render.terminal import Listing
 from clwl_spark.services.upgrade import FOOTPRINT, upgrade
 
 

@@ -1,13 +1,12 @@
 """`clwl validate`: quality gates on a snapshot, on outcomes, or on MQ's own records."""
 
-from clwl_spark.checks.quality.judge import refuse_broken
-from clwl_spark.checks.quality.results import ValidationReport
+from clwl_spark.checks.gates.evaluate import refuse_broken
+from clwl_spark.checks.gates.results import ValidationReport
 from clwl_spark.cli.commands.validate import ValidateWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.screen import note
 from clwl_spark.cli.work import Work, at_work
-from clwl_spark.present.gates_page import sentence
-from clwl_spark.present.text.gates import explained, report_table
+from clwl_spark.render.gates import explained, report_table, sentence
 from clwl_spark.services.validate import ValidateOptions, deliver, run_gates
 
 

@@ -1,13 +1,13 @@
 """`clwl what-if`: what a change moves, and what each single failure costs."""
 
+from clwl_spark.analyses.options import Method
 from clwl_spark.cli.commands.what_if import WhatIfWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
 from clwl_spark.errors import UsageError
-from clwl_spark.pipeline.ledger.own_opens import own_opens, own_opens_notes
-from clwl_spark.present.text.what_if import sweep_parts, what_if_parts
+from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
+from clwl_spark.render.what_if import sweep_parts, what_if_parts
 from clwl_spark.services.what_if import SweepOptions, WhatIfOptions, sweep, what_if
-from clwl_spark.studies.what_if.method import Method
 
 
 def run(common: Common, options: WhatIfWords) -> int:

@@ -3,7 +3,7 @@
 from clwl_spark.cli.commands.xmitq import XmitqWords
 from clwl_spark.cli.options import Common, service_options
 from clwl_spark.cli.work import at_work
-from clwl_spark.present.text.xmitq import render_channels, render_switch
+from clwl_spark.render.transmission import render_channels, render_switch
 from clwl_spark.services.xmitq import SwitchResult, XmitqOptions, xmitq
 
 

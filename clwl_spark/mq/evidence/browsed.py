@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
-from clwl_spark.mq.evidence.damage import Damage
-from clwl_spark.mq.evidence.passages import Passage, Source
+from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.text import limits
 
 _DUMP: Final = r"[0-9A-Fa-f]{8}:[ \xa0]{1,3}[0-9A-Fa-f]{2}"

@@ -8,8 +8,8 @@ from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.quoting import named
-from clwl_spark.text.safe_yaml import load_yaml
+from clwl_spark.mq.syntax import named
+from clwl_spark.text.parsers import load_yaml
 
 _VALUE: Final = re.compile(r"\{(\w+)\}")
 _OPTIONAL: Final = re.compile(r"\[([^\]]*)\]")

@@ -15,10 +15,9 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.evidence.damage import Damage
-from clwl_spark.mq.evidence.passages import Passage, Source
+from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.text import limits
-from clwl_spark.text.safe_json import DECODER
+from clwl_spark.text.parsers import DECODER
 
 _TEXT_FIELDS: Final = (
     "_raw", "log", "textpayload", "logmessage", "logentry", "log_s", "line", "@message",

@@ -9,9 +9,8 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, meaning_of
-from clwl_spark.mq.evidence.damage import Damage, Evidence
 from clwl_spark.mq.evidence.log_entries import FIRST_DATED, Content, Log, LogSplitter
-from clwl_spark.mq.evidence.passages import Passage, Source
+from clwl_spark.mq.evidence.passages import Damage, Evidence, Passage, Source
 from clwl_spark.text import limits
 
 Order = tuple[str, int]

@@ -11,8 +11,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import client_cause_in, reason_named
-from clwl_spark.mq.evidence.damage import Damage
-from clwl_spark.mq.evidence.passages import Passage, Source
+from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.text import limits
 
 _SIGNS: Final = (

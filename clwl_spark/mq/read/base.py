@@ -1,18 +1,68 @@
-"""Rows of an earlier state turned back into the definitions that they came of.
-
-Commands of a later text are carried out on these.
-"""
+"""Convert stored rows back into definitions, so that a script can change them."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from clwl_spark.mq.attributes import KEYWORDS, OBJECT_TABLES, TABLE_OF
-from clwl_spark.mq.quoting import cook, cook_list
-from clwl_spark.mq.read import other_attributes, values
-from clwl_spark.mq.read.authorities import TABLE, earlier_authorities
-from clwl_spark.mq.read.channel_rules import earlier_rules
+from clwl_spark.mq.read import values
+from clwl_spark.mq.read.display import pairs_of
 from clwl_spark.mq.read.records import Attributes, Definition, TextState
 from clwl_spark.mq.read.rows import EVERYONE
+from clwl_spark.mq.read.security import TABLE, earlier_authorities, earlier_rules
+from clwl_spark.mq.syntax import cook, cook_list
+
+# MERGED initial_values:
+# The values that MQ's default objects give to the attributes that clwl stores without reading.
+#
+# They distinguish a spelled-out default from a setting when a dump has no SYSTEM.DEFAULT objects.
+# They are those of AIX, Linux and Windows. A value that is not listed counts as a setting.
+
+
+_VALUES: Final = {
+    "queue": """ACCTQ(QMGR) BOTHRESH(0) CAPEXPRY(NOLIMIT) DEFPRESP(SYNC) DEFPRTY(0) DEFPSIST(NO)
+        DEFREADA(NO) DEFSOPT(SHARED) DEFTYPE(TEMPDYN) DISTL(NO) HARDENBO(TRUE) IMGRCOVQ(QMGR)
+        MAXFSIZE(DEFAULT) MONQ(QMGR) MSGDLVSQ(PRIORITY) NPMCLASS(NORMAL) OTELPCTL(QMGR)
+        OTELTRAC(QMGR) PROPCTL(COMPAT) QDEPTHHI(80) QDEPTHLO(20) QDPHIEV(DISABLED) QDPLOEV(DISABLED)
+        QDPMAXEV(ENABLED) QSVCIEV(NONE) QSVCINT(999999999) RETINTVL(999999999) SCOPE(QMGR)
+        SHARE(TRUE) STATQ(QMGR) TRIGDPTH(1) TRIGMPRI(0) TRIGTYPE(FIRST)""",
+    "channel": """BATCHHB(0) BATCHINT(0) BATCHLIM(5000) BATCHSZ(50) COMPHDR(NONE) COMPMSG(NONE)
+        CONVERT(NO) DISCINT(6000) HBINT(300) KAINT(AUTO) LONGRTY(999999999) LONGTMR(1200)
+        MAXINST(999999999) MAXINSTC(999999999) MAXMSGL(4194304) MONCHL(QMGR) MRRTY(10) MRTMR(1000)
+        NPMSPEED(FAST) PROPCTL(COMPAT) PUTAUT(DEF) SEQWRAP(999999999) SHARECNV(10) SHORTRTY(10)
+        SHORTTMR(60) SSLCAUTH(REQUIRED) STATCHL(QMGR) TRPTYPE(TCP) USEDLQ(YES)
+        MCATYPE(PROCESS)""",
+    "topic": "PROXYSUB(FIRSTUSE) WILDCARD(PASSTHRU)",
+    "sub": f"""DESTCLAS(PROVIDED) EXPIRY(UNLIMITED) PSPROP(MSGPROP) PUBPRTY(ASPUB) REQONLY(NO)
+        SUBLEVEL(1) VARUSER(ANY) DESTCORL({"0" * 48}) PUBACCT({"0" * 64})""",
+    "qmgr": """CHLAUTH(ENABLED) MAXHANDS(256) MAXPROPL(NOLIMIT) MAXUMSGS(10000) SCHINIT(QMGR)
+        SSLFIPS(NO) SUITEB(NONE) CLWLLEN(100)""",
+    "listener": "BACKLOG(0) CONTROL(MANUAL)",
+    # These types differ from the others of their kind.
+    "QMODEL": "DEFSOPT(EXCL) SHARE(FALSE)",
+    "CLUSRCVR": "MCATYPE(THREAD)",
+    "CLUSSDR": "MCATYPE(THREAD)",
+    "SVRCONN": "DISCINT(0)",
+}
+_INITIAL: Final = {name: dict(pairs_of(text)) for name, text in _VALUES.items()}
+
+
+def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
+    """Return whether an attribute, in MQSC syntax or as a Boolean flag, has its initial value."""
+    text = cook(str(value))
+    is_blank = text in ("", "ASPARENT") and kind != "qmgr"
+    return is_blank or (bool(text) and text == initial_value(kind, subtype, keyword))
+
+
+def initial_value(kind: str, subtype: str, keyword: str) -> str:
+    """Return an attribute's initial value without quotes; blank if it is blank or not listed."""
+    return _INITIAL.get(subtype, {}).get(keyword) or _INITIAL.get(kind, {}).get(keyword, "")
+
+
+# MERGED base:
+# Rows of an earlier state turned back into the definitions that they came of.
+#
+# Commands of a later text are carried out on these.
+
 
 Values = Mapping[str, object]
 
@@ -32,7 +82,7 @@ def _rows_before(base: Mapping[str, Iterable[Values]], qmgr: str) -> dict[str, l
             for row in base.get(table, ())
             if row["qmgr"] == qmgr and row.get("observer", EVERYONE) == EVERYONE
         ]
-        for table in (*OBJECT_TABLES, other_attributes.TABLE)
+        for table in (*OBJECT_TABLES, values.TABLE)
     }
 
 
@@ -48,21 +98,21 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
     """
     rows = _rows_before(base, qmgr)
     state = TextState(qmgr, source)
-    stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(other_attributes.TABLE)}
+    stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(values.TABLE)}
     state.rules.extend(earlier_rules(stored.values()))
     for (kind, name), row in stored.items():
         # Objects that have no row in another table, such as namelists and SVRCONN channels.
         if kind in ("namelist", "channel") and (kind, row["subtype"]) not in TABLE_OF:
-            attributes = other_attributes.restored(row)
+            attributes = values.restored(row)
             if kind == "namelist":
-                attributes["NAMES"] = attributes.get(f"{other_attributes.PREFIX}NAMES", "")
+                attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
             state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
     for table, table_rows in rows.items():
         grouped: dict[str, list[Values]] = {}
         for row in table_rows:
             grouped.setdefault(str(row[OBJECT_TABLES[table].name]), []).append(row)
         for name, of_object in grouped.items():
-            kept = other_attributes.restored(stored.get((OBJECT_TABLES[table].kind, name)))
+            kept = values.restored(stored.get((OBJECT_TABLES[table].kind, name)))
             _define(state, table, name, of_object, kept)
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(TABLE, ()), qmgr))
@@ -90,9 +140,7 @@ def _clusters(
     state: TextState, owner: str, clusters: list[str], keywords: tuple[str, str], kept: Attributes
 ) -> Attributes:
     """CLUSTER or CLUSNL, REPOS or REPOSNL of an object."""
-    listed = state.objects.get(
-        ("namelist", cook(kept.get(other_attributes.PREFIX + keywords[1], "")))
-    )
+    listed = state.objects.get(("namelist", cook(kept.get(values.PREFIX + keywords[1], ""))))
     if listed and set(cook_list(listed.attributes["NAMES"])) == set(clusters):
         return {keywords[1]: listed.name}
     if not clusters[1:]:

@@ -1,19 +1,28 @@
-"""Read which queue managers a deployment file creates, and which MQSC it gives to each.
-
-Source: IBM MQ, "API reference for QueueManager (mq.ibm.com/v1beta1)".
-"""
+"""Deployment files, qm.ini, and the variables that they insert into MQSC."""
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 
 import yaml
 
-from clwl_spark.text.safe_yaml import YamlError, load_yaml
+from clwl_spark.mq.read import values
+from clwl_spark.mq.read.keywords import MQ_SYNTAX
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse
+from clwl_spark.mq.read.records import Event, PieceRefusedError, Reject, Script, TextState
+from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
+from clwl_spark.text.cleaning import clean
+from clwl_spark.text.parsers import YamlError, load_yaml
+
+# MERGED deployments:
+# Read which queue managers a deployment file creates, and which MQSC it gives to each.
+#
+# Source: IBM MQ, "API reference for QueueManager (mq.ibm.com/v1beta1)".
+
 
 _NAME: Final = r"[A-Za-z0-9._%]{1,48}"
 _SIGNS: Final = ("QueueManager", "ConfigMap", "configMapGenerator", "MQ_QMGR_NAME")
@@ -132,3 +141,238 @@ def _data_lines(node: yaml.MappingNode, offset: int) -> Iterator[tuple[str, rang
         for key, value in data.value:
             end = value.end_mark.line + (value.end_mark.column > 0)
             yield key.value, range(offset + key.start_mark.line, offset + end)
+
+
+# MERGED ini:
+# Read the AutoCluster and Variables stanzas of qm.ini, in a file of their own or inside YAML.
+
+
+_USED: Final = re.compile(r"(?:AutoCluster|Variables)[^\S\n]*:", re.IGNORECASE)
+_STANZA: Final = re.compile(r"(\w+)\s*:\s*(?:[#;].*)?")
+_ENTRY: Final = re.compile(r"([\w.-]+)\s*=\s*(.*?)(?:\s+[#;].*)?")
+_COMMENTS: Final = ("#", ";", "*")
+_HEAD: Final = 4096
+_KEYS: Final = ("Type", "ClusterName")
+_PAIRS: Final = tuple((f"Repository{x}Name", f"Repository{x}Conname") for x in (1, 2))
+
+
+@dataclass(frozen=True, slots=True)
+class Ini:
+    """The settings of a uniform cluster in one file.
+
+    Attributes:
+        cluster: ClusterName; '' = the file has no valid AutoCluster stanza.
+        repositories: full repository -> its connection name.
+        variables: name in upper case -> value.
+        line: of the AutoCluster stanza.
+    """
+
+    cluster: str = ""
+    repositories: Mapping[str, str] = field(default_factory=dict)
+    variables: Mapping[str, str] = field(default_factory=dict)
+    line: int = 1
+
+
+def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | None]:
+    """Return a file's settings, their rejects, and the remaining text (None for a plain ini file).
+
+    The stanzas become blank lines in the remaining text, so that line numbers stay right.
+    """
+    head = text[:_HEAD].rpartition("\n")[0] if len(text) > _HEAD else text
+    if not (_is_ini(head.splitlines()) or _has_stanza(text)):
+        return None, [], text
+    lines = clean(text.lstrip("\ufeff").replace("\r", ""), MQ_SYNTAX).split("\n")
+    is_plain = _is_ini(lines)
+    stanzas: dict[str, dict[str, str]] = {"AUTOCLUSTER": {}, "VARIABLES": {}}
+    starts: dict[str, int] = {}
+    rejects: list[Reject] = []
+    stanza = ""
+    for at, line in enumerate(x.strip() for x in lines):
+        if match := _STANZA.fullmatch(line):
+            stanza = match[1].upper()
+            starts.setdefault(stanza, at + 1)
+        elif stanza in stanzas and (match := _ENTRY.fullmatch(line)):
+            stanzas[stanza][match[1].upper()] = match[2].strip("'\"")
+            lines[at] = ""
+        elif line and not line.startswith(_COMMENTS):
+            stanza = ""
+    start = starts.get("AUTOCLUSTER", 0)
+    try:
+        cluster, repositories = _auto_cluster(stanzas["AUTOCLUSTER"]) if start else ("", {})
+    except PieceRefusedError as error:
+        rejects.append(Reject(source, start, "AutoCluster:", f"{error}; the stanza was ignored"))
+        cluster, repositories = "", {}
+    ini = Ini(cluster, repositories, stanzas["VARIABLES"], start or 1)
+    rest = "\n".join(lines) if any(stanzas.values()) else text
+    return ini if cluster or ini.variables else None, rejects, None if is_plain else rest
+
+
+def _has_stanza(text: str) -> bool:
+    return "=" in text and _USED.search(text) is not None
+
+
+def _is_ini(lines: list[str]) -> bool:
+    """Check that the lines are a stanza followed only by entries and further stanzas."""
+    stripped = (x.strip("\ufeff").strip() for x in lines)
+    filled = (x for x in stripped if x and not x.startswith(_COMMENTS))
+    if not _STANZA.fullmatch(next(filled, "")):
+        return False
+    entries = [x for x in filled if not _STANZA.fullmatch(x)]
+    return bool(entries) and all(map(_ENTRY.fullmatch, entries))
+
+
+def _auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+    """Return the cluster's name and its full repositories, or raise `PieceRefusedError`."""
+    keys = [*_KEYS, *(key for pair in _PAIRS for key in pair)]
+    if unknown := sorted(entries.keys() - {key.upper() for key in keys}):
+        reason = f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}"
+        raise PieceRefusedError(reason)
+    if entries.get("TYPE", "").upper() != "UNIFORM" or not entries.get("CLUSTERNAME"):
+        reason = "AutoCluster needs Type=Uniform and a ClusterName"
+        raise PieceRefusedError(reason)
+    repositories = {}
+    for name_key, conname_key in _PAIRS:
+        name, conname = (entries.get(key.upper(), "") for key in (name_key, conname_key))
+        if bool(name) != bool(conname):
+            reason = (
+                f"the AutoCluster stanza has only one of {name_key} and {conname_key}. It needs "
+                "both or neither"
+            )
+            raise PieceRefusedError(reason)
+        if name:
+            repositories[values.name("AutoCluster", name_key, name)] = conname
+    return values.name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
+
+
+# MERGED inserts:
+# Fill in inserts such as +QMNAME+, in a uniform cluster's script or in the name of a CLUSSDR.
+
+
+INSERT: Final = re.compile(r"\+([A-Z][A-Z0-9_]*)\+", re.IGNORECASE)
+QMNAME: Final = "QMNAME"
+AUTOCL: Final = "AUTOCL"
+CONNAME: Final = "CONNAME"
+
+_VALUE: Final = re.compile(r"('(?:[^']|'')*+')|\(\s*+((?:[^'()]|\(\d++\))*+)\)")
+"""A quoted string, or the unquoted value of an attribute, which may end in a port number."""
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A member of a uniform cluster.
+
+    Attributes:
+        name: the queue manager.
+        variables: insert, such as AUTOCL -> its value on this member.
+        repositories: full repository -> its connection name.
+        senders: the CLUSSDRs that the member's scripts define, by their names as written.
+    """
+
+    name: str
+    variables: Mapping[str, str]
+    repositories: Mapping[str, str]
+    senders: frozenset[str] = frozenset()
+
+
+def channel_command(script: Script) -> Command | None:
+    """Return the parsed command if it defines or alters a channel."""
+    try:
+        command = parse(script.text, lenient=True) if changes_definitions(script.text) else None
+    except PieceRefusedError:
+        return None  # It is rejected when it is applied.
+    return command if command and command.kind == "channel" else None
+
+
+def channel_type(command: Command | None) -> str:
+    """Return the CHLTYPE of a command; '' if it has none."""
+    return command.attributes.get("CHLTYPE", "").upper() if command else ""
+
+
+def expand(events: Iterable[Event], member: Member) -> Iterator[Event]:
+    """Fill in the inserts, and define the CLUSSDRs that MQ derives from the CLUSRCVR."""
+    for event in events:
+        if not isinstance(event, Script) or not INSERT.search(event.text):
+            yield event
+            continue
+        command = channel_command(event)
+        is_template = command is not None and f"+{QMNAME}+" in command.name.upper()
+        if is_template and channel_type(command) == "CLUSSDR" and member.repositories:
+            yield from (_filled(event, x) for x in _repositories(member))
+            continue
+        own = _filled(event, {**member.variables, QMNAME: member.name})
+        yield own
+        if command and is_template and _joins(channel_command(own), member):
+            yield from _senders(event, command.name, member)
+
+
+def _joins(command: Command | None, member: Member) -> bool:
+    """Check that a command defines the member's CLUSRCVR in the uniform cluster."""
+    if command is None or (command.verb, channel_type(command)) != ("DEFINE", "CLUSRCVR"):
+        return False
+    return command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
+
+
+def _repositories(member: Member) -> Iterator[dict[str, str]]:
+    """Yield the inserts of a CLUSSDR to each other full repository."""
+    for name, conname in member.repositories.items():
+        if name != member.name:
+            yield {**member.variables, QMNAME: name, CONNAME: conname}
+
+
+def _senders(receiver: Script, template: str, member: Member) -> Iterator[Script]:
+    text = (
+        f"DEFINE CHANNEL('{template}') CHLTYPE(CLUSSDR) CLUSTER('+{AUTOCL}+') "
+        f"CONNAME('+{CONNAME}+') REPLACE"
+    )
+    for variables in _repositories(member):
+        sender = _filled(replace(receiver, text=text, verb="DEFINE", notes={}), variables)
+        command = channel_command(sender)
+        if command is None or member.senders.isdisjoint({template, command.name}):
+            yield sender
+
+
+def _filled(script: Script, variables: Mapping[str, str]) -> Script:
+    """Replace the inserts that have a value. Values keep their case, also outside quotes."""
+
+    def value_of(insert: re.Match[str]) -> str:
+        return variables.get(insert[1].upper(), insert[0]).replace("'", "''")
+
+    def filled(value: re.Match[str]) -> str:
+        if value[1] or not INSERT.search(value[2]):
+            return INSERT.sub(value_of, value[0])
+        return f"('{INSERT.sub(value_of, value[2].strip().upper())}')"
+
+    return replace(script, text=_VALUE.sub(filled, script.text))
+
+
+def with_repository_names(
+    state: TextState, receivers: Mapping[str, Mapping[str, str]]
+) -> TextState:
+    """Replace +QMNAME+ in CLUSSDR names, as MQ does when the channel first connects.
+
+    A name stays as it is if the files do not show which queue manager is at the CONNAME.
+
+    Args:
+        state: a file's objects.
+        receivers: name of a CLUSRCVR -> each queue manager that has one -> its CONNAME.
+    """
+    templates = [x for x in state.objects.values() if x.subtype == "CLUSSDR" and "+" in x.name]
+    objects = dict(state.objects) if templates else state.objects
+    for sender in templates:
+        matching = {
+            channel: _addresses(conname)
+            for channel, owners in receivers.items()
+            for qmgr, conname in owners.items()
+            if qmgr != state.qmgr
+            and sender.name.replace(f"+{QMNAME}+", qmgr)[:CHANNEL_NAME_LENGTH] == channel
+        }
+        wanted = _addresses(sender.attributes.get(CONNAME, ""))
+        names = [x for x, addresses in matching.items() if addresses & wanted]
+        if len(names) == 1:
+            del objects["channel", sender.name]
+            objects.setdefault(("channel", names[0]), replace(sender, name=names[0]))
+    return replace(state, objects=objects)
+
+
+def _addresses(conname: str) -> set[str]:
+    return {x.removesuffix("(1414)") for x in conname.lower().replace(" ", "").split(",")} - {""}

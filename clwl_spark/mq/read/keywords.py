@@ -1,13 +1,17 @@
-"""The keywords that the readers accept, by kind of object: those of `syntax`, and of status.
-
-Those in `values.USED` are modelled or yield a caveat. The rest have no effect on routing. An
-attribute that is not listed gives a warning, unless it looks like a misspelt routing attribute
-(`unknown_attributes`).
-"""
+"""The MQSC keywords that the parsers recognize."""
 
 from typing import Final
 
 from clwl_spark.mq import syntax
+from clwl_spark.text.cleaning import Syntax
+
+# MERGED keywords:
+# The keywords that the readers accept, by kind of object: those of `syntax`, and of status.
+#
+# Those in `values.USED` are modelled or yield a caveat. The rest have no effect on routing. An
+# attribute that is not listed gives a warning, unless it looks like a misspelt routing attribute
+# (`unknown_attributes`).
+
 
 _STATUS: Final = (
     " ADDRESS BATCHES BATCHSZ BUFSRCVD BUFSSENT BYTSRCVD BYTSSENT CHANNEL CHLDISP CHLTYPE CHSTADA"
@@ -84,3 +88,110 @@ DISPLAYED_OBJECTS: Final = _words(
     "APS CHS CHSTATUS CLUSQMGR CLUSTER Q QC QCLUSTER QS QSHARED QSTATUS QUEUE TCLUSTER"
 )
 """Objects that only DISPLAY, REFRESH and RESET know."""
+
+
+# MERGED words:
+# The words of MQSC commands: verbs, objects, the attributes that rows are made of.
+
+
+VERBS: Final = {
+    "DEFINE": "DEFINE",
+    "DEF": "DEFINE",
+    "ALTER": "ALTER",
+    "ALT": "ALTER",
+    "DELETE": "DELETE",
+    "DEL": "DELETE",
+    "SUSPEND": "SUSPEND",
+    "RESUME": "RESUME",
+}
+"""Every spelling of a verb that changes definitions -> its full word."""
+
+_OTHER_VERBS: Final = (
+    "ARC ARCHIVE BACKUP CLEAR DIS DISPLAY END EXIT MOVE PIN PING PURGE QUIT REC RECOVER REF REFRESH"
+    " RES RESET RESOLVE RVERIFY SET STA START STOP"
+)
+OTHER_VERBS: Final = frozenset(_OTHER_VERBS.split())
+"""Verbs that change no definition: known and left out."""
+
+ENDS: Final = frozenset({"END", "QUIT", "EXIT"})
+
+OBJECTS: Final = {
+    "QLOCAL": ("queue", "QLOCAL"),
+    "QL": ("queue", "QLOCAL"),
+    "QALIAS": ("queue", "QALIAS"),
+    "QA": ("queue", "QALIAS"),
+    "QREMOTE": ("queue", "QREMOTE"),
+    "QR": ("queue", "QREMOTE"),
+    "QMODEL": ("queue", "QMODEL"),
+    "QM": ("queue", "QMODEL"),
+    "CHANNEL": ("channel", ""),
+    "CHL": ("channel", ""),
+    "NAMELIST": ("namelist", ""),
+    "NL": ("namelist", ""),
+    "LISTENER": ("listener", ""),
+    "LSTR": ("listener", ""),
+    "TOPIC": ("topic", ""),
+    "SUB": ("sub", ""),
+    "QMGR": ("qmgr", ""),
+}
+"""Object keyword -> (kind, subtype) of the definitions that give rows or that rows refer to."""
+
+_SHORT_FORMS: Final = (
+    "ARC=ARCHIVE DIS=DISPLAY REC=RECOVER REF=REFRESH RES=RESOLVE STA=START"
+    " CHI=CHINIT CHL=CHANNEL LSTR=LISTENER NL=NAMELIST PRO=PROCESS"
+)
+ABBREVIATIONS: Final = {
+    **VERBS,
+    **dict(x.split("=") for x in _SHORT_FORMS.split()),
+    **{word: subtype for word, (_, subtype) in OBJECTS.items() if subtype},
+}
+"""A verb or object keyword -> its full form."""
+
+EVERY_OBJECT: Final = OTHER_OBJECTS | OBJECTS.keys() | DISPLAYED_OBJECTS
+"""Object keyword of any command."""
+
+DEFAULT_OBJECTS: Final = {
+    ("queue", "QLOCAL"): "SYSTEM.DEFAULT.LOCAL.QUEUE",
+    ("queue", "QALIAS"): "SYSTEM.DEFAULT.ALIAS.QUEUE",
+    ("queue", "QREMOTE"): "SYSTEM.DEFAULT.REMOTE.QUEUE",
+    ("queue", "QMODEL"): "SYSTEM.DEFAULT.MODEL.QUEUE",
+    ("channel", "CLUSRCVR"): "SYSTEM.DEF.CLUSRCVR",
+    ("channel", "CLUSSDR"): "SYSTEM.DEF.CLUSSDR",
+    ("channel", "SDR"): "SYSTEM.DEF.SENDER",
+    ("channel", "SVR"): "SYSTEM.DEF.SERVER",
+    ("channel", "RCVR"): "SYSTEM.DEF.RECEIVER",
+    ("channel", "RQSTR"): "SYSTEM.DEF.REQUESTER",
+    ("topic", ""): "SYSTEM.DEFAULT.TOPIC",
+    ("sub", ""): "SYSTEM.DEFAULT.SUB",
+    ("namelist", ""): "SYSTEM.DEFAULT.NAMELIST",
+}
+"""The objects that a DEFINE without LIKE takes its attributes from."""
+
+BASE_TOPIC: Final = "SYSTEM.BASE.TOPIC"
+"""The root of the topic tree."""
+
+SYNONYMS: Final = {"TARGQ": "TARGET"}
+
+_ATTRIBUTES: Final = (
+    "CHLTABLE CHLTYPE CLUSNL CLUSTER CMDSCOPE DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
+)
+ATTRIBUTES: Final = frozenset(_ATTRIBUTES.split())
+"""Attributes that count in a definition beside those that become columns (`values.CONVERTED`)."""
+
+
+# MERGED pasted:
+# How `text.cleaning` recognizes MQSC, DISPLAY output and REST responses.
+
+
+_COMMAND: Final = (
+    rf"(?i:(?:{'|'.join([*VERBS, *OTHER_VERBS])})[ \t]++(?:[A-Z]++[ \t]*+\(|QMGR\b|AUTHREC\b))"
+)
+_OUTPUT: Final = r"AMQ\d{4}|\d++ : |[A-Z][A-Z0-9]++\(|.{0,100}?CSQ[A-Z0-9]\d{3}[A-Z]"
+_JSON: Final = r'\{[ \t]*+(?:"|$)|"\w++"[ \t]*+:|\[[ \t]*+\{'
+
+MQ_SYNTAX: Final = Syntax(
+    content=rf"[ \t]*+(?:{_COMMAND}|{_OUTPUT}|{_JSON})",
+    statement=_COMMAND,
+    # DISPLAY prints topic strings and subscription names without quotes.
+    verbatim=r"\b(?:TOPICSTR|SUB)\((?!\s*+['\u2018\u2019\u201a\u201c\u201e])[^()]*+\)",
+)

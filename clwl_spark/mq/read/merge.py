@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Final
 
 from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_of, effective
-from clwl_spark.mq.read import other_attributes
-from clwl_spark.mq.read.records import SHOWN_TEXT, Reject, Row
+from clwl_spark.mq.read import values as other_attributes
+from clwl_spark.mq.read.records import SHOWN_TEXT, Reject, SourcedRow
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
 
 KEYS: Final[dict[str, tuple[str, ...]]] = {
@@ -33,7 +33,7 @@ KEYS: Final[dict[str, tuple[str, ...]]] = {
 Key = tuple[object, ...]
 
 
-def merge(rows: Iterable[Row]) -> tuple[list[Row], list[Reject]]:
+def merge(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], list[Reject]]:
     """Keep one row per table key.
 
     Rows that do not contradict one another become one; of others the one changed last, where MQ
@@ -48,13 +48,13 @@ def merge(rows: Iterable[Row]) -> tuple[list[Row], list[Reject]]:
     return merged, rejects
 
 
-def _by_key(rows: Iterable[Row]) -> Iterable[list[Row]]:
+def _by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
     """The rows of each key, in the order of the texts.
 
     A row whose display left the cluster out is with each of the object's rows, else unshared.
     """
-    keys: dict[Key, list[Row]] = {}
-    waiting: list[Row] = []
+    keys: dict[Key, list[SourcedRow]] = {}
+    waiting: list[SourcedRow] = []
     for row in rows:
         if row.partial and row.values.get("cluster", "") is None:
             waiting.append(row)
@@ -70,11 +70,11 @@ def _by_key(rows: Iterable[Row]) -> Iterable[list[Row]]:
     return keys.values()
 
 
-def _key(row: Row) -> Key:
+def _key(row: SourcedRow) -> Key:
     return (row.table, *map(row.values.__getitem__, KEYS[row.table]))
 
 
-def _settled(rows: list[Row], rejects: list[Reject]) -> Row:
+def _settled(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     """One row of those of a key; what contradicts it becomes a reject.
 
     Rows whose times MQ tells are settled among themselves first, from the oldest on, so that
@@ -89,14 +89,14 @@ def _settled(rows: list[Row], rejects: list[Reject]) -> Row:
     return _folded(rows, rejects)
 
 
-def _folded(rows: list[Row], rejects: list[Reject]) -> Row:
+def _folded(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     merged, *others = rows
     for row in others:
         merged = _joined(merged, row, rejects)
     return merged
 
 
-def _joined(old: Row, row: Row, rejects: list[Reject]) -> Row:
+def _joined(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
     """What is known by two rows of a key."""
     if row.table == "captures":
         return old if old.values["whole"] else row
@@ -111,7 +111,7 @@ def _joined(old: Row, row: Row, rejects: list[Reject]) -> Row:
     return _reconciled(old, row, rejects)
 
 
-def _reconciled(old: Row, row: Row, rejects: list[Reject]) -> Row:
+def _reconciled(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
     """Merge two rows attribute by attribute. If they contradict each other, the newer one wins."""
     column = _contradiction(old, row)
     if not column:
@@ -125,7 +125,7 @@ def _reconciled(old: Row, row: Row, rejects: list[Reject]) -> Row:
     return old
 
 
-def _overlaid(older: Row, newer: Row) -> Row:
+def _overlaid(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
     """Merge two rows of `definitions`. A dated dump replaces an older one."""
     if (older.values, older.stamp, older.partial) == (newer.values, newer.stamp, newer.partial):
         return older
@@ -136,7 +136,7 @@ def _overlaid(older: Row, newer: Row) -> Row:
     return replace(newer, values=values, stamp=stamp, partial=older.partial and newer.partial)
 
 
-def _contradiction(old: Row, new: Row) -> str:
+def _contradiction(old: SourcedRow, new: SourcedRow) -> str:
     """The first column in which the rows cannot both be right, else ''."""
     declared = ATTRIBUTES.get(old.table, {})
     for column, left in old.values.items():
@@ -154,7 +154,7 @@ def _contradiction(old: Row, new: Row) -> str:
     return ""
 
 
-def _filled(row: Row, other: Row) -> Row:
+def _filled(row: SourcedRow, other: SourcedRow) -> SourcedRow:
     """The row with what it does not know, or leaves null, taken from the other one."""
     values = {
         column: value
@@ -170,25 +170,25 @@ def _filled(row: Row, other: Row) -> Row:
     return replace(row, values=values, stamp=stamp, partial=partial, shown=shown, filtered=filtered)
 
 
-def _with_later_counts(row: Row, later: Row) -> Row:
+def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
     """The row with the later counts: what waits for a channel changes from moment to moment."""
     columns = columns_of(row.table, Role.COUNT)
     counts = {x: y for x, y in later.values.items() if x in columns and y is not None}
     return replace(row, values={**row.values, **counts}) if counts else row
 
 
-def _updated(newer: Row, older: Row) -> Row:
+def _updated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
     """The older row with what the newer one tells."""
     known = {column: value for column, value in newer.values.items() if newer.knows(column)}
     return replace(_filled(newer, older), values={**older.values, **known})
 
 
-def _tier(row: Row) -> int:
+def _tier(row: SourcedRow) -> int:
     """Several instances of a receiving channel: the best one counts (SEMANTICS 3)."""
     return STATUS_TIERS[str(row.values["status"] or DEFAULT_STATUS)]
 
 
-def _conflict(old: Row, new: Row, column: str) -> Reject:
+def _conflict(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
     """The reject of a row that contradicts an earlier one."""
     key = ", ".join(str(new.values[part]) for part in KEYS[new.table])
     reason = (

@@ -329,7 +329,7 @@ class TextState:
 
 
 @dataclass(slots=True)
-class Row:
+class SourcedRow:
     """A row on its way to a table, with what merging needs.
 
     Args:

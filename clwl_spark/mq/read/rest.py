@@ -1,15 +1,16 @@
-"""JSON: answers of the administrative REST interface, and displayed objects one to a line."""
+"""Parse the JSON of MQ's administrative REST API."""
 
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
+from itertools import pairwise
+from typing import Final, NamedTuple
 
-from clwl_spark.mq.read.captures import KINDS
+from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
+from clwl_spark.mq.read.captures import KINDS, display_on, request_of, requested_kind
 from clwl_spark.mq.read.display import FIRST_KEYS
-from clwl_spark.mq.read.display_commands import display_on, request_of, requested_kind
-from clwl_spark.mq.read.documents import LineNumbers, Piece, document_items, pieces_of
 from clwl_spark.mq.read.records import (
+    SHOWN_TEXT,
     Attributes,
     BrokenPiece,
     Captured,
@@ -22,9 +23,338 @@ from clwl_spark.mq.read.records import (
     SessionStart,
     SkippedPiece,
 )
-from clwl_spark.mq.read.resources import RESOURCES, shown_resource
 from clwl_spark.mq.vocabulary import RULE_TYPES
-from clwl_spark.text.safe_json import DECODER
+from clwl_spark.text import limits
+from clwl_spark.text.parsers import DECODER
+
+# MERGED resources:
+# Objects as the administrative REST interface names them: queues, channels, queue managers.
+#
+# Its attributes are nested and have names of their own; they are turned into those of MQSC.
+
+
+_TYPES: Final = {
+    "local": "QLOCAL",
+    "alias": "QALIAS",
+    "remote": "QREMOTE",
+    "model": "QMODEL",
+    "cluster": "QCLUSTER",
+    "queueManagerAlias": "QMGR",
+    "sender": "SDR",
+    "server": "SVR",
+    "receiver": "RCVR",
+    "requester": "RQSTR",
+    "clusterSender": "CLUSSDR",
+    "clusterReceiver": "CLUSRCVR",
+}
+_QUEUE: Final = {
+    "name": "QUEUE",
+    "type": "TYPE",
+    "cluster.name": "CLUSTER",
+    "cluster.namelist": "CLUSNL",
+    "cluster.qmgrName": "CLUSQMGR",
+    "cluster.qmgrId": "QMID",
+    "cluster.queueType": "CLUSQT",
+    "cluster.workloadPriority": "CLWLPRTY",
+    "cluster.workloadRank": "CLWLRANK",
+    "cluster.workloadQueueUse": "CLWLUSEQ",
+    "cluster.transmissionQueueForChannelName": "CLCHNAME",
+    "general.inhibitPut": "PUT",
+    "general.inhibitGet": "GET",
+    "general.isTransmissionQueue": "USAGE",
+    "applicationDefaults.clusterBind": "DEFBIND",
+    "alias.targetName": "TARGET",
+    "alias.targetType": "TARGTYPE",
+    "remote.queueName": "RNAME",
+    "remote.qmgrName": "RQMNAME",
+    "remote.transmissionQueueName": "XMITQ",
+    "timestamps.altered": "ALT",
+    "timestamps.clustered": "CLUS",
+}
+_CHANNEL: Final = {
+    "name": "CHANNEL",
+    "type": "CHLTYPE",
+    **{
+        f"{kind}.{name}": keyword
+        for kind in ("sender", "server")
+        for name, keyword in (("transmissionQueueName", "XMITQ"), ("connection", "CONNAME"))
+    },
+    **{
+        f"{kind}.{name}": keyword
+        for kind in ("clusterSender", "clusterReceiver")
+        for name, keyword in (
+            ("clusterName", "CLUSTER"),
+            ("clusterNamelist", "CLUSNL"),
+            ("connection", "CONNAME"),
+        )
+    },
+    "clusterRouting.networkPriority": "NETPRTY",
+    "clusterRouting.workloadPriority": "CLWLPRTY",
+    "clusterRouting.workloadRank": "CLWLRANK",
+    "clusterRouting.workloadWeight": "CLWLWGHT",
+    "timestamps.altered": "ALT",
+}
+_SUBSCRIPTION: Final = {
+    "name": "SUB",
+    "id": "SUBID",
+    "resolvedTopicString": "TOPICSTR",
+    "topic.string": "TOPICSTR",
+    "destination.name": "DEST",
+    "destination.qmgrName": "DESTQMGR",
+    "general.type": "SUBTYPE",
+}
+_WORDS: Final = {
+    "TYPE": _TYPES,
+    "CHLTYPE": _TYPES,
+    "CLUSQT": _TYPES,
+    "CLWLUSEQ": {"asQmgr": "QMGR"},
+    "DEFBIND": {"onOpen": "OPEN", "notFixed": "NOTFIXED", "onGroup": "GROUP"},
+    "PUT": {"true": "DISABLED", "false": "ENABLED"},
+    "GET": {"true": "DISABLED", "false": "ENABLED"},
+    "USAGE": {"true": "XMITQ", "false": "NORMAL"},
+}
+_CHANNELS: Final = frozenset({"CLUSSDR", "CLUSRCVR", *MESSAGE_CHANNEL_TYPES})
+"""Types of the channels that give rows."""
+
+_DATES: Final = frozenset({"ALT", "CLUS"})
+
+RESOURCES: Final = {
+    "queue": ("queue", _QUEUE),
+    "channel": ("channel", _CHANNEL),
+    "qmgr": ("qmstatus", {"name": "QMNAME"}),
+    "subscription": ("sub", _SUBSCRIPTION),
+}
+"""Name of a resource's list -> kind of its objects, and path of an attribute -> MQSC keyword."""
+
+
+def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iterator[DisplayObject]:
+    """Give one resource as displayed objects: its definition, and a channel's status.
+
+    Args:
+        resource: `queue`, `channel`, `qmgr` or `subscription`.
+        item: the resource as the interface answers it.
+        line: where it stands.
+
+    Source: MQ REST API, "Response body attributes" of queues, channels and queue managers.
+    """
+    kind, names = RESOURCES[resource]
+    attributes: Attributes = {}
+    for path, value in _leaves(item):
+        keyword = names.get(path)
+        if keyword in _DATES:
+            attributes.update(_stamp(str(keyword), str(value)))
+        elif keyword:
+            attributes[keyword] = _word(keyword, value)
+    if kind != "channel" or attributes.get("CHLTYPE") in _CHANNELS:
+        yield DisplayObject(line, kind, attributes)
+        yield from _status(item, attributes, line)
+
+
+def _status(item: Mapping[str, object], channel: Attributes, line: int) -> Iterator[DisplayObject]:
+    """The instances of a channel that run."""
+    instances = item.get("currentStatus")
+    for instance in instances if isinstance(instances, list) else []:
+        fields = dict(_leaves(instance)) if isinstance(instance, dict) else {}
+        state = fields.get("state", fields.get("general.state", ""))
+        partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
+        attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
+        yield DisplayObject(
+            line,
+            "status",
+            {**attributes, "STATUS": str(state).upper(), "RQMNAME": str(partner).strip()},
+        )
+
+
+def _leaves(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
+    """Path and value of every attribute, nested ones with a point between the names."""
+    for key, value in item.items():
+        if isinstance(value, dict) and before.count(".") < 1:
+            yield from _leaves(value, f"{before}{key}.")
+        else:
+            yield before + key, value
+
+
+def _word(keyword: str, value: object) -> str:
+    """A value as MQSC writes it."""
+    if isinstance(value, list):
+        return ",".join(_connection(part) for part in value)
+    text = str(value).strip()
+    if isinstance(value, bool):
+        text = text.lower()
+    words = _WORDS.get(keyword)
+    return text if words is None else words.get(text, text.upper())
+
+
+def _connection(part: object) -> str:
+    """One host(port) of a connection name."""
+    if not isinstance(part, dict):
+        return str(part).strip()
+    host, port = str(part.get("host", "")), part.get("port")
+    return host if port is None else f"{host}({port})"
+
+
+def _stamp(prefix: str, value: str) -> Attributes:
+    """Date and time of MQSC out of 2026-01-02T03:04:05.000Z."""
+    date, _, time = value.partition("T")
+    return {f"{prefix}DATE": date, f"{prefix}TIME": time[:8].replace(":", ".")}
+
+
+# MERGED documents:
+# JSON documents of a text, and the items of their lists with the place that each has.
+
+
+_ITEM_LISTS: Final = frozenset({"commandResponse", *RESOURCES})
+_OF_AN_ITEM: Final = frozenset({"PARAMETERS", "TEXT", *FIRST_KEYS})
+_LISTS: Final = re.compile(rf'"(commandResponse|{"|".join(RESOURCES)})"\s*:\s*\[')
+_BLANK: Final = re.compile(r"[\s,]*")
+_START: Final = re.compile(r"^[{\[]", re.MULTILINE)
+
+
+class Piece(NamedTuple):
+    """One item of a list, where it begins, and the list's name ('' = none, a document)."""
+
+    offset: int
+    of: str
+    item: object
+
+
+class LineNumbers:
+    """Line numbers of growing offsets; each part of the text is counted once."""
+
+    def __init__(self, text: str) -> None:
+        self.text, self.offset, self.line = text, 0, 1
+
+    def at(self, offset: int) -> int:
+        """Line number of an offset."""
+        start, self.offset = self.offset, max(offset, self.offset)
+        self.line += self.text.count("\n", start, self.offset)
+        return self.line
+
+
+def pieces_of(text: str) -> list[Piece]:
+    """The items of all documents of a text, in order; a broken one is a `BrokenPiece`.
+
+    Behind a broken one, documents begin at lines that begin with a parenthesis; each is decoded
+    by itself, so that the time does not grow with what follows.
+    """
+    pieces, broken = _documents(text)
+    if broken == len(text):
+        return pieces
+    starts = [broken, *(match.start() for match in _START.finditer(text, broken + 1)), len(text)]
+    for start, stop in pairwise(starts):
+        part = text[start:stop]
+        part_pieces, at = _documents(part)
+        if at < len(part):
+            part_pieces += _salvaged(part, at)
+        pieces += [piece._replace(offset=piece.offset + start) for piece in part_pieces]
+    return pieces
+
+
+def _documents(text: str) -> tuple[list[Piece], int]:
+    """The items of the documents before one that is broken; where that begins, or the end."""
+    pieces: list[Piece] = []
+    at = _skip(text, 0)
+    while at < len(text):
+        try:
+            document, end = DECODER.raw_decode(text, at)
+        except json.JSONDecodeError:
+            return pieces, at
+        pieces += document_items(text, at, end, document)
+        at = _skip(text, end)
+    return pieces, at
+
+
+def _skip(text: str, at: int) -> int:
+    """Where the next value begins."""
+    blank = _BLANK.match(text, at)
+    return blank.end() if blank else at
+
+
+def document_items(text: str, at: int, end: int, document: object) -> Iterator[Piece]:
+    """The items of one whole document."""
+    if isinstance(document, list):
+        yield from _items(text, text.index("[", at) + 1, "")
+        return
+    keys = _payload_keys(document)
+    if not keys or not isinstance(document, dict):
+        yield Piece(at, "", document)
+        return
+    if isinstance(document.get("qmgr"), str):
+        yield Piece(at, "", {x: document[x] for x in ("qmgr", "command") if x in document})
+    for key, start, stop, value in _fields(text, text.index("{", at) + 1, end):
+        if key in _ITEM_LISTS and isinstance(value, list):
+            yield from _items(text, start + 1, key)
+        elif key in keys:
+            yield from document_items(text, start, stop, value)
+
+
+def _payload_keys(document: object) -> list[str]:
+    """The keys under which a response or a wrapper holds its items; none for an item itself.
+
+    A wrapper has exactly one. With several, the keys may stand for different queue managers.
+    """
+    if not isinstance(document, dict):
+        return []
+    lists = [x for x in document if x in _ITEM_LISTS and isinstance(document[x], list)]
+    if lists or not _OF_AN_ITEM.isdisjoint(map(str.upper, document)):
+        return lists
+    keys = [key for key, value in document.items() if _holds_items(value)]
+    return keys if len(keys) == 1 else []
+
+
+def _holds_items(value: object) -> bool:
+    if not isinstance(value, list):
+        return bool(_payload_keys(value))
+    rows = (x for x in value if isinstance(x, dict))
+    return any(not _OF_AN_ITEM.isdisjoint(map(str.upper, x)) or _payload_keys(x) for x in rows)
+
+
+def _fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int, object]]:
+    """Yield the key, start, end and value of each field of a valid object."""
+    while (at := _skip(text, at)) < end and text[at] == '"':
+        key, at = DECODER.raw_decode(text, at)
+        start = _skip(text, text.index(":", at) + 1)
+        value, at = DECODER.raw_decode(text, start)
+        yield key, start, at, value
+
+
+def _items(text: str, at: int, list_name: str) -> Iterator[Piece]:
+    """The items of a list, as far as they are whole; an array's may be answers themselves."""
+    at = _skip(text, at)
+    while at < len(text) and text[at] != "]":
+        try:
+            item, end = DECODER.raw_decode(text, at)
+        except json.JSONDecodeError:
+            return
+        if list_name or not isinstance(item, dict):
+            yield Piece(at, list_name, item)
+        else:
+            yield from document_items(text, at, end, item)
+        at = _skip(text, end)
+
+
+def _salvaged(text: str, at: int) -> list[Piece]:
+    """The whole items of a document that breaks off, and the break."""
+    match = _LISTS.search(text, at)
+    list_name = match[1] if match else ""
+    pieces: list[Piece] = []
+    if match:
+        pieces = list(_items(text, match.end(), list_name))
+    elif text[at] == "[":
+        pieces = list(_items(text, at + 1, ""))
+    place = pieces[-1].offset if pieces else at
+    near = text[place:].split("\n", 1)[0][:SHOWN_TEXT]
+    reason = (
+        f"the JSON from this line on is incomplete, invalid or {limits.TOO_DEEP}, and was "
+        "skipped. Export the file again"
+    )
+    broken = BrokenPiece(0, near, reason)
+    return [*pieces, Piece(place, list_name, broken)]
+
+
+# MERGED rest:
+# JSON: answers of the administrative REST interface, and displayed objects one to a line.
+
 
 _KEY_ORDER: Final = "QSTATUS QUEUE TOPIC SUB CLUSQMGR CHSTATUS CHANNEL NAMELIST LISTENER QMNAME"
 _KIND_ORDER: Final = tuple(_KEY_ORDER.split())

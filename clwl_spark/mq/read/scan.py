@@ -1,20 +1,20 @@
-"""One text cut into commands, displayed objects and marks of whose text it is.
-
-Formats are told apart by what a line is, not by a file's name, so a text may hold several.
-"""
+"""Split a file into commands, displayed objects and queue manager markers."""
 
 import re
+import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
+
+import yaml
 
 from clwl_spark.mq.passwords import MASK, ends_in_secret
-from clwl_spark.mq.read import zos
+from clwl_spark.mq.read import display
 from clwl_spark.mq.read.captures import DUMP, KINDS, SCRIPT, dump_capture
 from clwl_spark.mq.read.display import AMQ_KINDS, read_block
-from clwl_spark.mq.read.joining import join, notes_of
-from clwl_spark.mq.read.mqsc import is_mqs_command
-from clwl_spark.mq.read.pasted import MQ_SYNTAX
+from clwl_spark.mq.read.keywords import ENDS, MQ_SYNTAX, OTHER_VERBS, VERBS
+from clwl_spark.mq.read.mqsc import is_mqs_command, join, notes_of
 from clwl_spark.mq.read.records import (
     NOTHING_FOUND,
     Attributes,
@@ -31,11 +31,191 @@ from clwl_spark.mq.read.records import (
     SkippedPiece,
 )
 from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded, read_json
-from clwl_spark.mq.read.shell import call_on, piped_scripts
-from clwl_spark.mq.read.words import ENDS, OTHER_VERBS, VERBS
-from clwl_spark.mq.read.yaml_scalars import unfolded
+from clwl_spark.text import limits
 from clwl_spark.text.cleaning import clean
 from clwl_spark.text.encoding import is_binary, packed
+
+# MERGED shell:
+# Read shell command lines that call runmqsc: the queue manager, and any MQSC piped into it.
+
+
+_WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
+_CALL: Final = re.compile(
+    rf"""\brunmqsc(?:\.exe)?
+    (?P<options>(?:\s++(?:-[cenvx]*[fmuw]\s++{_WORD}|-{_WORD}|\d?(?:<<<|<<-?|<|>[>&]?)\s*+{_WORD}))*+)
+    \s++(?P<qmgr>"[^"\s]++"|'[^'\s]++'|[^\s|<>&;"'`)?\#]++)
+    (?=\s*+(?:$|[<|&;>"'`)?\#\\]|\d>|-[a-z]\b))""",
+    re.VERBOSE,
+)
+"""The options -f, -m, -u and -w take a value. Redirections may precede the name."""
+_NAME: Final = re.compile(r"[\w./%]{1,48}")
+_HERE: Final = re.compile(r"""(?<!<)<<-?\s*+['"\\]?(\w+)""")
+_PRINTS: Final = re.compile(r"(?:^|[\s;&(])(?:echo|printf)\s|<<<")
+_ROOT_PROMPT: Final = re.compile(r"^(?:\[[^\]]*+\]|[^\s#]++)#\s")
+_TYPED: Final = re.compile(
+    r"""\brunmqsc(?:\.exe)?(?:\s++(?:-[cenx]*[muw]\s++\S++|-[cex]++))*+(?:\s++[^\s<|-][^\s<|]*+)?\s*+$"""
+)
+"""A call that reads the terminal and runs what is typed, which -f, -n and -v do not."""
+_LONGEST_COMMAND: Final = 200
+_LONGEST_TEXT: Final = 50_000
+
+
+class Call(NamedTuple):
+    """A call of runmqsc.
+
+    Attributes:
+        qmgr: its argument, which may be a shell variable.
+        terminator: the word that ends its here-document; '' = it has none.
+    """
+
+    qmgr: str
+    terminator: str
+
+
+def call_on(line: str) -> Call | None:
+    """Return the call of runmqsc on a line, if it has a queue manager argument."""
+    match = _CALL.search(line[:_LONGEST_TEXT]) if "runmqsc" in line else None
+    if match is None:
+        return None
+    here, qmgr = _HERE.search(line), match["qmgr"].strip("'\"")
+    if here or _NAME.fullmatch(qmgr) or "|" in line[: match.start()]:
+        return Call(qmgr, here[1] if here else "")
+    return None
+
+
+def opens_session(line: str) -> bool:
+    """Return whether a line calls runmqsc for commands that are typed next."""
+    match = _TYPED.search(line[:_LONGEST_TEXT])
+    return match is not None and "|" not in line[: match.start()]
+
+
+def piped_scripts(lines: Sequence[str], index: int) -> tuple[list[tuple[str, str]], int]:
+    """Read a command such as `echo "..." | runmqsc QM1`, which may span several lines.
+
+    Returns:
+        (queue manager, MQSC) of each such call, and the index of the line after the command.
+    """
+    if not _PRINTS.search(lines[index]):
+        return [], index + 1
+    text = ""
+    for at in range(index, min(len(lines), index + _LONGEST_COMMAND)):
+        line = _ROOT_PROMPT.sub("", lines[at]) if at == index else lines[at]
+        text += line[:-1] if line.endswith("\\") else f"{line}\n"
+        if len(text) > _LONGEST_TEXT or (at > index and _PRINTS.search(line)):
+            break
+        if "runmqsc" in line or (at == index and not line.rstrip().endswith(("\\", "|"))):
+            lexer = shlex.shlex(text, posix=True, punctuation_chars=True)
+            lexer.whitespace_split = True
+            try:
+                return _scripts([*lexer]), at + 1
+            except ValueError:  # A quote is still open.
+                continue
+    return [], index + 1
+
+
+def _scripts(words: Sequence[str]) -> list[tuple[str, str]]:
+    """Find the pipelines that feed runmqsc. If clwl cannot follow one, it returns none."""
+    pipelines: list[list[list[str]]] = [[[]]]
+    for word in words:
+        if word in (";", "&&", "||"):
+            pipelines.append([[]])
+        elif word == "|":
+            pipelines[-1].append([])
+        else:
+            pipelines[-1][-1].append(word)
+    scripts = []
+    for first, *rest in (x for x in pipelines if any("runmqsc" in z for y in x for z in y)):
+        if "<<<" in first[:-1]:
+            at = first.index("<<<")
+            text, command = first[at + 1], first[:at] + first[at + 2 :]
+        else:
+            text, command = _printed(first), next(iter(rest), [])
+        call = _CALL.search(re.sub(r" (\d) >", r" \1>", " ".join(command)))
+        # With -v, runmqsc only checks the syntax.
+        if not text or call is None or "-v" in call.string[call.start() :].split():
+            return []
+        scripts.append((call["qmgr"], text))
+    return scripts
+
+
+def _printed(words: Sequence[str]) -> str:
+    """Return the output of an echo or printf command; '' if it is neither, or not understood."""
+    at = next((x for x, word in enumerate(words) if word in ("echo", "printf")), len(words))
+    arguments = [x for x in words[at + 1 :] if not re.fullmatch("-[neE]+", x)]
+    if not arguments or not {">", ">>", ")", "("}.isdisjoint(arguments):
+        return ""
+    if words[at] == "printf" and arguments[1:]:
+        return "\n".join(arguments[1:]) if arguments[0] == r"%s\n" else ""
+    return " ".join(arguments).replace("\\n", "\n")
+
+
+# MERGED yaml_scalars:
+# Unfold the MQSC in YAML scalars, as in a Kubernetes ConfigMap.
+
+
+_NOT_LITERAL: Final = re.compile(r"""\n[ \t-]*+["']?[\w.-]++["']?: ++[>"']|\.mqsc["']?:\s++[^|]""")
+_QUOTED_OR_FOLDED: Final = re.compile(r""": ++[>"']""")
+"""It starts with a literal, so it rules out a dump much faster than `_NOT_LITERAL` does."""
+_STATEMENT: Final = re.compile(rf"(?m)^[ \t]*+{MQ_SYNTAX.statement}")
+_LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
+
+def unfolded(text: str) -> tuple[list[str], list[int]] | None:
+    """Replace each folded, quoted or plain scalar that holds MQSC by the lines of its value.
+
+    Returns:
+        The lines, and the original number of each; None if there is no such scalar.
+    """
+    may_be_yaml = ".mqsc" in text or _QUOTED_OR_FOLDED.search(text)
+    scalars = [*_scalars(text)] if may_be_yaml and _NOT_LITERAL.search(f"\n{text}") else []
+    if not scalars:
+        return None
+    lines: list[str] = []
+    numbers: list[int] = []
+    position, number = 0, 1
+    for start, end, value in [*scalars, (len(text), len(text), "")]:
+        before = text[position:start].split("\n")
+        lines += before
+        numbers += range(number, number + len(before))
+        position, number = start, numbers[-1]
+        for line in value.splitlines():
+            # Locate the line by its first word, which folding leaves intact.
+            word = next(iter(line.split()), "")
+            found = text.find(word, position, min(end, position + 10_000))
+            if found >= 0:
+                number += text.count("\n", position, found)
+                position = found + len(word)
+            lines.append(line)
+            numbers.append(number)
+        position, number = end, number + text.count("\n", position, end)
+    return lines, numbers
+
+
+def _scalars(text: str) -> Iterator[tuple[int, int, str]]:
+    """Yield start, end and value of the scalars with MQSC, up to the first syntax error."""
+    key, depth, is_value = "", 0, False
+    text = re.sub(r"(?m)^\t+", lambda tabs: " " * len(tabs[0]), text)  # YAML forbids tabs.
+    with suppress(yaml.YAMLError, ValueError):
+        for token in yaml.scan(text, _LOADER):
+            depth += isinstance(token, yaml.FlowMappingStartToken | yaml.FlowSequenceStartToken)
+            depth -= isinstance(token, yaml.FlowMappingEndToken | yaml.FlowSequenceEndToken)
+            if depth > limits.NESTING:
+                return
+            if isinstance(token, yaml.ScalarToken):
+                is_script = (
+                    "mqsc" in key or token.style == ">" or (token.style and "\n" in token.value)
+                )
+                if is_value and is_script and token.style != "|" and _STATEMENT.search(token.value):
+                    yield token.start_mark.index, token.end_mark.index, token.value
+                key = token.value
+            is_value = isinstance(token, yaml.ValueToken | yaml.AnchorToken)
+
+
+# MERGED scan:
+# One text cut into commands, displayed objects and marks of whose text it is.
+#
+# Formats are told apart by what a line is, not by a file's name, so a text may hold several.
+
 
 _LINE: Final = re.compile(
     r"""\s*+(?:
@@ -274,7 +454,7 @@ def _command(lines: Lines, index: int, match: Match) -> Found:
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
     if not _is_command(verb, line):
-        message = zos.MESSAGE.match(line)
+        message = display.MESSAGE.match(line)
         return _zos(lines, index, message) if message else _unknown(lines, index)
     joined = join(lines, index, line.lstrip())
     text, rest = joined.text, ""
@@ -316,12 +496,12 @@ def _message(lines: Lines, index: int, match: Match) -> Found:
 def _zos(lines: Lines, index: int, match: Match) -> Found:
     """A z/OS message: some show objects or name the queue manager, others answer commands."""
     code = match[2]
-    if zos.shows(code):
-        shown, end = zos.read_details(lines, index, match)
+    if display.shows(code):
+        shown, end = display.read_details(lines, index, match)
         return list(shown), max(end, index + 1)
     if code == "CSQM297I":
         return [SkippedPiece(index + 1, NOTHING_FOUND)], index + 1
-    name = zos.named(lines[index])
+    name = display.named(lines[index])
     if name:
         return [SessionStart(index + 1, name, "zos")], index + 1
     failure = CommandFailure(index + 1, lines[index].strip())
@@ -330,7 +510,7 @@ def _zos(lines: Lines, index: int, match: Match) -> Found:
 
 def _zos_message(lines: Lines, index: int, match: Match) -> Found:
     """A z/OS message behind other columns of a log."""
-    message = zos.MESSAGE.match(lines[index])
+    message = display.MESSAGE.match(lines[index])
     return _zos(lines, index, message) if message else _skip(lines, index, match)
 
 

@@ -11,10 +11,9 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.mq.quoting import QUOTED, cook
-from clwl_spark.mq.read.keywords import EVERY_KEYWORD
+from clwl_spark.mq.read.keywords import ABBREVIATIONS, EVERY_KEYWORD, OBJECTS, SYNONYMS
 from clwl_spark.mq.read.mqsc import command_words, parameters_of
-from clwl_spark.mq.read.words import ABBREVIATIONS, OBJECTS, SYNONYMS
+from clwl_spark.mq.syntax import QUOTED, cook
 
 _KNOWN: Final = EVERY_KEYWORD | syntax.KEYWORDS
 _VARIABLE: Final = re.compile(r"\$[{(A-Za-z_]|\{[{%]|\+\w+\+|<[\w.-]+>|([%@#])\w+\1|&\w")

@@ -11,14 +11,9 @@ from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.captures import with_captures
-from clwl_spark.mq.read.deployments import Deployment
-from clwl_spark.mq.read.display_commands import with_questions
-from clwl_spark.mq.read.ini import Ini, split_ini
-from clwl_spark.mq.read.inserts import INSERT, Member, expand
-from clwl_spark.mq.read.naming import supplement
-from clwl_spark.mq.read.needless import actions, needless
-from clwl_spark.mq.read.pasted import MQ_SYNTAX
+from clwl_spark.mq.read.captures import with_captures, with_questions
+from clwl_spark.mq.read.deployments import INSERT, Deployment, Ini, Member, expand, split_ini
+from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.records import (
     DisplayObject,
     Event,
@@ -30,8 +25,8 @@ from clwl_spark.mq.read.records import (
     TextState,
 )
 from clwl_spark.mq.read.scan import scan
-from clwl_spark.mq.read.sections import read_sections
-from clwl_spark.mq.read.state import gather
+from clwl_spark.mq.read.sections import read_sections, supplement
+from clwl_spark.mq.read.state import actions, gather, needless
 from clwl_spark.text.cleaning import container_logs
 
 STEM: Final = "{stem}"

@@ -15,12 +15,12 @@ from typing import Final
 
 from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.ini import Ini
-from clwl_spark.mq.read.inserts import (
+from clwl_spark.mq.read.deployments import (
     AUTOCL,
     CONNAME,
     INSERT,
     QMNAME,
+    Ini,
     Member,
     channel_command,
     channel_type,

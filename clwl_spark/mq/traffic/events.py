@@ -1,22 +1,158 @@
-"""amqsevt's JSON: events of channels and queue managers, statistics and accounting."""
+"""Parse events, statistics and accounting, from amqsevt and amqsmon."""
 
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
-from clwl_spark.mq.traffic.configuration import configured
+from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
+    Items,
     LocalMoment,
+    NeedlessRecord,
     Record,
     RecordRefusedError,
+    UnusablePiece,
     count,
     local_moment,
     text,
 )
+
+# MERGED configuration:
+# Configuration events: what an object is after it was created or changed, and that it was deleted.
+#
+# Attributes become columns of the topology; what an event does not tell is left out. The image
+# before
+# a change gives nothing: the snapshot has it.
+#
+# Source: IBM MQ, "Configuration events" (Create, Change, Delete, Refresh object), as amqsevt names
+# their fields: the constant's words without its prefix, Q spelled out, in camel case. Of queues
+# there
+# was a capture; of channels and queue managers the rule is that of amqsevt's published source.
+
+
+_RANGES: Final = {
+    x.column: (x.values[0], x.values[-1])
+    for own in ATTRIBUTES.values()
+    for x in own.values()
+    if isinstance(x.values, range)
+}
+
+CREATED: Final = "CREATED"
+CHANGED: Final = "CHANGED"
+DELETED: Final = "DELETED"
+CHANGES: Final[Mapping[int, str]] = {2367: CREATED, 2368: CHANGED, 2369: DELETED, 2370: CHANGED}
+"""Reason of the event -> what became of the object."""
+
+QUEUE: Final = "QUEUE"
+CHANNEL: Final = "CHANNEL"
+QMGR: Final = "QMGR"
+_BEFORE: Final = "BEFORE CHANGE"
+_QUEUE_TYPES: Final = {"LOCAL": "QLOCAL", "ALIAS": "QALIAS", "REMOTE": "QREMOTE"}
+_USES: Final = {"USEQ AS QUEUE MGR": "QMGR", "USEQ LOCAL": "LOCAL", "USEQ ANY": "ANY"}
+_WORDS: Final[Mapping[str, tuple[str, Mapping[str, object]]]] = {
+    "inhibitPut": ("put_enabled", {"PUT ALLOWED": True, "PUT INHIBITED": False}),
+    "clwlUseq": ("clwluseq", _USES),
+    "defBind": (
+        "defbind",
+        {"BIND ON OPEN": "OPEN", "BIND NOT FIXED": "NOTFIXED", "BIND ON GROUP": "GROUP"},
+    ),
+    "usage": ("usage", {"NORMAL": "NORMAL", "TRANSMISSION": "XMITQ"}),
+    "queueType": ("qtype", _QUEUE_TYPES),
+    "defClusterXmitQueueType": ("defclxq", {"SCTQ": "SCTQ", "CHANNEL": "CHANNEL"}),
+}
+"""Field -> column, and its values by their words."""
+_NUMBERS: Final[Mapping[str, str]] = {
+    "clwlQueueRank": "clwlrank", "clwlQueuePriority": "clwlprty", "clwlChannelRank": "clwlrank",
+    "clwlChannelPriority": "clwlprty", "clwlChannelWeight": "clwlwght",
+    "networkPriority": "netprty", "clwlMruChannels": "clwlmruc",
+}  # fmt: skip
+_NAMES: Final[Mapping[str, str]] = {
+    "clusterName": "cluster", "clusChlName": "clchname", "baseObjectName": "target",
+    "baseQueueName": "target", "remoteQueueName": "rname", "remoteQueueMgrName": "rqmname",
+    "xmitQueueName": "xmitq", "connectionName": "conname", "defXmitQueueName": "defxmitq",
+}  # fmt: skip
+
+
+def configured(reason: int, document: Document, data: Document) -> Iterator[Document]:
+    """The object of an event: object_type, object_name, change and attributes; none of no use.
+
+    Raises:
+        RecordRefusedError: it says something that cannot be used.
+    """
+    change = CHANGES.get(reason)
+    if change is None:
+        raise RecordRefusedError(
+            f"the MQ configuration event has the unknown reason code {reason}, so clwl cannot "
+            "determine whether the object was created, changed or deleted"
+        )
+    if text(document, "objectState").upper() == _BEFORE:
+        return
+    kind = text(data, "objectType").upper().replace(" ", "")
+    if kind == "QUEUE" and text(data, "queueType").upper() in _QUEUE_TYPES:
+        yield _object(QUEUE, _required_text(data, "queueName"), change, data)
+    elif kind == "CHANNEL" and _is_receiver(text(data, "channelType")):
+        yield _object(CHANNEL, _required_text(data, "channelName"), change, data)
+    elif kind in ("QUEUEMGR", "QUEUEMANAGER"):
+        yield _object(QMGR, "", change, data)
+
+
+def _object(kind: str, name: str, change: str, data: Document) -> Document:
+    attributes = {} if change == DELETED else dict(_attributes(data))
+    return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
+
+
+def _attributes(data: Document) -> Iterator[tuple[str, Any]]:
+    if text(data, "clusterNamelist"):
+        raise RecordRefusedError(
+            "the MQ configuration event refers to a cluster namelist but does not list its "
+            "clusters. Read the object's current definition with `clwl ingest` instead"
+        )
+    for field, (column, words) in _WORDS.items():
+        word = text(data, field).upper()
+        if word and word not in words:
+            raise RecordRefusedError(
+                f"the MQ configuration event's {field} {word!r} is not one of {', '.join(words)}"
+            )
+        if word:
+            yield column, words[word]
+    for field, column in _NUMBERS.items():
+        if isinstance(data.get(field), int):
+            yield column, _number(field, data[field], *_RANGES[column])
+    for field, column in _NAMES.items():
+        if isinstance(data.get(field), str):
+            yield column, data[field].rstrip()
+
+
+def _number(field: str, value: int, least: int, most: int) -> int:
+    if isinstance(value, bool) or not least <= value <= most:
+        raise RecordRefusedError(
+            f"the MQ configuration event has an invalid value: {field} must be from {least} to "
+            f"{most}, not {value}"
+        )
+    return value
+
+
+def _required_text(data: Document, field: str) -> str:
+    name = text(data, field)
+    if not name:
+        raise RecordRefusedError(
+            f"the MQ configuration event has no {field} field, which is required"
+        )
+    return name
+
+
+def _is_receiver(words: str) -> bool:
+    return words.upper().replace(" ", "") in ("CLUSRCVR", "CLUSTERRCVR", "CLUSTERRECEIVER")
+
+
+# MERGED events:
+# amqsevt's JSON: events of channels and queue managers, statistics and accounting.
+
 
 FAILED_PUTS: Final = frozenset({
     2001, 2051, 2053, 2057, 2082, 2085, 2087, 2091, 2092, 2184, 2189, 2196, 2197, 2198, 2199, 2268,
@@ -252,3 +388,105 @@ def _local(data: Document, date: str, time: str) -> LocalMoment:
         return local_moment(text(data, date), text(data, time))
     except RecordRefusedError as error:
         raise RecordRefusedError(f"{date} and {time}: {error}") from error
+
+
+# MERGED monitoring:
+# amqsmon's text: statistics and accounting, as it prints them without `-a` for fields.
+#
+# Source: IBM MQ documentation, "amqsmon (Display formatted monitoring information)".
+
+
+SIGN: Final = re.compile(r"^MonitoringType: ", re.MULTILINE)
+_LINE: Final = re.compile(r"\s*(\w+):\s*(.*?)\s*")
+_END: Final = re.compile(r"^(?:[ \t\r]*\n|\d+ Records Processed)", re.MULTILINE)
+_TYPES: Final = {
+    "MQIStatistics": 164,
+    "QueueStatistics": 165,
+    "ChannelStatistics": 166,
+    "MQIAccounting": 167,
+    "QueueAccounting": 168,
+}
+"""MonitoringType -> the command that its message has."""
+_GROUPS: Final = {
+    "QueueStatistics": "queueStatisticsData",
+    "ChannelStatistics": "chlStatisticsData",
+    "QueueAccounting": "queueAccountingData",
+}
+_NAMES__from_monitoring: Final = {
+    "QueueManager": "queueMgrName",
+    "IntervalStartDate": "startDate",
+    "IntervalStartTime": "startTime",
+    "IntervalEndDate": "endDate",
+    "IntervalEndTime": "endTime",
+    "QueueName": "queueName",
+    "QName": "queueName",
+    "PutCount": "puts",
+    "Put1Count": "put1s",
+    "ChannelName": "channelName",
+    "ChannelType": "channelType",
+    "RemoteQMgr": "remoteQueueMgrName",
+    "RemoteQmgr": "remoteQueueMgrName",
+    "MsgCount": "msgs",
+}
+"""amqsmon's name of a field -> amqsevt's."""
+
+
+def monitoring_items(text: str) -> Items:
+    """The rows of amqsmon's records."""
+    for line, kind, data in _messages(text):
+        if kind not in _TYPES:
+            yield (
+                line,
+                UnusablePiece(f"MonitoringType: {kind}", "unknown MonitoringType"),
+            )
+            continue
+        document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
+        given = 0
+        try:
+            for one in event_records(document):
+                given += 1
+                yield (
+                    line,
+                    UnusablePiece(kind, str(one)) if isinstance(one, RecordRefusedError) else one,
+                )
+        except RecordRefusedError as error:
+            given += 1
+            yield line, UnusablePiece(kind, str(error))
+        if not given:
+            yield line, NeedlessRecord(kind)
+
+
+def is_truncated_record(record: str) -> bool:
+    """Whether a record has counts of queues or channels, and more of them may come yet."""
+    return record.partition("\n")[0].split(":")[-1].strip() in _GROUPS and not _END.search(record)
+
+
+def _messages(text: str) -> Iterator[tuple[int, str, Document]]:
+    """Line, MonitoringType and fields of each message, the groups in lists as amqsevt has them."""
+    kind, begins = "", 0
+    data: Document = {}
+    group = data
+    for number, line in enumerate(text.split("\n"), 1):
+        match = _LINE.fullmatch(line)
+        if not match:
+            continue
+        name, value = match.groups()
+        if name == "MonitoringType":
+            if begins:
+                yield begins, kind, data
+            kind, begins, data = value, number, {}
+            group = data
+        elif name in _GROUPS:
+            group = {}
+            data.setdefault(_GROUPS[name], []).append(group)
+        elif name in _NAMES__from_monitoring:
+            group[_NAMES__from_monitoring[name]] = _value(value)
+    if begins:
+        yield begins, kind, data
+
+
+def _value(value: str) -> str | list[str]:
+    """A text in quotation marks, a list of numbers, or a number, which stays a text."""
+    if value.startswith("[") and value.endswith("]"):
+        return [x.strip() for x in value[1:-1].split(",")]
+    return value.strip("'")

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from clwl_spark.mq.traffic.headings import Moment
 from clwl_spark.mq.traffic.records import (
     Document,
     Items,
+    Moment,
     NeedlessRecord,
     Record,
     RecordRefusedError,

@@ -1,15 +1,16 @@
-"""The records of a text, each told apart by what is in it."""
+"""Detect a file's format, find its record boundaries, and parse its records."""
 
+import csv
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
+from mmap import mmap
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.read.documents import LineNumbers, Piece
 from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
-from clwl_spark.mq.traffic import amqsact, metrics, monitoring, otlp_metrics, probes, smf, statuses
+from clwl_spark.mq.read.rest import LineNumbers, Piece
+from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, is_trace, take_operations
-from clwl_spark.mq.traffic.documents import documents_of
 from clwl_spark.mq.traffic.events import event_records, is_event
 from clwl_spark.mq.traffic.records import (
     Document,
@@ -20,6 +21,157 @@ from clwl_spark.mq.traffic.records import (
 )
 from clwl_spark.mq.traffic.spans import is_of_spans, span_records
 from clwl_spark.text.encoding import decode
+from clwl_spark.text.parsers import TOO_DEEP, JsonDecoder
+
+# MERGED documents:
+# The JSON documents of a text, one after the other, and where they begin and end.
+#
+# A document that is broken costs itself alone; one that the text ends in before it does is told
+# apart, since the rest of it may come yet.
+
+
+STARTS: Final = re.compile(
+    r'\{\s*"(?:event(?:Source|Type|Reason|Creation|Data)|resourceSpans)"\s*:'
+)
+"""What documents of amqsevt and of the OpenTelemetry Collector begin with, in whatever order."""
+STARTS_BYTES: Final = re.compile(STARTS.pattern.encode())
+_LINES__from_documents: Final = re.compile(r"^[{\[]", re.MULTILINE)
+_BETWEEN: Final = re.compile(r"[\s,\[\]\ufeff]*")
+_STRINGS: Final = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?\Z)', re.DOTALL)
+# amqsevt writes control characters as they are.
+_DECODER: Final = JsonDecoder(strict=False)
+
+
+def documents_of(text: str) -> Iterator[Piece]:
+    """The documents of a text, in order; a broken one is a `BrokenPiece`."""
+    starts = STARTS if '"activityTrace"' in text else _LINES__from_documents
+    at = _behind_blank(text, 0)
+    while at < len(text):
+        try:
+            item, end = _DECODER.raw_decode(text, at)
+        except ValueError as error:
+            near = text[at : at + SHOWN_TEXT].split("\n", 1)[0]
+            why = (
+                TOO_DEEP
+                if TOO_DEEP in str(error)
+                else "invalid or truncated JSON, on this line or a later one"
+            )
+            yield Piece(at, "", BrokenPiece(0, near, why))
+            following = starts.search(text, at + 1)
+            at = following.start() if following else len(text)
+            continue
+        yield Piece(at, "", item)
+        at = _behind_blank(text, end)
+
+
+def is_truncated_document(document: str) -> bool:
+    """Whether a text is a document's beginning: more of its brackets open than close."""
+    bare = _STRINGS.sub("", document)
+    opened = sum(map(bare.count, "{["))
+    return document[:1] in ("{", "[") and opened > sum(map(bare.count, "}]"))
+
+
+def _behind_blank(text: str, at: int) -> int:
+    """Where the next value begins."""
+    between = _BETWEEN.match(text, at)
+    return between.end() if between else at
+
+
+# MERGED cuts:
+# Where the records of a file begin, and where the last whole one ends.
+#
+# A file that MQ's tools still write ends in the middle of a record, whose rest comes later.
+
+
+_STEP: Final = 1 << 20
+_LOOKED_AT: Final = 64 << 10
+_LINES: Final = re.compile(rb"^[{\[]", re.MULTILINE)
+_REPORTS: Final = (re.compile(rb"^MonitoringType: ", re.MULTILINE),)
+_SCRAPES: Final = (
+    re.compile(rb"^# *\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*[ \t\r]*$", re.MULTILINE),
+    re.compile(rb"^(?:# HELP [^\n]*\n)?# TYPE ", re.MULTILINE),
+)
+"""What the samples of metrics need above them: the moment of the scrape, or else their type."""
+
+
+Bytes = bytes | mmap
+"""Bytes, or a file that is mapped into memory."""
+
+
+def beginnings(data: Bytes) -> re.Pattern[bytes] | None:
+    """What the records of a file begin with, as its beginning tells; None = only the file does."""
+    head = data[:_LOOKED_AT]
+    for pattern in (activity.STARTS_BYTES, STARTS_BYTES):
+        if pattern.search(head):
+            return pattern
+    return _LINES if head.lstrip()[:1] in (b"{", b"[") else None
+
+
+def whole_size(data: Bytes) -> int:
+    """How many bytes come before a record that the file ends in the middle of.
+
+    It is their number where the file ends with a whole record, or with one that is broken.
+    """
+    pattern = beginnings(data)
+    at = _last(pattern, data) if pattern else None
+    if at is None:
+        return _whole_lines(data)
+    record = data[at : len(data)]
+    if pattern is activity.STARTS_BYTES:
+        is_cut = activity.ENDS_BYTES.search(record) is None
+    else:
+        is_cut = is_truncated_document(record.decode(errors="replace"))
+    return at if is_cut else len(data)
+
+
+def _whole_lines(data: Bytes) -> int:
+    """The same of texts of lines, of which the last one may be cut.
+
+    A line of SMF has as many fields as the first; amqsmon's text and metrics end with a line end,
+    and a cut line takes with it what stands above it. A blank line ends amqsmon's counts. Of other
+    texts nothing tells.
+    """
+    last = data.rfind(b"\n") + 1
+    head = decode(data[:_LOOKED_AT])
+    if last == len(data):
+        at = _last(_REPORTS[0], data) if events.SIGN.search(head) else None
+        return at if at is not None and events.is_truncated_record(decode(data[at:last])) else last
+    if names := smf.SIGN.search(head):
+        fields = _fields(decode(data[last : len(data)]))
+        return last if fields < _fields(names[1]) else len(data)
+    for sign, patterns in ((events.SIGN, _REPORTS), (counters.SIGN, _SCRAPES)):
+        if sign.search(head):
+            offsets = (_last(x, data) for x in patterns)
+            return next((x for x in offsets if x is not None), last)
+    return len(data)
+
+
+def _fields(line: str) -> int:
+    """How many fields a line of CSV has; 0 where it is none."""
+    try:
+        return len(next(csv.reader([line]), []))
+    except csv.Error:
+        return 0
+
+
+def _last(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
+    """Where the last record begins; None = there is none."""
+    step = _STEP
+    while True:
+        start = max(len(data) - step, 0)
+        last = None
+        for last in pattern.finditer(data, start):  # noqa: B007  (the last one counts)
+            pass
+        if last is not None:
+            return last.start()
+        if not start:
+            return None
+        step *= 4
+
+
+# MERGED read:
+# The records of a text, each told apart by what is in it.
+
 
 _JSON: Final = re.compile(
     r'"(?:eventData|resourceSpans|resourceMetrics|recordSubType)"\s*:'
@@ -27,13 +179,12 @@ _JSON: Final = re.compile(
 )
 _TEXTS: Final[tuple[tuple[re.Pattern[str], Callable[[str], Items]], ...]] = (
     (smf.SIGN, smf.smf_items),
-    (monitoring.SIGN, monitoring.monitoring_items),
-    (metrics.SIGN, metrics.metric_items),
+    (events.SIGN, events.monitoring_items),
+    (counters.SIGN, counters.metric_items),
     (probes.SIGN, probes.probe_items),
-    (statuses.SIGN, statuses.status_items),
+    (counters.SIGN__from_statuses, counters.status_items),
 )
 """What tells the texts of each of MQ's tools apart, and its reader."""
-_LOOKED_AT: Final = 64 << 10
 
 
 class Refusal(NamedTuple):
@@ -63,7 +214,7 @@ class TextRecords(NamedTuple):
 def is_recorded(data: bytes) -> bool:
     """Whether a text holds records of MQ, as far as its beginning tells."""
     head = decode(data[:_LOOKED_AT])
-    signs = (_JSON, amqsact.STARTS)
+    signs = (_JSON, activity.STARTS)
     return any(x.search(head) for x in signs) or _reader(head) is not None
 
 
@@ -73,8 +224,8 @@ def text_of(data: bytes, start: int = 0) -> str:
     head = decode(data[:_LOOKED_AT])
     if start and (names := smf.SIGN.search(head)):
         return names[1] + "\n" + rest
-    if start and metrics.SIGN.search(head):
-        return metrics.in_force(decode(data[:start])) + rest
+    if start and counters.SIGN.search(head):
+        return counters.in_force(decode(data[:start])) + rest
     return rest
 
 
@@ -89,8 +240,8 @@ def records_of(text: str, first_line: int = 1, of_file: str = "") -> TextRecords
     for head in (text[:_LOOKED_AT], of_file):
         if _JSON.search(head):
             break
-        if amqsact.STARTS.search(head):
-            return _documents(amqsact.records_of_amqsact(text), text, first_line)
+        if activity.STARTS.search(head):
+            return _documents(activity.records_of_amqsact(text), text, first_line)
         if (reader := _reader(head)) is not None:
             return _items(reader(text), first_line)
     return _documents(documents_of(text), text, first_line)
@@ -164,8 +315,8 @@ def _records(document: Document) -> Iterator[Record | RecordRefusedError]:
         yield from event_records(document)
     elif is_of_spans(document):
         yield from span_records(document)
-    elif otlp_metrics.is_of_metrics(document):
-        yield from otlp_metrics.metric_records(document)
+    elif counters.is_of_metrics(document):
+        yield from counters.metric_records(document)
     elif probes.is_probe(document):
         yield from probes.probe_records(document)
     elif smf.is_smf(document):
@@ -185,6 +336,13 @@ def _kind(document: Document) -> str:
     named = ", ".join(str(x) for x in words if x and x != "None")
     if smf.is_smf(document):
         named = f"SMF {document['recordType']} {document['structure']}"
-    if otlp_metrics.is_of_metrics(document):
+    if counters.is_of_metrics(document):
         named = "metrics without a message count"
     return named or ("spans without a put" if is_of_spans(document) else "a JSON document")
+
+
+# MERGED traffic:
+# What MQ records of traffic: events, statistics and spans, into rows. Pure Python, no Spark.
+#
+# Source: IBM MQ documentation, "Event messages", "Monitoring performance"; amqsevt's JSON output;
+# OpenTelemetry, semantic conventions for messaging.

@@ -1,30 +1,34 @@
-"""The effect of a change: the flows of two snapshots, compared.
+"""The effect of a change on flows, and on senders that no flow shows."""
 
-effect = Effect(Paths(network_of(lake, old_id), ladder), network_of(lake, new_id))
-effect.comparison()  # of every put that the change can affect
-effect.comparison({Place("QM1", "ORDERS"): 100})  # of known traffic
-"""
-
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
-from clwl_spark.mq.algorithm.request import Request
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.attributes import Role, columns_of
-from clwl_spark.paths.changes.differences import ChangedRow, changed_rows
-from clwl_spark.paths.changes.scope import Scope, scope_of
+from clwl_spark.mq.vocabulary import CLIENT_CHANNELS
+from clwl_spark.paths.changes.scope import ChangedRow, Scope, changed_rows, scope_of
 from clwl_spark.paths.compare import Comparison, FlowChange
+from clwl_spark.paths.connections import RECEIVERS, Connection, can_start, connections, statuses_of
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow, not_put
-from clwl_spark.paths.model import Place
-from clwl_spark.paths.network import Network, is_read_differently
+from clwl_spark.paths.model import Answer, Obstacle, Put
+from clwl_spark.paths.network import Network, entry_points, is_read_differently, per_network
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.snapshots.inspection import STATE
-from clwl_spark.tables import TOPOLOGY_TABLES
+from clwl_spark.snapshots.comparison import STATE
+from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
+
+# MERGED effect:
+# The effect of a change: the flows of two snapshots, compared.
+#
+# >>> effect = Effect(Paths(network_of(lake, old_id), ladder), network_of(lake, new_id))
+# >>> effect.comparison()  # of every put that the change can affect
+# >>> effect.comparison({Place("QM1", "ORDERS"): 100})  # of known traffic
+
 
 READ_BY_PATHS: Final = (
     *TOPOLOGY_TABLES,
@@ -69,7 +73,7 @@ class Effect:
         """The puts whose flows can differ, unless there is a workload exit."""
         return scope_of(self.rows, self.before.network, self.changed)
 
-    def affects(self, put: Place | Request) -> bool:
+    def affects(self, put: Put | Request) -> bool:
         """Return whether a put's flow can differ. A workload exit can read anything."""
         return self._has_exit or put in self.scope
 
@@ -84,7 +88,7 @@ class Effect:
         network = replace(self.changed, baseline=self.before.network)
         return Paths(network, self.before.ladder, shortcut, subscribers=matched)
 
-    def possible_puts(self, *, members: bool = False) -> list[Place]:
+    def possible_puts(self, *, members: bool = False) -> list[Put]:
         """Return the entry points of either side that the change can affect.
 
         Args:
@@ -104,10 +108,10 @@ class Effect:
 
     def comparison(
         self,
-        messages: Mapping[Place, float] | None = None,
+        messages: Mapping[Put, float] | None = None,
         *,
         all_matter: bool = False,
-        known: Mapping[Place, Flow] | None = None,
+        known: Mapping[Put, Flow] | None = None,
     ) -> Comparison:
         """Compare the flows of some puts.
 
@@ -166,3 +170,80 @@ def _differs(row: ChangedRow, ignored: Collection[str]) -> bool:
 def _for_request(plan: PutPlan, request: Request) -> PutPlan:
     names = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
     return replace(plan, plan=plan.plan | names)
+
+
+# MERGED sources:
+# What a change takes from the senders that no flow shows, such as clients and partners.
+#
+# Source: SEMANTICS 11.
+
+
+def lost_sources(network: Network) -> list[Obstacle]:
+    """Return what a change puts in the way of the channels that no flow crosses.
+
+    These are the channels of clients and partners, whose other end is never in the files, and the
+    manual CLUSSDRs. Whether they are in use is not known, so no answer is worse than unknown.
+    """
+    if (before := network.before) is None:
+        return []
+    found = []
+    for connection in _unseen(before):
+        qmgr, channel, dest, _ = connection
+        if {qmgr, dest} & network.down or not network.is_ingested(qmgr or dest):
+            continue
+        was, now = (x.channel(qmgr or dest, channel) for x in (before, network))
+        if qmgr and not now:
+            continue  # A member that has joined its cluster no longer needs its CLUSSDR.
+        stops = (
+            not qmgr and _is_stopped(network, connection) and not _is_stopped(before, connection)
+        )
+        if now.get(c.CHLTYPE) != was[c.CHLTYPE] or stops:
+            state = "is stopped" if now.get(c.CHLTYPE) == was[c.CHLTYPE] else "no longer exists"
+            senders = "clients" if was[c.CHLTYPE] in CLIENT_CHANNELS else "other queue managers"
+            text = f"{was[c.CHLTYPE]} {channel} on {dest} {state}, and {senders} may still use it"
+            check = f"{commands.display('CHSTATUS', channel, 'ALL')} on {dest}"
+            found.append(Obstacle(Answer.UNKNOWN, "SOURCE", dest, channel, text, f"run {check}"))
+        elif obstacles := can_start(network, connection).obstacles:
+            old = can_start(before, connection).obstacles
+            found += (replace(x, answer=Answer.UNKNOWN) for x in obstacles if x not in old)
+    return [*dict.fromkeys(found)]
+
+
+def _is_stopped(network: Network, connection: Connection) -> bool:
+    return statuses_of(network, connection) == {"STOPPED"}
+
+
+@per_network
+def _unseen(network: Network) -> list[Connection]:
+    return [*_unseen_connections(network)]
+
+
+def _unseen_connections(network: Network) -> Iterator[Connection]:
+    snapshot = network.snapshot
+    network.prefetch(network.defined)
+    paired = set()
+    for one in connections(network):
+        if one.is_automatic:
+            cluster = network.channel(one.dest, one.channel)[c.CLUSTER]
+            yield from [one] if _has_outside_members(network, cluster) else []
+        elif network.channel(one.qmgr, one.channel)[c.CHLTYPE] == "CLUSSDR":
+            yield one
+        else:
+            paired.add((one.dest, one.channel))
+    for qmgr in sorted(network.defined):
+        own = snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
+        for name in sorted({*own, *network.definitions(qmgr, "channel")}):
+            is_inbound = network.channel(qmgr, name).get(c.CHLTYPE) in (
+                *RECEIVERS,
+                *CLIENT_CHANNELS,
+            )
+            is_template = name.startswith(("SYSTEM.DEF.", "SYSTEM.AUTO."))
+            if is_inbound and not is_template and (qmgr, name) not in paired:
+                yield Connection("", name, qmgr)
+
+
+@per_network
+def _has_outside_members(network: Network, cluster: str) -> bool:
+    rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
+    members = {x[c.QMGR] for x in rows}
+    return len(members) == 1 or not all(map(network.is_ingested, members))

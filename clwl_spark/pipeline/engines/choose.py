@@ -1,16 +1,111 @@
-"""Which engine routes a lake's messages.
+"""Choose the engine that routes a lake's messages."""
 
-Both engines use the same plans, routing state and choice, so a lake can switch between runs.
-"""
-
+from dataclasses import dataclass
 from typing import Final
 
-from clwl_spark.delta.lake import Lake
+import pyarrow.compute as pc
+
 from clwl_spark.errors import EngineError
-from clwl_spark.pipeline.engines.fitness import IN_CHECKPOINT, unfit_here
-from clwl_spark.pipeline.intake.new_messages import has_lost_its_end, needs_keys
+from clwl_spark.filesystem.locations import joined
+from clwl_spark.pipeline.intake.stream import has_lost_its_end, needs_keys
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.tables import MESSAGES, OUTCOMES
+from clwl_spark.pipeline.ledger.runs import DONE, RUNNING
+from clwl_spark.settings import Settings
+from clwl_spark.store.commits import unreadable, unwritable
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import count_rows, greatest_rows, is_absent, new_files
+from clwl_spark.store.protocol import files_elsewhere, is_odd_place, odd_place, opened, rows_of
+from clwl_spark.store.sessions import is_left_to_spark
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
+
+# MERGED fitness:
+# Whether a lake is routed without Spark, told before anything of an engine is loaded.
+#
+# Every command asks, and most route nothing.
+
+
+IN_CHECKPOINT: Final = (
+    "the lake records its progress and routing state only in the Spark checkpoint"
+)
+_ASKED: Final = (MESSAGES, OUTCOMES, RUNS)
+_KNOWN_BY: Final = {DONE: "messages_version", RUNNING: "messages_from"}
+"""Columns of `runs` that say what is taken, by the status of the last run."""
+
+
+HERE_ROWS: Final = 2_000_000
+"""Up to so many messages are routed within the process: workers take longer to start."""
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """What is known of a lake's messages before anything of an engine is loaded.
+
+    Attributes:
+        only_spark: why Spark has to route them; '' = it need not.
+        messages: about how many are not routed yet; 0 where that is not known.
+    """
+
+    only_spark: str = ""
+    messages: int = 0
+
+    @property
+    def is_for_workers(self) -> bool:
+        """Whether there are so many that worker processes route them."""
+        return self.messages > HERE_ROWS
+
+
+def waiting_messages(settings: Settings) -> Workload:
+    """What waits in a lake; nothing is known of one that is left to Spark.
+
+    Args:
+        settings: say where the lake is, and `embedded_messages`.
+    """
+    if is_left_to_spark(settings):
+        return Workload()
+    messages, outcomes, runs = (joined(settings.lake, x.name) for x in _ASKED)
+    if is_absent(messages):
+        return Workload()
+    last = greatest_rows(runs, "batch_id")
+    row = last.to_pylist()[0] if last is not None and last.num_rows else None
+    if row is not None and row.get(_KNOWN_BY[row["status"]]) is None:
+        return Workload(IN_CHECKPOINT)
+    count = count_waiting(messages, runs)
+    if count > settings.embedded_messages:
+        most = f"embedded_messages = {settings.embedded_messages:,}"
+        return Workload(f"{count:,} messages are waiting to be routed, more than {most}", count)
+    return Workload(unfit_here(messages, outcomes), count)
+
+
+def count_waiting(messages: str, runs: str) -> int:
+    """About how many messages are not routed yet, as Delta's log and the runs count them."""
+    table, done = opened(messages), opened(runs)
+    if table is None:
+        return 0
+    last = greatest_rows(runs, "batch_id")
+    row = last.to_pylist()[0] if last is not None and last.num_rows else {}
+    taken = row.get(_KNOWN_BY[row["status"]]) if row else None
+    # Retention and restatements make the runs' counts useless, so the log is asked first.
+    is_logged = taken is not None and taken >= 0 and row["messages_id"] == table.metadata().id
+    added = new_files(messages, taken or 0, table.version()) if is_logged else None
+    if added is not None and not added.changed:
+        return sum(rows for _, rows in added.appended)
+    routed = 0 if done is None else pc.sum(rows_of(done).to_table(["messages"])[0]).as_py()
+    return max(count_rows(messages, table) - (routed or 0), 0)
+
+
+def unfit_here(messages: str, outcomes: str) -> str:
+    """Why this process cannot read messages from one folder, or write outcomes to another."""
+    if is_odd_place(messages):
+        return odd_place(messages)
+    why = unreadable(messages, MESSAGES) or files_elsewhere(messages)
+    return why or ("" if is_absent(outcomes) else unwritable(outcomes, OUTCOMES))
+
+
+# MERGED choose:
+# Which engine routes a lake's messages.
+#
+# Both engines use the same plans, routing state and choice, so a lake can switch between runs.
+
 
 EMBEDDED: Final = "embedded"
 _FAR: Final = "its tables are not in a local folder"

@@ -1,34 +1,30 @@
-"""A batch routed by this process and its workers: files in, files out, and no Java.
+"""The embedded engine, which routes a batch in worker processes without a JVM."""
 
-The parts are those of the other engines (intake, blocks, buckets, kernel, writers).
-"""
-
+import shutil
 import time
 import uuid
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
+from itertools import chain, groupby
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 from pyarrow.dataset import Dataset, dataset
 
-from clwl_spark.delta.commits import DataFile
-from clwl_spark.delta.lake import Lake
-from clwl_spark.errors import LakeStateError
+from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.filesystem.files import copy_into, delete_file
+from clwl_spark.filesystem.locations import absolute, joined
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm import choose
 from clwl_spark.mq.algorithm.compiled import INTERPRETED_STEPS
-from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.pipeline.commit import Results, commit_batch
-from clwl_spark.pipeline.engines.batch_results import distinct_requests, memories_of, rejected_of
-from clwl_spark.pipeline.engines.counts import counted, with_put_times
-from clwl_spark.pipeline.engines.facts_cache import FactsCache
-from clwl_spark.pipeline.engines.fitness import HERE_ROWS
-from clwl_spark.pipeline.engines.input_compaction import put_together
-from clwl_spark.pipeline.engines.portions import bucket_tasks, grouped, spread
-from clwl_spark.pipeline.engines.provide import drop_candidates_without_plan
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.pipeline.commit import Results, commit_batch, counted, with_put_times
+from clwl_spark.pipeline.engines.choose import HERE_ROWS
+from clwl_spark.pipeline.engines.plans import FactsCache, drop_candidates_without_plan
 from clwl_spark.pipeline.engines.tasks import (
     BucketTask,
     BytesFile,
@@ -36,34 +32,241 @@ from clwl_spark.pipeline.engines.tasks import (
     PackTask,
     RouteResult,
     RouteTask,
+    WaitingBlock,
     WriteTask,
     pack,
     route,
     write,
 )
 from clwl_spark.pipeline.engines.workers import Workers
-from clwl_spark.pipeline.intake.pending_messages import PendingMessages, pending_messages
-from clwl_spark.pipeline.intake.routed_before import routed_in_parts
+from clwl_spark.pipeline.intake.by_arrow import (
+    SPLIT_ROW,
+    Split,
+    as_written,
+    duplicate_rows,
+    without_views,
+)
+from clwl_spark.pipeline.intake.duplicates import routed_in_parts
+from clwl_spark.pipeline.intake.pending import Files, PendingMessages, pending_messages, unrouted
 from clwl_spark.pipeline.ledger.run_record import UNKNOWN, Run, RunSummary
 from clwl_spark.pipeline.ledger.runs import claim, write_again
-from clwl_spark.pipeline.output.missing_rows import (
-    missing_outcomes,
-    missing_rejects,
-)
-from clwl_spark.pipeline.state.memory_table import memory_rows
-from clwl_spark.pipeline.state.saved_states import starting_states
+from clwl_spark.pipeline.output import described
+from clwl_spark.pipeline.state import memory_rows, starting_states
 from clwl_spark.planning.facts import FACTS
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.intake.blocks import carried_for, from_ipc
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.blocks import (
+    BLOCK_ROWS,
+    GATHERED_ROWS,
+    PAYLOAD,
+    bucket_of,
+    carried_for,
+    from_ipc,
+)
+from clwl_spark.routing.bucket import SAVED_SCHEMA
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.output.unpack import DATA
-from clwl_spark.routing.plans.gather import PlanScope, gather_facts
-from clwl_spark.routing.plans.plan_maker import PlanMaker
-from clwl_spark.routing.state.bucket import SAVED_SCHEMA
+from clwl_spark.routing.output import DATA
+from clwl_spark.routing.plan_cache import PlanScope, gather_facts
+from clwl_spark.routing.plan_maker import PlanMaker, by_plan_id
 from clwl_spark.routing.transform import binding_rules
-from clwl_spark.storage.places import absolute
-from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES
+from clwl_spark.store.commits import DataFile
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
+
+# MERGED portions:
+# How the work of a batch is shared out: splits and buckets in tasks for workers.
+
+
+def grouped(splits: Iterable[Split], rows: int) -> Iterator[tuple[Split, ...]]:
+    """Splits that follow one another, put together up to so many rows, or alone."""
+    group: list[Split] = []
+    group_rows = 0
+    for split in splits:
+        if group and group_rows + split.rows > rows:
+            yield tuple(group)
+            group, group_rows = [], 0
+        group.append(split)
+        group_rows += split.rows
+    if group:
+        yield tuple(group)
+
+
+def spread(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
+    """Buckets in parts that are about as heavy as one another, the heaviest first."""
+    shares: list[list[BucketTask]] = [[] for _ in range(parts)]
+    weights = [0] * parts
+    for bucket in sorted(buckets, key=lambda x: (-x.messages, x.bucket)):
+        at = weights.index(min(weights))
+        shares[at].append(bucket)
+        weights[at] += bucket.messages
+    order = sorted(range(parts), key=lambda x: -weights[x])
+    return [tuple(shares[x]) for x in order if shares[x]]
+
+
+def bucket_tasks(
+    run: Run,
+    buckets: int,
+    packed: Sequence[PackResult],
+    facts: Mapping[str, str],
+    memories: Mapping[str, bytes],
+) -> list[BucketTask]:
+    """The buckets that have messages, each with what its queue managers know and remember.
+
+    Args:
+        run: whose batch it is.
+        buckets: how many there are.
+        packed: the messages.
+        facts: documents of `planning.facts` by queue manager.
+        memories: by queue manager; one that is new has none.
+    """
+    blocks: dict[str, list[WaitingBlock]] = defaultdict(list)
+    for block in (x for one in packed for x in one.blocks):
+        blocks[block.bucket].append(block)
+    qmgrs: dict[str, list[str]] = defaultdict(list)
+    for qmgr in sorted({request.qmgr for one in packed for _, request in one.requests}):
+        qmgrs[bucket_of(qmgr, buckets)].append(qmgr)
+    return [
+        BucketTask(
+            bucket,
+            tuple(waiting),
+            {x: facts[x] for x in qmgrs[bucket]},
+            {x: memories[x] for x in qmgrs[bucket] if x in memories},
+            {} if run.rejects_duplicates else None,
+        )
+        for bucket, waiting in blocks.items()
+    ]
+
+
+# MERGED batch_results:
+# What the parts of a batch come to together, wherever they were packed and routed.
+
+
+def memories_of(routed: Iterable[RouteResult]) -> dict[str, bytes]:
+    """What the queue managers that routed remember after it, by their names."""
+    return {qmgr: memory for one in routed for qmgr, memory in one.memories.items()}
+
+
+def rejected_of(
+    packed: Iterable[PackResult], routed: Iterable[RouteResult], at: datetime, file: str
+) -> Dataset:
+    """Rows of `rejected_messages`, in a temporary file: they may be all of a batch."""
+    wanted = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
+    moment = pa.scalar(at, pa.timestamp("us", "UTC"))
+    unfit = (from_ipc(x.stored.read()[PAYLOAD]) for one in packed for x in one.rejected)
+    with pa.ipc.new_file(file, wanted, options=pa.ipc.IpcWriteOptions(compression="lz4")) as writer:
+        for rows in chain(unfit, _duplicates_of(routed)):
+            dated = rows.append_column(c.REJECTED_AT, pa.repeat(moment, rows.num_rows))
+            writer.write_table(dated.select(wanted.names).cast(wanted), BLOCK_ROWS)
+    return dataset(file, format="ipc")
+
+
+def _duplicates_of(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
+    """(duplicates,) The messages that are set aside because they were routed before, by split."""
+    rows: dict[str, list[pa.Table]] = defaultdict(list)
+    for one in routed:
+        for split, tables in one.duplicates.items():
+            rows[split] += tables
+    for split, tables in sorted(rows.items()):
+        yield from duplicate_rows(Split.named(split), pa.concat_tables(tables)[SPLIT_ROW])
+
+
+def distinct_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
+    """The distinct requests by plan_id.
+
+    Raises:
+        LakeStateError: two of them have one id.
+    """
+    requests = by_plan_id(x for one in packed for x in one.requests)
+    return dict(sorted(requests.items()))
+
+
+# MERGED input_compaction:
+# Small files of `messages`, as a stream leaves them, put together before they are routed.
+#
+# A block is of one split and one bucket, and costs milliseconds whatever is in it; a row group of
+# outcomes is of one split, too. The copies are temporary: the table stays as it is.
+
+
+_FEWEST: Final = 8
+"""Splits that are worth a copy, if together they have no more rows than are packed at a time."""
+_COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
+
+
+def put_together(pending: PendingMessages, workers: Workers) -> PendingMessages:
+    """The same messages in the same order, until the next call."""
+    groups = [*grouped(pending.splits, GATHERED_ROWS)]
+    if all(len(x) < _FEWEST for x in groups):
+        return pending
+    folder = workers.folder / "together"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    tasks = [(x, folder / f"{at}") for at, x in enumerate(groups)]
+    copied = workers.do(_copied, tasks, here=pending.rows <= HERE_ROWS)
+    return replace(pending, splits=tuple(y for x in copied for y in x))
+
+
+def _copied(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
+    """Splits in files of that stem; cells are judged later, so other types begin another file."""
+    splits, stem = task
+    if len(splits) < _FEWEST:
+        return splits
+    copies: list[Split] = []
+    batches = (y for x in splits for y in as_written(x, _COLUMNS, GATHERED_ROWS))
+    for schema, alike in groupby(batches, lambda x: x.schema):
+        if not schema.names:  # Parquet counts no rows without a column
+            return splits
+        rows = pa.Table.from_batches(alike).cast(without_views(schema))
+        file = f"{stem}-{len(copies)}.parquet"
+        pq.write_table(rows, file, store_schema=False, write_statistics=False)
+        copies.append(Split(file, 0, rows.num_rows))
+    return copies
+
+
+# MERGED missing_rows:
+# The rows of a batch that a table lacks, found by key where no transaction can be trusted.
+
+
+def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
+    """Replace uncommitted files of outcomes with files of the rows whose keys the table lacks."""
+    folder = lake.path(OUTCOMES.name)
+    written = [(joined(folder, x.name), x.statistics["numRecords"]) for x in files]
+    missing = []
+    for path, _ in _with_new_keys(lake, OUTCOMES.name, written, scratch):
+        file = Path(path).rename(Path(path).with_name(f"part-{uuid.uuid4()}.snappy.parquet"))
+        copy_into(folder, file)
+        missing.append(described(file))
+    for path, _ in written:
+        delete_file(path)
+    return missing
+
+
+def missing_rejects(lake: Lake, rows: Dataset, scratch: Path) -> Dataset | list[DataFile]:
+    """Return the rejected messages whose keys the table lacks."""
+    table, file = REJECTED_MESSAGES.name, scratch / "rejected.parquet"
+    with pq.ParquetWriter(file, rows.schema) as writer:
+        for batch in rows.to_batches():
+            writer.write_batch(batch)
+    missing = _with_new_keys(lake, table, [(str(file), rows.count_rows())], scratch)
+    # An empty list of files still commits the transaction, which an empty append does not.
+    return dataset([path for path, _ in missing], rows.schema) if missing else []
+
+
+def _with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) -> Files:
+    present = lake.dataset(table)
+    if present is None:
+        raise EngineError(
+            f"cannot resume routing: the embedded engine cannot read table {lake.name_of(table)} "
+            f"of lake {lake.root} to see which results are already stored. Restore the table's "
+            "files, or use --engine spark"
+        )
+    return unrouted(files, [], [present], scratch / "missing", rewritten=False)
+
+
+# MERGED embedded:
+# A batch routed by this process and its workers: files in, files out, and no Java.
+#
+# The parts are those of the other engines (intake, blocks, buckets, kernel, writers).
+
 
 _TASK_ROWS: Final = 1_000_000
 """Rows of a task at the most, and of a file of outcomes."""
@@ -89,7 +292,7 @@ class EmbeddedEngine:
     name: ClassVar[str] = "embedded"
 
     def route(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: RuleSet, on_progress: OnProgress
     ) -> RunSummary:
         """Route what no batch has taken, as the run's batch.
 
@@ -123,7 +326,7 @@ class EmbeddedEngine:
         return commit_batch(lake, run, result, may_grow=may_grow)
 
     def route_again(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: Ladder, on_progress: OnProgress
+        self, lake: Lake, run: Run, options: RouteOptions, ladder: RuleSet, on_progress: OnProgress
     ) -> "EmbeddedResult":
         """Route a batch that is done from the memory before it, and write nothing but its plans.
 
@@ -216,7 +419,7 @@ class _EmbeddedBatch:
     started: float
 
     def route(
-        self, pending: PendingMessages, ladder: Ladder, on_progress: OnProgress
+        self, pending: PendingMessages, ladder: RuleSet, on_progress: OnProgress
     ) -> EmbeddedResult:
         """Pack, plan and route; of the lake's tables only those of plans are written."""
         on_progress("planning", 0, 1)

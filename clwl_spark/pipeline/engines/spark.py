@@ -1,35 +1,89 @@
-"""The spark engine, which works with any table that Spark can read and write."""
+"""The Spark engine, which routes a micro-batch through `applyInPandasWithState`."""
 
 import shutil
+import time
 import uuid
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
-from pyspark.sql import DataFrame
+import pyarrow as pa
+from pyspark.errors import AnalysisException, PySparkException
+from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.commits import DataFile
-from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.output.outcome_files import NAME, described, write_blocks
-from clwl_spark.routing.intake.blocks import (
+from clwl_spark.errors import ClwlError, EngineError, LakeStateError
+from clwl_spark.pipeline.commit import Results, counted, with_put_times, write_batch
+from clwl_spark.pipeline.engines.plans import PlanProvider
+from clwl_spark.pipeline.intake.duplicates import DuplicateNotes
+from clwl_spark.pipeline.intake.stream import needs_keys, new_messages, with_new_keys
+from clwl_spark.pipeline.ledger.progress import taken_by_batch
+from clwl_spark.pipeline.ledger.run_record import Note, Run, RunSummary
+from clwl_spark.pipeline.ledger.runs import finish, summary_of, write_end, write_stream
+from clwl_spark.pipeline.output import NAME, described, write_blocks
+from clwl_spark.pipeline.state import (
     PAYLOAD,
-    REJECT,
+    VERSION,
+    memory_batches,
+    memory_frame,
+    memory_rows,
+    remembers_before,
+    starting_states,
 )
-from clwl_spark.routing.intake.by_spark import (
-    JSON_OPTIONS,
-)
-from clwl_spark.routing.output.unpack import (
+from clwl_spark.routing.blocks import KIND, KIND_REJECTS, MESSAGES, REJECT, carried_for
+from clwl_spark.routing.blocks import PAYLOAD as PAYLOAD__FROM_BLOCKS
+from clwl_spark.routing.history import MEMORY, from_state
+from clwl_spark.routing.intake import JSON_OPTIONS, for_blocks
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.output import (
     ANSWERS,
+    CHANNELS,
     DATA,
     GROUP,
     GROUPED_SCHEMA,
+    KIND_ASKED,
+    KIND_HISTORY,
+    KIND_MEMORY,
+    KIND_MISSING,
+    KIND_OUTCOMES,
+    KIND_SAVED,
+    figures,
     group_outcomes,
+    missing_plan_ids,
     unpack_rejects,
+    unpack_rows,
 )
-from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.routing.transform import (
+    FIGURES,
+    KIND_HELD,
+    BucketOptions,
+    binding_rules,
+    routed_blocks,
+    state_settings,
+)
+from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.files import without_patterns
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.materialize import ROWS_HERE, persisted
+from clwl_spark.spark.streams import batches_run_here, run_batches
+from clwl_spark.store.commits import DataFile
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    ROUTER_MEMORY,
+    SAVED_STATES,
+    Table,
+)
 from clwl_spark.tables import columns as c
+
+# MERGED spark:
+# The spark engine, which works with any table that Spark can read and write.
+
 
 _STAGED: Final = "_staged-"
 """Delta's readers and VACUUM skip a folder whose name starts with an underscore."""
@@ -87,10 +141,426 @@ class SparkEngine:
 
     def _spread(self, blocks: DataFrame) -> DataFrame:
         """Spread the blocks evenly, so that all tasks write the outcomes of a busy sender."""
-        return blocks.select(DATA, ANSWERS, PAYLOAD).repartition(self.partitions)
+        return blocks.select(DATA, ANSWERS, PAYLOAD__FROM_BLOCKS).repartition(self.partitions)
 
     def rejected(self, blocks: DataFrame) -> DataFrame:
         """Rejected messages of reject blocks, with all their columns but `rejected_at`."""
-        documents = blocks.select(PAYLOAD).mapInArrow(unpack_rejects, f"{REJECT} string")
+        documents = blocks.select(PAYLOAD__FROM_BLOCKS).mapInArrow(
+            unpack_rejects, f"{REJECT} string"
+        )
         parsed = F.from_json(REJECT, REJECTED_MESSAGES.schema, JSON_OPTIONS).alias("row")
         return documents.select(parsed).select("row.*")
+
+
+# MERGED batch:
+# One micro-batch of the stateful query: evaluated once, then handed to `pipeline.commit`.
+
+
+PLANNING_ATTEMPTS: Final = 5
+_STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_MEMORY)
+_BRIEF_BYTES: Final = 2**13
+"""State blocks up to this size come to the driver with the counts, which saves a job each."""
+_PARTITIONS: Final = "spark.sql.shuffle.partitions"
+
+
+class EarlierBatchError(ClwlError):
+    """The checkpoint is at the batch before: its run was killed when all was written but that."""
+
+
+class CheckpointLostError(ClwlError):
+    """The checkpoint does not know the batches before, which the lake's tables have whole."""
+
+
+class LaterBatchError(ClwlError):
+    """The batch that was gone on with is routed; what follows belongs to another run."""
+
+
+class PlansMissingError(ClwlError):
+    """Messages ask for plans that were not made yet; which ones is left in a note."""
+
+
+class RowsHiddenError(ClwlError):
+    """The batch lacks rows that a MERGE or an overwrite brought; nothing of it is written."""
+
+
+class DuplicatesAskedError(ClwlError):
+    """Whether messages are duplicates has to be looked up; which ones is left in a note."""
+
+
+def end_lost(lake: Lake, run: Run) -> LakeStateError:
+    """A killed batch cannot be given the messages that it had: a stream takes all there are."""
+    return LakeStateError(
+        f"an earlier `clwl route` on lake {lake.root} was interrupted in batch {run.batch_id}, "
+        "and Spark cannot resume it: its streaming checkpoint is missing and more messages have "
+        "arrived since. Restore the checkpoint folder, or use --engine embedded if the lake is "
+        "not in a catalog"
+    )
+
+
+def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvider) -> RunSummary:
+    """Route the micro-batch of a run; where plans are missing, make them and route it again.
+
+    Args:
+        lake: the lake.
+        run: which is written down.
+        options: how to route.
+        provider: has the plans.
+
+    Raises:
+        EarlierBatchError: the checkpoint has to route the batch before first.
+        CheckpointLostError: a new checkpoint has to be begun.
+        RowsHiddenError: one has to be begun by key.
+        LakeStateError: the checkpoint is ahead of the lake.
+    """
+    query = _Query(lake, run, options, provider, DuplicateNotes(lake, run), time.time())
+    for _ in range(PLANNING_ATTEMPTS):
+        try:
+            query.start()
+        except PlansMissingError:
+            provider.plan_missing()
+        except DuplicatesAskedError:
+            query.duplicates.look_up()
+        except LaterBatchError:
+            return summary_of(lake, run)
+        else:
+            return summary_of(lake, run)
+    raise LakeStateError(
+        "cannot determine the routes of some messages, possibly because rows were deleted from "
+        "the messages table while `clwl route` was running. Restore them, or start again in a "
+        "new lake"
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Query:
+    """The query that routes a run's batch, each time that it is tried.
+
+    Attributes:
+        lake: the lake.
+        run: which is written down.
+        options: how to route.
+        provider: has the plans.
+        duplicates: what is known of them.
+        started: when it began, in seconds since 1970.
+    """
+
+    lake: Lake
+    run: Run
+    options: RouteOptions
+    provider: PlanProvider
+    duplicates: DuplicateNotes
+    started: float
+
+    def start(self) -> None:
+        """Route the batch, write it, and finish its run."""
+        lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
+        options, known = self.options, self.duplicates
+        how = BucketOptions(
+            run.pins,
+            binding_rules(options, run.semantics),
+            # Only a stream keeps its state by bucket.
+            run.buckets if run.restates is None else options.state_partitions,
+            options.worker_memory_mib,
+            run.rejects_duplicates,
+            options.message_exit,
+            run.operator if run.restates is None else None,
+        )
+        carried = carried_for(options.message_exit, rejects_duplicates=run.rejects_duplicates)
+        messages = for_blocks(new_messages(lake, run), run.pins, known.set_aside, carried)
+        blocks = routed_blocks(messages, self._facts(), how)
+        notes = (self.provider.missing, known.note)
+        batch = _MicroBatch(lake, run, engine, *notes, self.started)
+        if run.restates is not None:
+            finish(lake, *batch.commit(blocks, run))
+            return
+        settings = {
+            _PARTITIONS: str(self.options.state_partitions),
+            **state_settings(lake.spark, run.operator),
+        }
+        with with_settings(lake.spark, settings):
+            self._stream(blocks, batch)
+
+    def _stream(self, blocks: DataFrame, batch: "_MicroBatch") -> None:
+        """Run the stream. Spark reports its figures only after it has committed the batch.
+
+        Where a write takes jobs, the run is finished only then, in one write. After a kill in
+        between, `reopen_batch` makes the stream repeat the batch.
+        """
+        lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
+        if lake.uses_delta_rs or not batches_run_here(lake.spark):
+            write_stream(lake, self.run, run_batches(blocks, batch.write_and_finish, checkpoint))
+            return
+        written: list[tuple[Run, RunSummary]] = []
+        stream_stats = None
+        try:
+            stream_stats = run_batches(
+                blocks, lambda x, y: written.append(batch.write(x, y)), checkpoint
+            )
+        finally:
+            if written:
+                finish(lake, *written[0], stream_stats)
+
+    def _facts(self) -> DataFrame:
+        """Facts, with all else that a bucket has to know.
+
+        Grain: one row per queue manager, (qmgr, facts, memory), and (told) where duplicates are
+        rejected.
+        """
+        facts = _with_memory(self.lake, self.run, self.provider)
+        return self.duplicates.with_told(facts) if self.run.rejects_duplicates else facts
+
+
+def _with_memory(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
+    """Facts, with the memory that Spark's state does not have where it begins with a later batch.
+
+    The first batch of all begins with a memory that was imported, if there is one.
+
+    Grain: one row per queue manager, (qmgr, facts, memory).
+    """
+    facts = provider.facts()
+    if run.restates is not None:
+        states = memory_rows(lake, run.batch_id, starting_states(lake, run))
+        saved = states.select([c.QMGR, PAYLOAD]).rename_columns([c.QMGR, MEMORY])
+        return facts.join(frame_from_arrow(lake.spark, saved), c.QMGR, "left")
+    if not run.first_batch and (run.batch_id or not remembers_before(lake, run)):
+        return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
+    # One that is null is damaged, and not that of a queue manager which has none.
+    payload = F.coalesce(F.col(PAYLOAD), F.lit(b""))
+    memory = memory_frame(lake, run).select(c.QMGR, payload.alias(MEMORY))
+    return facts.join(memory, c.QMGR, "left")
+
+
+@dataclass(frozen=True, slots=True)
+class _MicroBatch:
+    """The micro-batch of a run; with Spark Connect, in a process of the server's.
+
+    Attributes:
+        lake: where it is written.
+        run: whose it is.
+        engine: how blocks become outcomes.
+        missing: says which plans are not there.
+        suspects: says what has to be known of duplicates.
+        started: when it began, in seconds since 1970.
+    """
+
+    lake: Lake
+    run: Run
+    engine: SparkEngine
+    missing: Note
+    suspects: Note
+    started: float
+
+    def write_and_finish(self, blocks: DataFrame, batch_id: int) -> None:
+        """Write the batch and finish its run."""
+        finish(self.lake, *self.write(blocks, batch_id))
+
+    def write(self, blocks: DataFrame, batch_id: int) -> tuple[Run, RunSummary]:
+        """Evaluate the batch once, then write its tables; each write is idempotent.
+
+        A batch whose transactions are known already must be evaluated all the same, else its
+        state is never written and the query stays stuck.
+        """
+        self._check(batch_id)
+        run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
+        self._refuse_other_rows(run)
+        return self.commit(blocks, run)
+
+    def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
+        """Evaluate the blocks and commit them. `run` knows where the batch ends."""
+        with persisted(blocks) as cached:
+            is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
+            data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
+            rows = cached.select(KIND, MESSAGES, FIGURES, data).collect()
+            _refuse_stranded(rows)
+            missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
+            self._refuse_missing([x for ids in missing for x in missing_plan_ids(ids)])
+            if any(x[KIND] == KIND_ASKED for x in rows):
+                raise self._asking(cached.where(F.col(KIND) == KIND_ASKED))
+            summary = _summary(self.run, rows)
+            if self.run.written not in (None, summary.messages):
+                raise self._behind(run.batch_id)
+            if self.run.written is None and self.run.upto != run.upto:
+                write_end(self.lake, run)
+            timed = with_put_times(run, (x[FIGURES] for x in rows))
+            return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
+
+    def _check(self, batch_id: int) -> None:
+        """The checkpoint's batch must be the run's."""
+        run, batch = self.run, batch_id + self.run.first_batch
+        if batch == run.batch_id:
+            return
+        if run.resumed and batch == run.batch_id + 1:
+            raise LaterBatchError(
+                "internal error: this batch of messages is already routed. Please report this as "
+                "a bug"
+            )
+        if batch > run.batch_id:
+            raise self._foreign_checkpoint(batch)
+        is_there = batch_id > 0 or run.batch_id == 1
+        if is_there and not run.resumed and batch == run.batch_id - 1:
+            raise EarlierBatchError(
+                "internal error: the previous batch of messages was not committed. Please report "
+                "this as a bug"
+            )
+        raise self._behind(batch)
+
+    def _refuse_other_rows(self, run: Run) -> None:
+        """A MERGE may have come since the run began; what the batch ends with is certain now."""
+        if run.written is not None or run.upto in (None, self.run.upto):
+            return
+        if self.run.upto is not None:
+            raise end_lost(self.lake, run)
+        if needs_keys(self.lake, run):
+            raise RowsHiddenError(
+                "internal error: Spark's stream skipped new rows of the messages table. Please "
+                "report this as a bug"
+            )
+
+    def _behind(self, batch: int) -> ClwlError:
+        """What to do with a checkpoint that does not have what the lake's runs took."""
+        if self.run.taken is None:
+            return self._foreign_checkpoint(batch)
+        return CheckpointLostError(
+            "internal error: Spark's checkpoint is older than the lake's tables. Please report "
+            "this as a bug"
+        )
+
+    def _foreign_checkpoint(self, batch: int) -> LakeStateError:
+        return LakeStateError(
+            f"Spark's streaming checkpoint in {self.lake.checkpoint_root} is at batch {batch}, "
+            f"but the lake's log of routing runs (table runs) is at batch {self.run.batch_id}, so "
+            "one of them was lost or copied. Restore both from the same backup, or start again "
+            "in a new lake"
+        )
+
+    def _refuse_missing(self, plan_ids: Sequence[int]) -> None:
+        if plan_ids:
+            rows = [(x,) for x in plan_ids]
+            self.missing.write(frame_from_rows(self.lake.spark, rows, self.missing.schema))
+            raise PlansMissingError(
+                f"internal error: {len(plan_ids)} sets of routes were not calculated in advance. "
+                "Please report this as a bug"
+            )
+
+    def _asking(self, blocks: DataFrame) -> DuplicatesAskedError:
+        self.suspects.write(blocks.select(DATA).mapInArrow(unpack_rows, self.suspects.schema))
+        return DuplicatesAskedError(
+            "internal error: some messages were not checked for duplicates. Please report this "
+            "as a bug"
+        )
+
+
+def _refuse_stranded(headers: Sequence[Row]) -> None:
+    """Check that every side group's messages reached their bucket."""
+    if stranded := sum(x[MESSAGES] for x in headers if x[KIND] == KIND_HELD):
+        raise EngineError(
+            f"{stranded:,} messages did not reach the task that routes their queue manager, "
+            "because this Spark distributes groups differently from Apache Spark. No outcomes "
+            "were written. Please report this as a bug"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class _SparkResult:
+    """A routed batch in Spark's cache: a `commit.RoutedBatch`.
+
+    Small results come to the driver, because delta-rs merges them about ten times faster.
+    """
+
+    batch: _MicroBatch
+    blocks: DataFrame
+    headers: Sequence[Row]
+    counts: RunSummary
+
+    @property
+    def summary(self) -> RunSummary:
+        seconds = round(time.time() - self.batch.started, 3)
+        return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
+
+    def outcomes(self, *, missing_only: bool) -> Results:
+        lake, engine, run_id = self.batch.lake, self.batch.engine, self.batch.run.run_id
+        routed = self._of_kind(KIND_OUTCOMES)
+        if missing_only:
+            return with_new_keys(engine.outcomes(routed, run_id), lake.read(OUTCOMES.name))
+        return engine.write_outcomes(lake, routed, run_id)
+
+    def rejected(self, *, missing_only: bool) -> Results:
+        rows = self.batch.engine.rejected(self._of_kind(KIND_REJECTS))
+        rows = rows.withColumn(c.REJECTED_AT, F.lit(self.batch.run.started_at))
+        if missing_only:
+            return with_new_keys(rows, self.batch.lake.read(REJECTED_MESSAGES.name))
+        return rows
+
+    def saved_states(self) -> DataFrame | pa.Table | None:
+        kinds = Counter(x[KIND] for x in self.headers)
+        if not kinds[KIND_SAVED]:
+            return None
+        is_one_day = kinds[KIND_SAVED] <= kinds[KIND_HISTORY]
+        return self._rows(KIND_SAVED, SAVED_STATES, is_small=is_one_day and self._is_small)
+
+    def history(self) -> DataFrame | pa.Table:
+        return self._rows(KIND_HISTORY, BALANCE_HISTORY, is_small=self._is_small)
+
+    def states(self) -> DataFrame | pa.Table:
+        unpack = partial(memory_batches, self.batch.run.batch_id)
+        return self._rows(KIND_MEMORY, ROUTER_MEMORY, unpack, is_small=self._is_small)
+
+    @property
+    def _is_small(self) -> bool:
+        buckets = (figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
+        return sum(int(x[CHANNELS]) for x in buckets) <= ROWS_HERE
+
+    def _rows(
+        self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
+    ) -> DataFrame | pa.Table:
+        data = self._of_kind(kind).select(DATA)
+        if not is_small:
+            return data.mapInArrow(unpack, table.schema)
+        wanted = self.batch.lake.arrow_schema(table.name)
+        known = [x[DATA] for x in self.headers if x[KIND] == kind]
+        blocks = data.toArrow() if None in known else pa.table({DATA: pa.array(known, pa.binary())})
+        batches = unpack(iter(blocks.to_batches()))
+        return pa.Table.from_batches([x.cast(wanted) for x in batches], wanted)
+
+    def _of_kind(self, kind: str) -> DataFrame:
+        return self.blocks.where(F.col(KIND) == kind)
+
+
+def _summary(run: Run, rows: Sequence[Any]) -> RunSummary:
+    """Add up what the blocks say of themselves."""
+    summary = counted(run, [row[FIGURES] for row in rows])
+    rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
+    messages = sum(row[MESSAGES] for row in rows)
+    return replace(summary, messages=messages, rejected=rejected)
+
+
+# MERGED takeover:
+# Lakes of earlier versions of this package, whose memory was in Spark's checkpoint alone.
+
+
+def take_over(lake: Lake, run: Run) -> None:
+    """Write what the states of the run's checkpoint have into `router_memory`.
+
+    Args:
+        lake: the lake; its session is one of Apache Spark.
+        run: the first one of this version.
+
+    Raises:
+        LakeStateError: the states cannot be read.
+    """
+    place = f"{lake.checkpoint_root}/{run.checkpoint}"
+    # Asking for streams starts what gives states out.
+    _ = lake.spark.streams.active
+    try:
+        states = lake.spark.read.format("statestore").load(without_patterns(place))
+        key = F.col("key").getField(states.select("key.*").columns[0])
+        state = F.col("value.groupState")
+        rows = states.select(key, state.getField(VERSION), state.getField(PAYLOAD)).collect()
+    except (AnalysisException, PySparkException) as error:
+        raise LakeStateError(
+            f"cannot read the Spark checkpoint {place} ({error.getCondition()}), which routing "
+            f"needs to continue in lake {lake.root}. Restore it from a backup, or start again in "
+            "a new lake"
+        ) from error
+    memories = {x: y for row in rows for x, y in from_state(*row).items()}
+    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id - 1, memories))

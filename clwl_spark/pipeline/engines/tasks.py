@@ -17,14 +17,20 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark import tables
-from clwl_spark.delta.commits import DataFile
 from clwl_spark.errors import LakeStateError
-from clwl_spark.mq.algorithm.request import Request
-from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, keys_of, rejected_rows
-from clwl_spark.pipeline.intake.requests import NO_ERROR, Requests
-from clwl_spark.pipeline.intake.splits import Split, split_rows
-from clwl_spark.pipeline.output.outcome_files import answered, write_file
-from clwl_spark.routing.intake.blocks import (
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.pipeline.intake.by_arrow import (
+    NO_ERROR,
+    SPLIT_ROW,
+    Requests,
+    Split,
+    keys_of,
+    rejected_rows,
+    split_rows,
+)
+from clwl_spark.pipeline.output import answered, write_file
+from clwl_spark.routing.bindings import BindingRules
+from clwl_spark.routing.blocks import (
     BUCKET,
     KEYS,
     KIND,
@@ -41,9 +47,12 @@ from clwl_spark.routing.intake.blocks import (
     message_blocks,
     reject_block,
 )
-from clwl_spark.routing.intake.duplicates import RoutedKeys, SpilledKeys
-from clwl_spark.routing.output.block_results import (
+from clwl_spark.routing.bucket import Bucket
+from clwl_spark.routing.duplicates import RoutedKeys, SpilledKeys
+from clwl_spark.routing.output import (
     ANSWER,
+    ANSWERS,
+    DATA,
     KIND_ASKED,
     KIND_HISTORY,
     KIND_MISSING,
@@ -51,12 +60,11 @@ from clwl_spark.routing.output.block_results import (
     KIND_SAVED,
     ROW,
     RoutedBlock,
+    missing_plan_ids,
 )
-from clwl_spark.routing.output.unpack import ANSWERS, DATA, missing_plan_ids
-from clwl_spark.routing.state.bindings import BindingRules
-from clwl_spark.routing.state.bucket import Bucket
-from clwl_spark.snapshots.catalog import Pin
+from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.machine import peak_mib
+from clwl_spark.store.commits import DataFile
 from clwl_spark.tables import columns as c
 
 
@@ -124,7 +132,7 @@ class PackTask:
 
     splits: tuple[Split, ...]
     packing: str
-    pins: tuple[Pin, ...]
+    pins: tuple[SnapshotRef, ...]
     buckets: int
     skipped: frozenset[str]
     file: str
@@ -172,7 +180,7 @@ class _PackCache:
 
 
 @lru_cache(maxsize=1)
-def _requests_seen(_packing: str, pins: tuple[Pin, ...]) -> _PackCache:
+def _requests_seen(_packing: str, pins: tuple[SnapshotRef, ...]) -> _PackCache:
     return _PackCache(Requests.under(pins))
 
 
@@ -260,7 +268,7 @@ class RouteTask:
     """
 
     buckets: tuple[BucketTask, ...]
-    pins: tuple[Pin, ...]
+    pins: tuple[SnapshotRef, ...]
     binding: BindingRules
     memory_mib: int
     file: str

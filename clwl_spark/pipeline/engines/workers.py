@@ -16,11 +16,14 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from clwl_spark.errors import WorkerLostError
-from clwl_spark.spark.machine import machine_cores
-from clwl_spark.spark.processes import end_with_parent, without_program
-from clwl_spark.spark.temporary import TemporaryFolder
-from clwl_spark.storage import access
-from clwl_spark.storage.access import Storage
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.access import Storage
+from clwl_spark.spark.machine import (
+    TemporaryFolder,
+    end_with_parent,
+    machine_cores,
+    without_program,
+)
 
 Task = TypeVar("Task")
 Done = TypeVar("Done")

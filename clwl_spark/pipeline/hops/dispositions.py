@@ -1,33 +1,134 @@
-"""Count the final dispositions of routed messages.
-
-They come from `hops` for each snapshot whose messages `route --hops` has followed completely. For
-the others, the first hop is the routed one and the later hops have their expected shares.
-"""
+"""Follow stored outcomes to their final dispositions."""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.vocabulary import Bind, RejectError, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Ending, Place, Row, ranked, unknown
-from clwl_spark.paths.planned_put import listed
+from clwl_spark.paths.model import Ending, Put, ranked, unknown
+from clwl_spark.paths.put_plans import PutPlan, listed, planned
 from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_about, verdict_of
-from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
-from clwl_spark.planning.plans import Ladder
-from clwl_spark.routing.hops.followed import HopReader, PathsOf, paths_by_snapshot
-from clwl_spark.routing.hops.legs import CUT_OFF_CAUSES, NO_STATUS
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import (
+    OPTIONS,
+    Followed,
+    HopReader,
+    PathsOf,
+    no_trail,
+    paths_by_snapshot,
+    timeline_heads,
+)
+from clwl_spark.routing.legs import CUT_OFF_CAUSES, NO_STATUS
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, ROUTE_PLANS
+from clwl_spark.spark.materialize import Materialize, as_it_is
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import AtLeast
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import journeys as j
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.hops import AT_QMGR, Disposition
+
+# MERGED stored_outcomes:
+# Follow outcomes that a lake stores. Their messages' options are in another table.
+
+
+_BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
+_OWN_ID: Final = "own_id"
+
+
+def follow_stored(
+    lake: Lake,
+    reader: HopReader,
+    outcomes: DataFrame,
+    *,
+    keep: Materialize = as_it_is,
+    reads_persistence: bool = True,
+) -> Followed:
+    """Follow first-hop outcomes. Most messages have no options, and are not joined.
+
+    Args:
+        lake: has their messages.
+        reader: of the first hop.
+        outcomes: to follow.
+        keep: stores the options, for a caller that reads the result several times.
+        reads_persistence: False = do not join a message only because it is nonpersistent.
+    """
+    types = {x.name: x.type for x in MESSAGES.columns}
+    plain = outcomes.withColumns({x: F.lit(None).cast(types[x]) for x in OPTIONS})
+    if not lake.exists(MESSAGES.name):
+        return replace(reader.followed(plain), options=())
+    (least,) = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME))).collect()
+    since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
+    messages = lake.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
+    is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
+    is_nonpersistent = ~F.col(c.PERSISTENT)
+    if reads_persistence:
+        is_wanted |= is_nonpersistent
+    highest = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH), F.max(is_nonpersistent))
+    ((has_any, longest, has_nonpersistent),) = highest.collect()
+    assumes = bool(has_nonpersistent) and not reads_persistence
+    limits = [x for x in reader.length_limits(outcomes) if x < longest] if longest else []
+    if not has_any and not limits:
+        return replace(reader.followed(plain), options=(), assumes_persistence=assumes)
+    is_long = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
+    # Messages can share a put_seq, but then their message IDs differ.
+    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
+    options = keep(
+        messages.where(is_wanted | is_long)
+        .groupBy(c.QMGR, c.PUT_SEQ, own_id.alias(_OWN_ID))
+        .agg(*(F.max(x).alias(x) for x in OPTIONS))
+    )
+    rows = outcomes.withColumn(_OWN_ID, own_id).join(options, [c.QMGR, c.PUT_SEQ, _OWN_ID], "left")
+    return replace(reader.followed(rows, limits), assumes_persistence=assumes)
+
+
+# MERGED replanning:
+# Plan the later hops that `hops` records. The lake stores only the plans of first puts.
+
+
+PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+"""The columns of `hops` that, with `plan_id`, identify the put of a later hop."""
+
+
+def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
+    """Return the request of a later hop, in the snapshot that was in effect."""
+    own = Request(*(row[x] for x in PUT))
+    # `hops` does not record how a message arrived, but its plan ID is a hash of the whole request.
+    names = (own.snapshot_id, heads.get(own.snapshot_id, own.snapshot_id))
+    local = (own._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
+    is_local = row[c.PLAN_ID] in map(spark_hash, local)
+    return own._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
+
+
+def replanned(lake: Lake, rows: Sequence[Row], ladder: RuleSet) -> list[PutPlan | None]:
+    """Return the plan of each later hop, or None if the lake no longer has its snapshot."""
+    catalog = snapshot_catalog(lake)
+    heads, stored = timeline_heads(catalog.pins), {x.snapshot_id for x in catalog.ordered}
+    requests = [recorded_request(x, heads) for x in rows]
+    if not (wanted := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
+        return [None] * len(rows)
+    topology = read_topology(lake, sorted({x.snapshot_id for x in wanted}))
+    plans = planned(wanted, topology, replace(ladder, is_onward=True))
+    return [*map(plans.get, requests)]
+
+
+# MERGED dispositions:
+# Count the final dispositions of routed messages.
+#
+# They come from `hops` for each snapshot whose messages `route --hops` has followed completely. For
+# the others, the first hop is the routed one and the later hops have their expected shares.
+
 
 MOST_EXPECTED: Final = 10
 """Later hops are planned for this many of the newest snapshots. Older messages are `unknown`."""
@@ -49,7 +150,7 @@ class EndingCount(NamedTuple):
 
     snapshot_id: str
     ending: Ending
-    put: Place | None
+    put: Put | None
     messages: float
 
 
@@ -157,7 +258,7 @@ def amount(messages: float) -> str:
     return f"{messages:.2g}" if messages < 1 else f"{messages:,.0f}"
 
 
-def expected_dispositions(paths: Paths, traffic: Mapping[Place, float]) -> DispositionCounts:
+def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> DispositionCounts:
     """Count how messages that were not routed are expected to end in one snapshot."""
     sums: dict[Ending, float] = defaultdict(float)
     puts = sorted(traffic, key=lambda x: (-traffic[x], x))
@@ -174,7 +275,7 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Place, float]) -> Dispo
 
 
 def completed_tables(
-    lake: Lake, ladder: Ladder, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake, ladder: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
 ) -> tuple[DataFrame, DataFrame]:
     """Return `hops` and `hop_endings`, with expected endings for messages that were not followed.
 
@@ -219,7 +320,7 @@ def _not_followed(outcomes: DataFrame, hops: DataFrame) -> list[str]:
 
 
 def count_dispositions(
-    lake: Lake, ladder: Ladder, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake, ladder: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
 ) -> DispositionCounts:
     """Count how the lake's routed messages end. The arguments are those of `completed_tables`."""
     hops, endings = completed_tables(lake, ladder, condition, paths_of)
@@ -237,7 +338,7 @@ def count_dispositions(
         values = {name: row[column] for name, column in j.ENDING_COLUMNS.items()}
         values["diagnosis"] = (values.pop("detail"), values.pop("fix"))
         ending = Ending(Disposition(values.pop(j.DISPOSITION)), **values)
-        put = Place(*(row[x] for x in names)) if row[c.QMGR] else None
+        put = Put(*(row[x] for x in names)) if row[c.QMGR] else None
         counts.append(EndingCount(row[c.SNAPSHOT_ID], ending, put, row["count"] * row[j.COPIES]))
         is_expected |= row[j.IS_EXPECTED]
     return DispositionCounts(counts, is_expected)

@@ -1,8 +1,4 @@
-"""Follow a lake's outcomes over their later hops with the transformation, exactly once.
-
-There is one way to change hops that are stored: route them again from the start of a day, and
-replace that period in one commit. It serves restatements, a higher --hops, and lost commits.
-"""
+"""Route a lake's outcomes over their later hops, exactly once."""
 
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -17,41 +13,45 @@ import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.periods import Period
-from clwl_spark.delta.protocol import NO_TRANSACTION
 from clwl_spark.errors import LakeStateError
+from clwl_spark.filesystem.files import copy_into
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.faults import faults_named
-from clwl_spark.pipeline.hops.hop_batches import HopBatch, HopLog, HopNote, claim, written_upto
-from clwl_spark.pipeline.hops.hop_states import (
+from clwl_spark.pipeline.hops.dispositions import follow_stored
+from clwl_spark.pipeline.hops.migration import lake_at, later_hops, take_over_hops
+from clwl_spark.pipeline.hops.state import (
     BatchState,
+    HopBatch,
+    HopLog,
+    HopNote,
     Key,
     StateHistory,
+    claim,
     current_states,
     finished_batch,
     write_states,
+    written_upto,
 )
-from clwl_spark.pipeline.hops.lakes import lake_at
-from clwl_spark.pipeline.hops.migration import take_over_hops
-from clwl_spark.pipeline.hops.stored_outcomes import follow_stored
 from clwl_spark.pipeline.horizon import horizon
-from clwl_spark.pipeline.ledger.clocks import credible_until
-from clwl_spark.pipeline.ledger.one_runner import one_runner
+from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import DONE
-from clwl_spark.pipeline.output.staged_files import append_staged
-from clwl_spark.pipeline.snapshots.checked import usable_pins
-from clwl_spark.pipeline.state.saved_states import Chain, chains, earliest_after, last_before
-from clwl_spark.routing.hops.followed import Followed, HopReader, check_hops
+from clwl_spark.pipeline.ledger.staleness import credible_until
+from clwl_spark.pipeline.output import described
+from clwl_spark.pipeline.run import faults_named
+from clwl_spark.pipeline.snapshots.listing import usable_pins
+from clwl_spark.pipeline.state import Chain, chains, earliest_after, last_before
+from clwl_spark.routing.history import NO_PUT_SEQ
+from clwl_spark.routing.hops import Followed, HopReader, check_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import RoutedHop, Router, Snapshots
-from clwl_spark.routing.state.history import NO_PUT_SEQ
-from clwl_spark.snapshots.catalog import MissingSnapshotError
-from clwl_spark.snapshots.semantics import semantics_of
-from clwl_spark.spark.embedded import queries_released
+from clwl_spark.snapshots.catalog import MissingSnapshotError, semantics_of
+from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
+from clwl_spark.spark.embedded import new_scratch_folder, queries_released, scratch_released
 from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.spark.materialize import as_it_is, checkpoint, releasing
-from clwl_spark.spark.small_queries import ONE_TASK_ROWS, in_one_task
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_writes import takes_spark
+from clwl_spark.store.periods import Period
+from clwl_spark.store.protocol import NO_TRANSACTION, Transaction
 from clwl_spark.tables import (
     HOP_BATCHES,
     HOP_ENDINGS,
@@ -64,11 +64,49 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
     SNAPSHOTS,
     XMITQ_LINKS,
+    Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import journeys as j
-from clwl_spark.tables.moments import DAY, FIRST, LAST, micros
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.hops import ENDS, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, RESTATES
+from clwl_spark.tables.timestamps import DAY, FIRST, LAST, micros
+
+# MERGED staged_files:
+# Append many rows of the embedded engine by committing the Parquet files that it writes.
+#
+# `Lake.append` reads such files back so that delta-rs can check and write them again, which takes
+# three times as long.
+
+
+def append_staged(lake: Lake, table: Table, rows: DataFrame, once: Transaction) -> None:
+    """Append rows exactly once. The caller guarantees the CHECKs that the contract declares.
+
+    On Spark, and for a table that a user has altered, this is `Lake.append`.
+    """
+    if not lake.is_embedded or takes_spark(lake.path(table.name), table):
+        lake.append(table.name, rows, once)
+        return
+    if lake.has_transaction(table.name, once):
+        return
+    with scratch_released():
+        folder = new_scratch_folder(lake.spark)
+        typed = rows.select(*(F.col(x.name).cast(x.dataType).alias(x.name) for x in table.schema))
+        # Sail's Arrow schema declares string views, which pyarrow cannot filter.
+        writer = typed.write.option("skip_arrow_metadata", "true")
+        writer.option("allow_single_file_parallelism", "false").parquet(str(folder))
+        files = [described(x) for x in sorted(folder.glob("*.parquet"))]
+        for file in files:
+            copy_into(lake.path(table.name), folder / file.name)
+        lake.add_files(table.name, files, once)
+
+
+# MERGED following:
+# Follow a lake's outcomes over their later hops with the transformation, exactly once.
+#
+# There is one way to change hops that are stored: route them again from the start of a day, and
+# replace that period in one commit. It serves restatements, a higher --hops, and lost commits.
+
 
 HOP_TABLES: Final = (HOPS, HOP_ENDINGS, HOP_BATCHES, HOP_STATES, HOP_SAVED_STATES)
 _OUTCOMES: Final = "outcomes"
@@ -381,3 +419,38 @@ def _no_snapshot(lake: Lake) -> MissingSnapshotError:
         f"{lake.root} has no valid snapshot of the cluster's configuration. Run `clwl "
         "validate` to see which checks fail, fix the snapshot, then run `clwl route` again"
     )
+
+
+# MERGED journeys:
+# Follow all routed messages of a lake hop by hop, and count how their paths end.
+
+
+GOES_ON: Final = "GOES_ON"
+REJECTED: Final = "REJECTED"
+
+
+def follow_messages(
+    lake: Lake, options: RouteOptions, most_hops: int, progress: OnProgress = ignore_progress
+) -> None:
+    """Call `HopFollower.follow` once."""
+    HopFollower(lake, options, progress).follow(most_hops)
+
+
+def hop_figures(lake: Lake) -> list[dict[str, Any]]:
+    """Count the messages that took each hop, by how their paths end there.
+
+    Returns:
+        One document per hop. GOES_ON counts the paths that continue. REJECTED counts messages that
+        were rejected at a later hop, where they have no row in `hops`.
+    """
+    ends = F.coalesce(ENDS, F.lit(GOES_ON)).alias(ENDS)
+    figures: dict[int, dict[str, int]] = {}
+    for hop, end, count in sorted(lake.read(HOPS.name).groupBy(HOP, ends).count().collect()):
+        figures.setdefault(hop, {})[end] = count
+    for here in later_hops(lake):
+        if here.exists(REJECTED_MESSAGES.name) and (count := here.count(REJECTED_MESSAGES.name)):
+            figures.setdefault(here.hop, {})[REJECTED] = count
+    return [
+        {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end}
+        for hop, by_end in figures.items()
+    ]

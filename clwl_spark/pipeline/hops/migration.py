@@ -1,10 +1,6 @@
-"""Continue the hops of a lake up to format 4, in which each later hop had its own tables.
+"""Continue lakes up to format 4, in which each later hop had its own tables."""
 
-The routing state is copied from `router_memory_hop2`, `saved_states_hop2` and so on. The old tables
-stay as they are. Progress is derived from `hops` itself, because releases recorded it in different
-places. Until its first batch is claimed, a migration that was killed simply starts again.
-"""
-
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -13,26 +9,71 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.pipeline.hops.hop_batches import HopNote
-from clwl_spark.pipeline.hops.hop_states import Key, with_hop
-from clwl_spark.pipeline.hops.lakes import later_hops
+from clwl_spark.pipeline.hops.state import HopNote, Key, followed_hops, with_hop
 from clwl_spark.pipeline.horizon import first_put_time
 from clwl_spark.pipeline.ledger.staleness import late_arrivals
-from clwl_spark.pipeline.state.memory_table import current_rows, memories_in
+from clwl_spark.pipeline.run import WRITTEN
+from clwl_spark.pipeline.state import current_rows, memories_in
 from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     HOP_SAVED_STATES,
     HOPS,
+    MESSAGES,
     OUTCOMES,
     REJECTED_MESSAGES,
     RUNS,
     SAVED_STATES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables import journeys as j
-from clwl_spark.tables.moments import FIRST, LAST, micros
+from clwl_spark.tables import hops as j
 from clwl_spark.tables.runs import RESTATES
+from clwl_spark.tables.timestamps import FIRST, LAST, micros
+
+# MERGED lakes:
+# The tables that have a copy for each later hop.
+#
+# Only `rejected_messages_hop2` and so on are still written. Lakes up to format 4 also have a copy
+# of
+# every other table of routing, which `migration` reads and maintenance keeps expiring.
+
+
+_OWN: Final = frozenset({MESSAGES.name, *(table.name for table in WRITTEN)})
+
+
+@dataclass(frozen=True)
+class HopLake(Lake):
+    """A lake in which the tables of routing have a hop's suffix."""
+
+    hop: int = 2
+
+    def name_of(self, table: str) -> str:
+        """Return the stored name of a table."""
+        return f"{table}_hop{self.hop}" if table in _OWN else table
+
+
+def lake_at(lake: Lake, hop: int) -> HopLake:
+    """Return the tables of a later hop."""
+    return HopLake(lake.spark, lake.root, lake.in_catalog, lake.checkpoints, hop)
+
+
+def later_hops(lake: Lake) -> Iterator[HopLake]:
+    """Yield the later hops that may have tables."""
+    hop, (depth, _) = 2, followed_hops(lake)
+    while hop <= depth or lake_at(lake, hop).backend.has_table(MESSAGES.name):
+        yield lake_at(lake, hop)
+        hop += 1
+
+
+# MERGED migration:
+# Continue the hops of a lake up to format 4, in which each later hop had its own tables.
+#
+# The routing state is copied from `router_memory_hop2`, `saved_states_hop2` and so on. The old
+# tables
+# stay as they are. Progress is derived from `hops` itself, because releases recorded it in
+# different
+# places. Until its first batch is claimed, a migration that was killed simply starts again.
+
 
 _MESSAGE: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
 

@@ -1,15 +1,28 @@
-"""A run of the lake's routing, how far it has taken the messages, and what it did."""
+"""The record of one run, and what its batches report to the driver."""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
-from clwl_spark.delta.periods import Period
-from clwl_spark.delta.protocol import Transaction
-from clwl_spark.mq.algorithm.semantics import Semantics
+from pyspark.errors import AnalysisException
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.routing.options import APPLY, TRANSFORM
-from clwl_spark.snapshots.catalog import Pin
-from clwl_spark.tables.moments import FIRST, LAST
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.spark.files import without_patterns
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
+from clwl_spark.store.protocol import Transaction
+from clwl_spark.tables import RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+# MERGED run_record:
+# A run of the lake's routing, how far it has taken the messages, and what it did.
+
 
 _BY_KEY: Final = "-by-key-"
 _FROM: Final = "-from-"
@@ -98,7 +111,7 @@ class Run:
 
     run_id: str
     batch_id: int
-    pins: tuple[Pin, ...]
+    pins: tuple[SnapshotRef, ...]
     semantics: Semantics
     router_id: str
     started_at: datetime
@@ -182,3 +195,73 @@ class Run:
 def first_checkpoint(router_id: str) -> str:
     """Folder of the first checkpoint, such that a package which knows no buckets has none."""
     return f"{'buckets' if '-' in router_id else 'route'}-{router_id}"
+
+
+# MERGED own_opens:
+# What a reader may not expect of ON_OPEN, in a sentence.
+
+
+def own_opens(lake: Lake) -> int:
+    """Messages put ON_OPEN without an open_id that runs took as opens of their own."""
+    ((count,),) = lake.read_or_empty(RUNS.name).agg(F.sum("own_opens")).collect()
+    return count or 0
+
+
+def own_opens_notes(count: int) -> list[str]:
+    """What they come to, and what to do where applications keep handles; [] = there are none."""
+    if not count:
+        return []
+    warning = (
+        f"ON_OPEN messages without an open_id: {count:,}. Each was treated as a "
+        "separate open. If an application keeps a handle open, give its messages the "
+        "same open_id, or route into a new lake with --null-open-id shared"
+    )
+    return [warning]
+
+
+# MERGED notes:
+# What a batch of a stream leaves for the process that has started the stream.
+#
+# With Spark Connect the two are processes of different machines: all that goes from one to the
+# other
+# is what is written where the lake's checkpoint is.
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """Rows of the last batch that left some, in a folder beside the checkpoint.
+
+    Attributes:
+        lake: whose checkpoint it is.
+        run: whose batch it is; what another run's has left is not seen.
+        name: of the folder.
+        schema: of the rows.
+    """
+
+    lake: Lake
+    run: Run
+    name: str
+    schema: str
+
+    def write(self, rows: DataFrame) -> None:
+        """Leave rows instead of those that are there."""
+        of_run = rows.withColumn(c.RUN_ID, F.lit(self.run.run_id))
+        of_run.write.mode("overwrite").parquet(self._folder)
+
+    def read(self) -> DataFrame:
+        """What the run's batch has left; nothing, if there was none."""
+        spark = self.lake.spark
+        try:
+            reader = spark.read.schema(f"{self.schema}, {c.RUN_ID} string")
+            rows = reader.parquet(without_patterns(self._folder))
+            of_run = rows.where(F.col(c.RUN_ID) == self.run.run_id).drop(c.RUN_ID)
+            # With Spark Connect, this is what looks whether the folder is there.
+            return of_run.select(of_run.columns)
+        except AnalysisException as error:
+            if error.getCondition() != "PATH_NOT_FOUND":
+                raise
+            return frame_from_rows(spark, [], self.schema)
+
+    @property
+    def _folder(self) -> str:
+        return f"{self.lake.checkpoint_root}/{self.name}-{self.run.router_id}"

@@ -1,30 +1,25 @@
-"""The `runs` table: what a run uses is written down before it routes, its counts afterwards.
-
-A run that was killed is found again as RUNNING; the next run then uses the same snapshots for the
-same micro-batch, so that its outcomes are those that the killed one would have given.
-"""
+"""The table `runs`, which makes routing exactly-once."""
 
 import platform
 import uuid
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cache
 from importlib import metadata
+from itertools import product
 from typing import Any, Final
 
 import pyarrow as pa
 import pyspark
+import structlog
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.history import is_made_after
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.periods import Period
-from clwl_spark.delta.protocol import Transaction
-from clwl_spark.errors import LakeBusyError, LakeStateError
-from clwl_spark.mq.algorithm.semantics import ANY, NEWEST, Semantics, SemanticsOptions
-from clwl_spark.mq.vocabulary import Duplicates
-from clwl_spark.pipeline.ledger.memory_imports import imported_semantics
+from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
+from clwl_spark.filesystem.files import first_missing
+from clwl_spark.mq.algorithm.rules import ANY, NEWEST, Semantics, SemanticsOptions
+from clwl_spark.mq.vocabulary import Algorithm, Duplicates, Edition, NullOpenId
 from clwl_spark.pipeline.ledger.run_record import (
     UNKNOWN,
     IntakeMark,
@@ -32,20 +27,68 @@ from clwl_spark.pipeline.ledger.run_record import (
     RunSummary,
     first_checkpoint,
 )
-from clwl_spark.pipeline.snapshots.checked import usable_pins
-from clwl_spark.pipeline.snapshots.run_snapshots import (
+from clwl_spark.pipeline.snapshots.listing import (
     hash_of,
     omissible,
     omits_start_of,
     snapshots_of,
+    usable_pins,
 )
-from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
-from clwl_spark.snapshots.semantics import semantics_in
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.rows import Row
+from clwl_spark.settings import duration, duration_text
+from clwl_spark.snapshots.catalog import SnapshotRef, semantics_in, snapshot_catalog
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.delta_log import logged_transactions
+from clwl_spark.store.history import is_made_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import new_files
+from clwl_spark.store.periods import Period
+from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import FIRST, LAST, moment_at
+from clwl_spark.tables.require import require
 from clwl_spark.tables.runs import MESSAGES_EXPECTED, NEWEST_PUT_TIME, OMITTED_SNAPSHOTS, RESTATES
+from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 from clwl_spark.version import __version__
+
+# MERGED memory_imports:
+# Memories that were imported: which semantics they are of, and before which batch.
+
+
+def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
+    """Say that the memory before a batch was imported, and of which semantics it is."""
+    lake.backend.mark(ROUTER_MEMORY.name, Transaction(_imported(semantics), batch_id))
+
+
+def imported_before(lake: Lake) -> int:
+    """The last batch before which a memory was imported; 0 = none was since the first one."""
+    table = ROUTER_MEMORY.name
+    return max(0, *(lake.newest_transaction(table, _imported(x)) for x in _ALL))
+
+
+def imported_semantics(lake: Lake) -> Semantics | None:
+    """The semantics that `mark_imported` has said; None = nothing was imported."""
+    table = ROUTER_MEMORY.name
+    return next((x for x in _ALL if lake.newest_transaction(table, _imported(x)) >= 0), None)
+
+
+def _imported(semantics: Semantics) -> str:
+    """The application of the transaction that an import of a memory is."""
+    edition = "" if semantics.edition == Edition.FIRST else f"-{semantics.edition.value}"
+    opens = f"-{semantics.null_open_id.value}" if semantics.shares_null_opens else ""
+    return f"clwl-imported-{semantics.algorithm.value}{edition}{opens}"
+
+
+_ALL: Final = tuple(Semantics(*x) for x in product(Algorithm, Edition, NullOpenId))
+
+
+# MERGED runs:
+# The `runs` table: what a run uses is written down before it routes, its counts afterwards.
+#
+# A run that was killed is found again as RUNNING; the next run then uses the same snapshots for the
+# same micro-batch, so that its outcomes are those that the killed one would have given.
+
 
 BUCKETS: Final = 256
 """Buckets of a new lake: enough for the cores of a large cluster, and few enough for fat blocks."""
@@ -317,7 +360,7 @@ def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
     )
 
 
-def _names(pins: Iterable[Pin]) -> list[str]:
+def _names(pins: Iterable[SnapshotRef]) -> list[str]:
     return [x.snapshot_id for x in pins]
 
 
@@ -422,3 +465,154 @@ def _versions() -> dict[str, str]:
         except metadata.PackageNotFoundError:
             versions[package] = "not installed"
     return versions
+
+
+# MERGED run_outcomes:
+# Find the outcomes that one run wrote.
+#
+# Outcomes name their run. Those of earlier releases do not, but each run appended them in one
+# commit,
+# which the table's history identifies.
+
+
+_CLOCK_SKEW: Final = 60_000_000
+"""Microseconds by which a store's clock may differ from the driver's."""
+
+
+def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
+    """Return the rows that a run wrote to `outcomes`, unless they were restated or expired.
+
+    Raises:
+        UsageError: there is no such run.
+        LakeStateError: the run is unfinished, or the table's history no longer covers it.
+    """
+    rows = lake.rows(RUNS.name, c.RUN_ID, [run_id])
+    if not rows:
+        raise UsageError(
+            f"lake {lake.root} has no run {run_id!r}. Use a run_id from its runs table"
+        )
+    run = rows[0]
+    if run["finished_at"] is None:
+        raise LakeStateError(
+            f"routing run {run_id} has not finished. Run `clwl route` again to complete it"
+        )
+    if not run["outcomes"]:
+        return frame_from_rows(lake.spark, [], OUTCOMES.schema)
+    if run[NEWEST_PUT_TIME] is not None:
+        return lake.read(OUTCOMES.name, c.RUN_ID, [run_id])
+    has_plain_files = lake.dataset(OUTCOMES.name) is not None
+    frame = _from_log(lake, run) if has_plain_files else _from_history(lake, run)
+    if frame is None:
+        raise LakeStateError(
+            f"cannot determine which rows run {run_id} wrote, because the Delta history of table "
+            "outcomes no longer goes back that far. Read the whole table and filter it instead"
+        )
+    return frame
+
+
+def _from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
+    """Read the files of the commit that has the run's transaction."""
+    folder, once = lake.path(OUTCOMES.name), run_of_batch(lake, run["batch_id"]).once(OUTCOMES.name)
+    for version, batch_id in logged_transactions(folder, once.application):
+        added = new_files(folder, version - 1, version) if batch_id == once.version else None
+        if added is not None and sum(rows for _, rows in added.appended) == run["outcomes"]:
+            is_gone = first_missing([path for path, _ in added.appended])
+            return None if is_gone else lake.read_files(OUTCOMES.name, added.appended)
+    return None
+
+
+def _from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
+    """Find the commit by its size and time, because Spark's history shows no transactions."""
+    at = F.unix_micros("timestamp")
+    early, late = micros(run["started_at"]) - at, at - micros(run["finished_at"])
+    written = F.try_element_at("operationMetrics", F.lit("numOutputRows"))
+    # delta-rs records no row count under this name.
+    may_fit = written.isNull() | (written == str(run["outcomes"]))
+    commits = (
+        lake.spark.sql(f"DESCRIBE HISTORY {lake.sql_name(OUTCOMES.name)}")
+        .where((F.col("operation") == "WRITE") & may_fit)
+        .select("version", F.greatest(early, late).alias("distance"))
+        .where(F.col("distance") <= _CLOCK_SKEW)
+    )
+    for version, _ in commits.orderBy("distance").limit(1).collect():
+        after, before = (lake.frame_as_of(OUTCOMES.name, x) for x in (version, version - 1))
+        if after.count() - before.count() == run["outcomes"]:
+            return require(after, OUTCOMES).exceptAll(require(before, OUTCOMES))
+    return None
+
+
+# MERGED run_settings:
+# The settings that earlier runs routed with, which a restatement has to use again.
+
+
+_TTL: Final = "binding_ttl"
+_SETTINGS: Final = {_TTL: _TTL, "exit_function": "exit", "message_exit": "message_exit"}
+"""The setting for each column of `runs`. `RouteOptions` uses the columns' names."""
+_DEFAULTS: Final = RouteOptions()
+
+
+def as_last_run(lake: Lake, options: RouteOptions) -> RouteOptions:
+    """Return the options, with the latest run's settings in place of those that were not given.
+
+    Raises:
+        LakeStateError: that run used an exit, and none was given.
+    """
+    runs = _newest_first(lake)
+    routing = next((x for x in runs if not x[RESTATES]), None)
+    if routing and routing["outcomes_version"] is not None and "duplicates" not in options.given:
+        options = replace(options, duplicates=Duplicates.REJECT)
+    return _as_in(runs[:1], options)
+
+
+def as_routed(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions:
+    """Return the options, with the settings of a period's runs in place of those not given.
+
+    Raises:
+        LakeStateError: a setting was not given, and is an exit or differs between those runs.
+    """
+    runs = _newest_first(lake)
+    if any(x["outcomes_version"] is not None for x in runs):
+        # Otherwise the duplicates that those runs rejected would now be routed.
+        options = replace(options, duplicates=Duplicates.REJECT)
+    return _as_in([*_of_period(runs, period)] or runs[:1], options)
+
+
+def _newest_first(lake: Lake) -> list[Row]:
+    names = ("batch_id", "outcomes_version", NEWEST_PUT_TIME, RESTATES, *_SETTINGS)
+    return [*lake.in_memory(RUNS.name, names=names).sort_by("batch_id").to_pylist()[::-1]]
+
+
+def _of_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
+    """Yield the runs whose results in the period no restatement has replaced."""
+    start = _start(period)
+    for run in runs:
+        if run[NEWEST_PUT_TIME] and micros(run[NEWEST_PUT_TIME]) >= start:
+            yield run
+        if run[RESTATES] and _start(Period.from_text(run[RESTATES])) <= start:
+            return
+
+
+def _start(period: Period) -> int:
+    return FIRST if period.since is None else period.since
+
+
+def _as_in(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
+    for column, setting in _SETTINGS.items():
+        value = getattr(options, column)
+        now = duration_text(value) if isinstance(value, timedelta) else value
+        used = [*dict.fromkeys(x[column] for x in runs if x[column] is not None)]
+        if used in ([], [now]):
+            continue
+        listed = " and ".join(x or "none" for x in used)
+        if setting in options.given or value != getattr(_DEFAULTS, column):
+            why = f"{setting} was {listed} in earlier runs and is now {now or 'none'}"
+            structlog.get_logger().warning("other setting", why=f"{why}, so outcomes may change")
+        elif column == _TTL and len(used) == 1:
+            options = replace(options, binding_ttl=duration(used[0]))
+        else:
+            # An exit is never loaded from here: whoever can write a table could then run code.
+            raise LakeStateError(
+                f"the messages were routed with {setting} {listed}. Specify the value to use now, "
+                f"for example with --set {setting}={next(filter(None, used))}"
+            )
+    return options

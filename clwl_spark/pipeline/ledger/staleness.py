@@ -1,33 +1,141 @@
-"""Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
+"""Changes to past data, and the outcomes that they make stale."""
 
-Every `route` asks, so the answer comes from the small tables. Only runs of releases that recorded
-no put times need a scan of `outcomes`, and the next run stores its result.
-"""
-
+import time
+import uuid
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import accumulate
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
+import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.mq.vocabulary import RejectError
-from clwl_spark.pipeline.ledger.changes import recorded
-from clwl_spark.pipeline.ledger.losses import BATCH
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.ledger.runs import DONE
-from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
-from clwl_spark.snapshots.catalog import Pin, snapshot_catalog
-from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
+from clwl_spark.pipeline.snapshots.listing import known_snapshots
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import DATA_CHANGES, MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import FIRST, LAST, micros, moment_at, moment_text
-from clwl_spark.tables.runs import NEWEST_PUT_TIME, RESTATES, STALE_FROM, ChangeKind
+from clwl_spark.tables.runs import CHANGE_ID, NEWEST_PUT_TIME, RESTATES, STALE_FROM, ChangeKind
+from clwl_spark.tables.timestamps import (
+    DAY,
+    FIRST,
+    LAST,
+    SECOND,
+    WRONG_CLOCK,
+    micros,
+    moment_at,
+    moment_text,
+)
+
+# MERGED clocks:
+# The put times that a lake believes. A put outside of them comes from a wrong clock.
+#
+# Such a put is routed or rejected like any other, but it does not make other puts late or stale.
+
+
+def credible_from(lake: Lake, horizon: datetime | None) -> int:
+    """Return the first day that a snapshot covers, unless that is long before the horizon."""
+    pins = snapshot_catalog(lake).pins if lake.exists(SNAPSHOTS.name) else ()
+    covered = pins[0].valid_from // DAY * DAY if pins else FIRST
+    return covered if horizon is None else max(covered, micros(horizon) - WRONG_CLOCK)
+
+
+def credible_until(lake: Lake) -> int:
+    """Return the time after which a put is far ahead of both today and all routed puts."""
+    newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
+    return max(int(time.time()) * SECOND, FIRST if newest is None else micros(newest)) + WRONG_CLOCK
+
+
+# MERGED changes:
+# The table `data_changes`: changes to past data that routing cannot see in the other tables.
+
+
+class Change(NamedTuple):
+    """A row of `data_changes`."""
+
+    change_id: str
+    kind: str
+    put_time: datetime
+    reason: str
+    recorded_at: datetime
+
+
+def recorded(lake: Lake, *kinds: ChangeKind) -> list[Change]:
+    """Return the changes of some kinds. An EARLY one is STALE once a snapshot covers its time."""
+    rows = [Change(**x) for x in lake.in_memory(DATA_CHANGES.name).to_pylist()]
+    if any(x.kind == ChangeKind.EARLY for x in rows):
+        since = _credible_from(lake, rows)
+        covered = {x for x in rows if x.kind == ChangeKind.EARLY and micros(x.put_time) >= since}
+        rows = [x._replace(kind=ChangeKind.STALE.value) if x in covered else x for x in rows]
+    return [x for x in rows if x.kind in kinds]
+
+
+def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
+    horizons = (x.put_time for x in rows if x.kind == ChangeKind.EXPIRED)
+    return credible_from(lake, max(horizons, default=None))
+
+
+def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
+    """Record changes to the puts at some times, of which a wrong clock's must not hide the rest."""
+    since = _credible_from(lake, recorded(lake, ChangeKind.EXPIRED))
+    marks = [(ChangeKind.EARLY, moment_at(x)) for x in times if x < since]
+    if later := [x for x in times if x >= since]:
+        marks.append((ChangeKind.STALE, moment_at(min(later))))
+    _append(lake, marks, reason)
+
+
+def record(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
+    """Record a change. Call this before making it, so that a kill cannot hide it."""
+    _append(lake, [(kind, put_time)], reason)
+
+
+def _append(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
+    lake.create([DATA_CHANGES])
+    rows = [Change(uuid.uuid4().hex, x.value, y, reason, datetime.now(UTC)) for x, y in marks]
+    lake.append(DATA_CHANGES.name, lake.arrow_rows(DATA_CHANGES.name, rows))
+
+
+def forget(lake: Lake, changes: Sequence[Change]) -> None:
+    """Delete changes that have been dealt with."""
+    if changes:
+        lake.delete(DATA_CHANGES.name, CHANGE_ID, *(x.change_id for x in changes))
+
+
+@contextmanager
+def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None]:
+    """Keep routing out while the block deletes or updates messages, and mark the outcomes stale.
+
+    Args:
+        lake: the lake.
+        since: the earliest put_time that the block changes.
+        reason: shown to the user, for example "bad.csv was unloaded".
+
+    Raises:
+        LakeBusyError: a routing run did not finish in time.
+    """
+    with exclusively(lake, PATIENCE):
+        if lake.count(RUNS.name):
+            record(lake, ChangeKind.STALE, since, reason)
+        yield
+
+
+# MERGED staleness:
+# Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
+#
+# Every `route` asks, so the answer comes from the small tables. Only runs of releases that recorded
+# no put times need a scan of `outcomes`, and the next run stores its result.
+
 
 _COLUMNS: Final = (BATCH, c.STATUS, "outcomes", NEWEST_PUT_TIME, STALE_FROM, RESTATES)
-Row = dict[str, Any]
 
 
 class StaleCause(NamedTuple):
@@ -94,7 +202,7 @@ def _need_audit(runs: Sequence[Row]) -> bool:
     return bool(routing) and routing[-1][NEWEST_PUT_TIME] is None
 
 
-def _audit(lake: Lake, pins: Sequence[Pin]) -> tuple[int, int]:
+def _audit(lake: Lake, pins: Sequence[SnapshotRef]) -> tuple[int, int]:
     """Derive `newest_put_time` and `stale_from` from the outcomes that name no run."""
     time = F.unix_micros(c.PUT_TIME)
     outcomes = lake.read_or_empty(OUTCOMES.name).where(F.col(c.RUN_ID).isNull() & time.isNotNull())

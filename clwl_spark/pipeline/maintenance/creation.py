@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from clwl_spark.delta.creation import create_statement
-from clwl_spark.delta.lake import Creation, Lake, SchemaGap
-from clwl_spark.delta.place import name_in_catalog, name_of_folder
+from clwl_spark.store.creation import create_statement
+from clwl_spark.store.lake import Creation, Lake, SchemaGap
+from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
 from clwl_spark.tables import TABLES
 
 

@@ -13,39 +13,37 @@ from typing import Any, Final
 import pyarrow as pa
 from deltalake.exceptions import DeltaError
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
 from clwl_spark.logs import OnProgress
 from clwl_spark.pipeline.commit import commit_lost
 from clwl_spark.pipeline.engines.choose import unfit_embedded
 from clwl_spark.pipeline.engines.embedded import EmbeddedEngine, EmbeddedResult
-from clwl_spark.pipeline.engines.facts_cache import FactsCache
+from clwl_spark.pipeline.engines.plans import FactsCache
 from clwl_spark.pipeline.engines.workers import workers
 from clwl_spark.pipeline.hops.following import HopFollower
-from clwl_spark.pipeline.hops.hop_batches import followed_hops
-from clwl_spark.pipeline.hops.hop_states import finished_batch, state_faults
-from clwl_spark.pipeline.ledger.losses import (
+from clwl_spark.pipeline.hops.state import finished_batch, followed_hops, state_faults
+from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.pipeline.ledger.progress import (
     BATCH,
     NO_BATCH,
     Losses,
     done_after,
     losses,
     may_have_expired,
+    newest,
     remembered_batch,
 )
-from clwl_spark.pipeline.ledger.memory_imports import imported_before
-from clwl_spark.pipeline.ledger.one_runner import one_runner
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.ledger.runs import (
     RUNNING,
+    imported_before,
     newest_run,
     run_of_batch,
     summary_of,
     write_again,
 )
-from clwl_spark.pipeline.ledger.source_offsets import newest
 from clwl_spark.pipeline.run import WRITTEN
-from clwl_spark.pipeline.state.memory_table import (
+from clwl_spark.pipeline.state import (
     PAYLOAD,
     current_rows,
     damaged_memories,
@@ -53,17 +51,18 @@ from clwl_spark.pipeline.state.memory_table import (
     memories_in,
     memory_rows,
     rows_before,
+    starting_states,
 )
-from clwl_spark.pipeline.state.saved_states import starting_states
-from clwl_spark.planning.plans import Ladder
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.history import from_bytes, is_damaged
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.routing.state.history import from_bytes, is_damaged
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import apart
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import BALANCE_HISTORY, HOP_STATES, HOPS, OUTCOMES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.journeys import HOP
-from clwl_spark.tables.moments import FIRST
+from clwl_spark.tables.hops import HOP
+from clwl_spark.tables.timestamps import FIRST
 
 _COMPARED: Final = ("messages", "outcomes", "rejected", "out_of_order", "by_reason")
 _GONE: Final = (EngineError, DeltaError, OSError, pa.ArrowException)
@@ -209,7 +208,7 @@ def _reroute(
     """
     run = _with_outcomes(lake, _with_memory(lake, run_of_batch(lake, batch_id)))
     _refuse_unknown_messages(lake, run)
-    ladder = Ladder(run.semantics, load_exit(options.exit_function))
+    ladder = RuleSet(run.semantics, load_exit(options.exit_function))
     if ladder.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     try:

@@ -1,30 +1,44 @@
-"""The memory that a lake's outcomes lead to, by repeating the choices that they record.
+"""Rebuild the routing state by replaying a lake's outcomes."""
 
-Nothing is chosen again unless the outcome does not name its channel: a local outcome, or a put that
-failed on its route (R5). That channel is derived from the history at that point.
-
-Which batch an outcome belongs to says the commit that brought its file. Compaction hides that; it
-matters only where messages came out of order, or runs disagree on the snapshots before others.
-
-Source: SEMANTICS 5, C1, C2, P21, P25.
-"""
-
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
+from urllib.parse import unquote
 
 import numpy as np
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 from numpy.typing import NDArray
+from pyarrow.dataset import FileSystemDataset
 
+from clwl_spark.errors import EngineError
 from clwl_spark.mq.algorithm.choose import Choices
 from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, replay
 from clwl_spark.mq.vocabulary import LARGEST_STEP
-from clwl_spark.routing.intake.blocks import message_order
-from clwl_spark.routing.state.bucket_plans import BucketPlans
-from clwl_spark.routing.state.history import Memory, balance_array
+from clwl_spark.pipeline.state import Position
+from clwl_spark.routing.blocks import message_order
+from clwl_spark.routing.bucket_plans import BucketPlans
+from clwl_spark.routing.history import RoutingState, balance_array
+from clwl_spark.store.delta_log import transactions_of_files
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import read_among
+from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
+
+# MERGED replay:
+# The memory that a lake's outcomes lead to, by repeating the choices that they record.
+#
+# Nothing is chosen again unless the outcome does not name its channel: a local outcome, or a put
+# that
+# failed on its route (R5). That channel is derived from the history at that point.
+#
+# Which batch an outcome belongs to says the commit that brought its file. Compaction hides that; it
+# matters only where messages came out of order, or runs disagree on the snapshots before others.
+#
+# Source: SEMANTICS 5, C1, C2, P21, P25.
+
 
 ANSWER: Final = (
     c.QMGR,
@@ -81,7 +95,7 @@ class ReplayResult:
         untold: by queue manager, why its memory cannot be told.
     """
 
-    memories: dict[str, Memory] = field(default_factory=dict)
+    memories: dict[str, RoutingState] = field(default_factory=dict)
     untold: dict[str, str] = field(default_factory=dict)
 
 
@@ -124,7 +138,7 @@ def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
 def replayed(
     outcomes: Outcomes,
     choices: "AnswerChoices",
-    before: Mapping[str, Memory],
+    before: Mapping[str, RoutingState],
     batches: Mapping[int, Resets],
     *,
     is_whole: bool = True,
@@ -156,7 +170,7 @@ def replayed(
             rebuilt.untold[qmgr] = _NO_BATCH
             continue
         rows = rows[_order(outcomes, choices, rows, batch)]
-        memory = before.get(qmgr, Memory())
+        memory = before.get(qmgr, RoutingState())
         own = _QmgrReplay(choices, at, memory)
         rebuilt.memories[qmgr] = own.replay(outcomes, rows, np.sort(batch), batches)
     return rebuilt
@@ -268,7 +282,7 @@ def _routes_by_name(plans: BucketPlans) -> dict[tuple[object, ...], int]:
 class _QmgrReplay:
     """One queue manager whose choices are repeated."""
 
-    def __init__(self, choices: AnswerChoices, at: int, memory: Memory) -> None:
+    def __init__(self, choices: AnswerChoices, at: int, memory: RoutingState) -> None:
         """Start with a memory, which stays as it is."""
         plans = self._plans = choices.plans
         self._by_answer = choices
@@ -285,7 +299,7 @@ class _QmgrReplay:
         rows: NDArray[np.int64],
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
-    ) -> Memory:
+    ) -> RoutingState:
         """The memory after outcomes.
 
         Args:
@@ -304,7 +318,7 @@ class _QmgrReplay:
         replay(taken, resets, self._choices(), self._counter, self._balance)
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
         values = map(tuple, self._balance.tolist())
-        return Memory(
+        return RoutingState(
             counter=int(self._counter[0]),
             highest_put_seq=int(highest),
             brought=self._brought,
@@ -336,3 +350,89 @@ class _QmgrReplay:
                     resets[place] = True
             self._brought.update(x for x in known if places[x] <= reached[-1])
         return resets
+
+
+# MERGED outcome_parts:
+# A lake's outcomes in memory, those of some queue managers at a time.
+#
+# Queue managers do not know of one another, so each part can be replayed by itself. The outcomes of
+# one queue manager are never parted, however many they are.
+#
+# Source: SEMANTICS 5.
+
+
+_COLUMNS: Final = (*ANSWER, *ORDER)
+
+
+class OutcomeParts:
+    """The files of `outcomes` that are of some batches, or of one that is not known any more."""
+
+    def __init__(
+        self,
+        lake: Lake,
+        application: str,
+        batches: Collection[int],
+        restated: int,
+        starts: Mapping[str, Position],
+    ) -> None:
+        """Read no row yet; the transactions of `application` say which batch a file is of.
+
+        The batches up to `restated` count as that one. A sender's outcomes before its position in
+        `starts` are left out.
+
+        Raises:
+            EngineError: the lake is elsewhere, or the table needs Spark.
+        """
+        outcomes = lake.dataset(OUTCOMES.name)
+        if outcomes is None:
+            raise EngineError(
+                f"cannot verify the routing results of lake {lake.root}: clwl must read their "
+                "files directly, but only Spark can access them. Copy the lake to a local folder "
+                "and verify the copy"
+            )
+        batch_of = transactions_of_files(lake.path(OUTCOMES.name), application)
+        self._starts = starts
+        self._none = lake.arrow_schema(OUTCOMES.name).empty_table().select(_COLUMNS)
+        self._files: list[tuple[int, FileSystemDataset]] = []
+        for x in outcomes.get_fragments():
+            batch = batch_of.get(unquote(x.path), NOT_KNOWN)
+            if batch in batches or batch == NOT_KNOWN:
+                file = FileSystemDataset([x], outcomes.schema, x.format, x.filesystem)
+                self._files.append((batch if batch == NOT_KNOWN else max(batch, restated), file))
+
+    def senders(self, most: int) -> list[list[str]]:
+        """The queue managers of each part: they have at most so many outcomes, or it is one."""
+        counts: Counter[str] = Counter()
+        for _, file in self._files:
+            for rows in file.to_batches([c.QMGR]):
+                counted = (x.to_pylist() for x in rows[c.QMGR].value_counts().flatten())
+                counts.update(dict(zip(*counted, strict=True)))
+        parts: list[list[str]] = []
+        room = 0
+        for qmgr, count in counts.items():
+            if count > room:
+                parts.append([])
+                room = most
+            parts[-1].append(qmgr)
+            room -= count
+        return parts
+
+    def of(self, qmgrs: Sequence[str]) -> Outcomes:
+        """The outcomes of these queue managers."""
+        wanted = (c.QMGR, pa.array(qmgrs, pa.string()))
+        tables = [
+            (batch, self._kept(read_among(file, [*_COLUMNS], wanted).cast(self._none.schema)))
+            for batch, file in self._files
+        ]
+        return outcomes_of([(NOT_KNOWN, self._none), *tables])
+
+    def _kept(self, rows: pa.Table) -> pa.Table:
+        if not self._starts:
+            return rows
+        at = pc.index_in(rows[c.QMGR], pa.array([*self._starts]))
+        ends = zip(*((x.put_seq, x.span.newest) for x in self._starts.values()), strict=True)
+        put_seq, put_time = (pa.array(x).take(at) for x in ends)
+        is_late = pc.and_(
+            rows[c.OUT_OF_ORDER], pc.greater(rows[c.PUT_TIME].cast(pa.int64()), put_time)
+        )
+        return rows.filter(pc.or_(pc.greater(rows[c.PUT_SEQ], put_seq), is_late).fill_null(True))

@@ -14,36 +14,33 @@ from deltalake.exceptions import DeltaError
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.delta.periods import PERIOD_COLUMNS, Period
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.hops.following import HOP_TABLES, HopFollower
-from clwl_spark.pipeline.hops.hop_batches import HopLog, followed_hops
-from clwl_spark.pipeline.hops.journeys import follow_messages
+from clwl_spark.pipeline.hops.following import HOP_TABLES, HopFollower, follow_messages
+from clwl_spark.pipeline.hops.state import HopLog, followed_hops
 from clwl_spark.pipeline.horizon import horizon
-from clwl_spark.pipeline.intake.backlog import count_backlog
-from clwl_spark.pipeline.ledger.changes import forget, record, recorded
-from clwl_spark.pipeline.ledger.clocks import credible_until
-from clwl_spark.pipeline.ledger.memory_imports import imported_before
-from clwl_spark.pipeline.ledger.one_runner import PATIENCE, exclusively
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.progress import newest
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
-from clwl_spark.pipeline.ledger.run_settings import as_last_run, as_routed
-from clwl_spark.pipeline.ledger.source_offsets import newest
-from clwl_spark.pipeline.ledger.staleness import StaleCause, stale_causes
-from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
-from clwl_spark.pipeline.state.saved_states import (
-    Chain,
-    chains,
-    earliest_after,
-    initial_states,
-    last_before,
+from clwl_spark.pipeline.ledger.runs import as_last_run, as_routed, imported_before
+from clwl_spark.pipeline.ledger.staleness import (
+    StaleCause,
+    credible_until,
+    forget,
+    record,
+    recorded,
+    stale_causes,
 )
+from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
+from clwl_spark.pipeline.state import Chain, chains, earliest_after, initial_states, last_before
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.tables import DATA_CHANGES, HOP_SAVED_STATES, HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import DAY, FIRST, WRONG_CLOCK, micros, moment_at, moment_text
 from clwl_spark.tables.runs import ChangeKind
+from clwl_spark.tables.timestamps import DAY, FIRST, WRONG_CLOCK, micros, moment_at, moment_text
 
 
 @dataclass(frozen=True, slots=True)

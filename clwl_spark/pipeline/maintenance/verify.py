@@ -1,55 +1,450 @@
-"""Whether a lake's outcomes lead to what its queue managers remember."""
+"""Verify that a lake's outcomes and hops agree with its routing state."""
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
+from functools import reduce
 from typing import Any, Final
 
+import numpy as np
+import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 from deltalake.exceptions import DeltaError
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.pipeline.hops.hop_batches import followed_hops
-from clwl_spark.pipeline.hops.hop_states import state_faults
+from clwl_spark.mq.algorithm.replay import NONE_MADE
+from clwl_spark.mq.vocabulary import Bind, ObjectType
+from clwl_spark.pipeline.hops.dispositions import PUT, recorded_request
+from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.state import (
+    HopLog,
+    StateHistory,
+    finished_batch,
+    followed_hops,
+    state_faults,
+)
 from clwl_spark.pipeline.horizon import first_put_time, horizon
-from clwl_spark.pipeline.ledger.losses import BATCH, losses, surplus_rows
-from clwl_spark.pipeline.ledger.memory_imports import imported_before, imported_semantics
-from clwl_spark.pipeline.ledger.runs import DONE, after, last_restatement, newest_run, run_of_batch
-from clwl_spark.pipeline.maintenance.bound_routes import bindings_astray
-from clwl_spark.pipeline.maintenance.doubles import doubled_messages
-from clwl_spark.pipeline.maintenance.later_hops import HopReplay, broken_paths, has_whole_hops
-from clwl_spark.pipeline.maintenance.outcome_parts import OutcomeParts
+from clwl_spark.pipeline.intake.stream import MESSAGE_KEY
+from clwl_spark.pipeline.ledger.progress import BATCH, losses, surplus_rows
+from clwl_spark.pipeline.ledger.runs import (
+    DONE,
+    after,
+    imported_before,
+    imported_semantics,
+    last_restatement,
+    newest_run,
+    run_of_batch,
+)
 from clwl_spark.pipeline.maintenance.replay import (
+    ANSWER,
+    ORDER,
     AnswerChoices,
+    OutcomeParts,
     Outcomes,
     ReplayResult,
     Resets,
     is_one_list,
+    outcomes_of,
     replayed,
 )
-from clwl_spark.pipeline.snapshots.run_snapshots import known_snapshots
-from clwl_spark.pipeline.state.memory_table import current_rows, memories_before, memories_in
-from clwl_spark.pipeline.state.saved_states import (
+from clwl_spark.pipeline.snapshots.listing import known_snapshots
+from clwl_spark.pipeline.state import (
     ORIGIN,
     Position,
     chains,
+    current_rows,
     earliest_after,
+    memories_before,
+    memories_in,
     states_at,
 )
 from clwl_spark.planning.facts import FACTS, read_document
-from clwl_spark.routing.plans.gather import PlanScope, gather_facts
-from clwl_spark.routing.state.bucket_plans import read_facts
-from clwl_spark.routing.state.history import Memory, from_bytes
-from clwl_spark.routing.state.resets import resets_among
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, read_facts
+from clwl_spark.routing.history import Key, Route, RoutingState, from_bytes, resets_among
+from clwl_spark.routing.hops import no_trail, timeline_heads, unpacked
+from clwl_spark.routing.plan_cache import HeldPlans, PlanScope, gather_facts
+from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
 from clwl_spark.snapshots.history_resets import neighbours
-from clwl_spark.snapshots.semantics import semantics_of
-from clwl_spark.tables import BALANCE_HISTORY, HOPS, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import read_among
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    HOP_ENDINGS,
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    RUNS,
+)
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import micros
+from clwl_spark.tables import hops as j
+from clwl_spark.tables.timestamps import FIRST, micros
+
+# MERGED bound_routes:
+# Whether bindings hold on to the route that the last message of their key has taken.
+#
+# Source: SEMANTICS 6, P15, P16, P24.
+
+
+_MESSAGE__from_bound_routes: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+_KEY: Final = "key"
+_ROW: Final = "row"
+_KIND: Final = "kind"
+_NAMES_NONE: Final = "names_none"
+Astray = tuple[str, str, str, str]
+"""(qmgr, which key, the remembered route, the last message's), in words."""
+
+
+def bindings_astray(
+    lake: Lake, memories: Mapping[str, RoutingState], outcomes: Outcomes, choices: AnswerChoices
+) -> tuple[int, list[Astray]]:
+    """The bindings whose route is not that of the last outcome of their key.
+
+    Args:
+        lake: has the messages.
+        memories: by queue manager.
+        outcomes: all of these queue managers.
+        choices: what their answers say.
+
+    Returns:
+        How many were compared: those of which a message is in the lake; and those that differ.
+    """
+    bindings = [(x, *y) for x, memory in memories.items() for y in memory.bindings.items()]
+    if not bindings:
+        return 0, []
+    messages = _messages(lake, [(qmgr, key) for qmgr, key, _ in bindings])
+    last = _last_of_keys(messages, outcomes, choices)
+    answers = outcomes.answers.to_pylist()
+    # A put that failed on its route (R5) does not name the route.
+    last = {at: answer for at, answer in last.items() if answers[answer][c.REASON] == 0}
+    astray = []
+    for at, answer in last.items():
+        qmgr, key, (route, _) = bindings[at]
+        known, taken = _route_names(route), _end(answers[answer])
+        if known != taken:
+            astray.append((qmgr, _describe_key(key), str(known), str(taken)))
+    return len(last), astray
+
+
+def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
+    """The messages that may have one of the keys.
+
+    Grain: one row per message: (qmgr, put_seq, message_id), `bind` in words, `key` its place, and
+    `kind` BY_OPEN or BY_GROUP.
+    """
+    rows = lake.dataset(MESSAGES.name)
+    columns = [*_MESSAGE__from_bound_routes, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND]
+    # Applications number their opens alike on all queue managers. `coalesce`: as in `read_among`.
+    is_theirs = pc.coalesce(pc.field(c.QMGR)).isin(sorted({qmgr for qmgr, _ in keys}))
+    tables = []
+    for by_group, name in ((False, c.OPEN_ID), (True, c.GROUP_ID)):
+        own = [(at, x) for at, x in enumerate(keys) if x[1][0] is by_group]
+        if rows is None or not own:
+            continue
+        ids = pa.array([x[1][1] for _, x in own], lake.arrow_schema(MESSAGES.name).field(name).type)
+        puts = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
+        is_put = pc.not_equal(pc.fill_null(puts[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
+        puts = _filled(puts.filter(is_put), c.OBJECT_QMGR, "")
+        puts = _filled(_joinable(puts, name), c.BIND, Bind.AS_Q_DEF.value)
+        key_rows = pa.table(
+            {
+                c.QMGR: [x[0] for _, x in own],
+                name: ids,
+                c.OBJECT_NAME: [x[1][2] for _, x in own],
+                c.OBJECT_QMGR: [x[1][3] for _, x in own],
+                _KEY: pa.array([at for at, _ in own], pa.int64()),
+            }
+        )
+        on = [c.QMGR, name, _NAMES_NONE, c.OBJECT_NAME, c.OBJECT_QMGR]
+        joined = puts.join(_joinable(key_rows, name), on, join_type="inner")
+        option = (Bind.ON_GROUP if by_group else Bind.ON_OPEN).value
+        is_asked = pc.is_in(joined[c.BIND], pa.array([option, Bind.AS_Q_DEF.value]))
+        joined = joined.filter(is_asked).select([*_MESSAGE__from_bound_routes, c.BIND, _KEY])
+        kind = np.full(joined.num_rows, BY_GROUP if by_group else BY_OPEN)
+        tables.append(joined.append_column(_KIND, pa.array(kind)))
+    none = MESSAGES.arrow((*_MESSAGE__from_bound_routes, c.BIND)).empty_table()
+    for name in (_KEY, _KIND):
+        none = none.append_column(name, pa.array([], pa.int64()))
+    return pa.concat_tables(tables or [none])
+
+
+def _joinable(table: pa.Table, name: str) -> pa.Table:
+    """A table whose ids can be joined by, since none is null, and whether they were."""
+    is_null = pc.is_null(table[name])
+    empty = 0 if pa.types.is_integer(table[name].type) else b""
+    return _filled(table, name, empty).append_column(_NAMES_NONE, is_null)
+
+
+def _filled(table: pa.Table, name: str, value: Any) -> pa.Table:  # noqa: ANN401
+    at = table.schema.get_field_index(name)
+    return table.set_column(at, name, pc.fill_null(table[name], value))
+
+
+def _last_of_keys(messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices) -> dict[int, int]:
+    """By key, the answer of the last outcome that followed it or chose for it."""
+    qmgr = outcomes.answers[c.QMGR].take(pa.array(outcomes.answer))
+    rows = pa.table(
+        {
+            c.QMGR: qmgr,
+            c.PUT_SEQ: outcomes.order[c.PUT_SEQ],
+            c.MESSAGE_ID: outcomes.order[c.MESSAGE_ID],
+            _ROW: pa.array(np.arange(len(outcomes.answer))),
+        }
+    )
+    joined = _filled(messages, c.MESSAGE_ID, b"").join(
+        _filled(rows, c.MESSAGE_ID, b""), [*_MESSAGE__from_bound_routes], join_type="inner"
+    )
+    row, key = (joined[x].to_numpy() for x in (_ROW, _KEY))
+    answer = outcomes.answer[row]
+    bound = outcomes.answers[c.BOUND].to_numpy(zero_copy_only=False)[answer]
+    is_asked = pc.not_equal(joined[c.BIND], Bind.AS_Q_DEF.value).to_numpy()
+    is_default = choices.bind_default[answer] == joined[_KIND].to_numpy()
+    wanted = (is_asked | is_default) & (bound | (choices.channel[answer] != NONE_MADE))
+    wanted &= ~choices.is_publication[answer]
+    order = np.lexsort((joined[c.PUT_SEQ].to_numpy(), outcomes.batch[row]))
+    order = order[wanted[order]]
+    return dict(zip(key[order].tolist(), answer[order].tolist(), strict=True))
+
+
+def _route_names(route: Route) -> tuple[Any, ...]:
+    """A route as outcomes have it (P24)."""
+    dest_qmgr, dest_object, channel, cluster, is_local = route
+    ends = (None, None) if is_local else (channel, cluster)
+    return (dest_qmgr, dest_object, *ends)
+
+
+def _end(answer: Mapping[str, Any]) -> tuple[Any, ...]:
+    return tuple(answer[x] for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
+
+
+def _describe_key(key: Key) -> str:
+    by_group, key_id, name, qmgr = key
+    group = key_id.hex() if isinstance(key_id, bytes) else key_id
+    which = (
+        "the open without an open_id"
+        if key_id is None
+        else f"{'group' if by_group else 'open'} {group}"
+    )
+    at = f" at {qmgr}" if qmgr else ""
+    return f"binding of {which} to {name}{at}"
+
+
+# MERGED doubles:
+# Messages that have more sets of outcomes than the table `messages` has copies of them.
+
+
+_ANSWER: Final = "answer"
+_SETS: Final = "sets"
+
+
+def doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
+    """Count, by queue manager, the messages that were routed more often than they were put.
+
+    A message that is no longer in the table cannot be checked and is not counted.
+
+    Raises:
+        EngineError: some keys repeat, and only Spark can read `messages`.
+    """
+    repeated = _repeated(outcomes)
+    if not repeated.num_rows:
+        return Counter()
+    seqs = pc.unique(repeated[c.PUT_SEQ]).to_pylist()
+    put = _comparable(lake.in_memory(MESSAGES.name, c.PUT_SEQ, seqs, names=MESSAGE_KEY))
+    copies = put.group_by([*MESSAGE_KEY]).aggregate([([], "count_all")])
+    both = repeated.join(copies, [*MESSAGE_KEY], join_type="inner")
+    return Counter(both.filter(pc.field(_SETS) > pc.field("count_all"))[c.QMGR].to_pylist())
+
+
+def _repeated(outcomes: Outcomes) -> pa.Table:
+    """Return the keys that were routed more than once, with a lower bound of how often.
+
+    A publication has several outcomes, all different. A second set either repeats one of them or,
+    because a later batch routed it, differs in `out_of_order`.
+    """
+    senders = pd.factorize(outcomes.answers[c.QMGR].to_numpy())[0][outcomes.answer]
+    puts = pd.DataFrame({c.QMGR: senders, c.PUT_SEQ: outcomes.order[c.PUT_SEQ].to_numpy()})
+    at = np.flatnonzero(puts.duplicated(keep=False))
+    answer = pa.array(outcomes.answer[at])
+    rows = outcomes.order.take(pa.array(at)).append_column(_ANSWER, answer)
+    rows = _comparable(rows.append_column(c.QMGR, outcomes.answers[c.QMGR].take(answer)))
+    by_order = [*MESSAGE_KEY, c.OUT_OF_ORDER]
+    alike = rows.group_by([*by_order, _ANSWER]).aggregate([([], "count_all")])
+    most = alike.group_by(by_order).aggregate([("count_all", "max")])
+    sets = most.group_by([*MESSAGE_KEY]).aggregate([("count_all_max", "sum")])
+    return sets.rename_columns({"count_all_max_sum": _SETS}).filter(pc.field(_SETS) > 1)
+
+
+def _comparable(rows: pa.Table) -> pa.Table:
+    """Replace null message ids, which would match nothing in a join."""
+    at = rows.schema.get_field_index(c.MESSAGE_ID)
+    return rows.set_column(at, c.MESSAGE_ID, pc.fill_null(rows[c.MESSAGE_ID], b""))
+
+
+# MERGED later_hops:
+# Verify `hops`: replay the choices of later hops, and check that its rows form whole paths.
+
+
+_MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
+_COPIED: Final = [x for x in HOPS.names if x in OUTCOMES.names and x != c.BOUND]
+_EXPIRED__from_later_hops: Final = (
+    "its older hops were deleted, and it has no later saved routing state"
+)
+_EARLIER: Final = "an earlier version of clwl did not record which of its messages were bound"
+
+
+def has_whole_hops(lake: Lake) -> bool:
+    """Return whether the lake has hops, and no batch of them is unfinished."""
+    last = HopLog.of(lake).last
+    return last is not None and finished_batch(lake) == last.batch_id
+
+
+class HopReplay:
+    """Repeats the choices that `hops` records, as `replayed` does those of `outcomes`."""
+
+    def __init__(self, lake: Lake) -> None:
+        """Read the saved states. If old hops were deleted, start from a later one."""
+        self._lake, self._history = lake, StateHistory(lake)
+        self._hops, self._pins = lake.read(HOPS.name), snapshot_catalog(lake).pins
+        self._plans = HeldPlans(lake, RuleSet(semantics_of(lake), is_onward=True))
+        kept, outcomes = first_put_time(self._hops), lake.read_or_empty(OUTCOMES.name)
+        if horizon(lake) is None and kept <= first_put_time(outcomes):
+            kept = FIRST
+        self._starts = {
+            key: next(at for at in range(len(x)) if earliest_after(x, at) >= kept)
+            for key, x in self._history.chains.items()
+        }
+
+    def parts(self, at_once: int) -> Iterator[tuple[int, list[str]]]:
+        """Yield each hop with queue managers whose rows fit in memory together."""
+        counts = {
+            (x[0], x[1]): x[2] for x in self._hops.groupBy(j.HOP, j.AT_QMGR).count().collect()
+        }
+        parts: dict[tuple[int, int], list[str]] = {}
+        total = 0
+        for hop, qmgr in sorted(self._starts):
+            total += counts.get((hop, qmgr), 0)
+            parts.setdefault((hop, total // at_once), []).append(qmgr)
+        return ((hop, x) for (hop, _), x in parts.items())
+
+    def replay(
+        self, hop: int, qmgrs: Sequence[str]
+    ) -> tuple[dict[str, RoutingState], ReplayResult]:
+        """Return the stored states of some queue managers at a hop, and the replayed ones."""
+        history, known, before, starts, untold = self._history, {}, {}, [], {}
+        states = history.at({(hop, x): self._starts[hop, x] for x in qmgrs})
+        for qmgr in qmgrs:
+            chain, at = history.chains[hop, qmgr], self._starts[hop, qmgr]
+            known[qmgr] = from_bytes(history.latest[hop, qmgr], qmgr)
+            before[qmgr] = from_bytes(states[hop, qmgr], qmgr)
+            starts.append((qmgr, chain[at].put_seq, earliest_after(chain, at)))
+            if at and at == len(chain) - 1:
+                untold[qmgr] = _EXPIRED__from_later_hops
+        rows = self._rows(hop, starts)
+        unmarked = rows.filter(rows[c.BOUND].is_null())[c.QMGR].unique().to_pylist()
+        result = ReplayResult(before, untold | dict.fromkeys(unmarked, _EARLIER))
+        if rows.num_rows:
+            outcomes = outcomes_of([(0, rows)])
+            names = tuple(x.snapshot_id for x in self._pins)
+            resets = {0: Resets(names, resets_among(self._lake, neighbours(names)))}
+            found = replayed(outcomes, self._choices(rows, outcomes), before, resets)
+            result = ReplayResult(before | found.memories, found.untold | result.untold)
+        # Which snapshots a state has seen depends on when its hops were routed.
+        result.memories = {
+            x: replace(y, brought=known[x].brought) for x, y in result.memories.items()
+        }
+        return known, result
+
+    def _rows(self, hop: int, starts: Sequence[tuple[str, int, int]]) -> pa.Table:
+        """Return the rows that were routed after the starting states, as outcomes."""
+        types = f"{j.AT_QMGR} string, after_seq bigint, since bigint"
+        wanted = F.broadcast(frame_from_rows(self._lake.spark, starts, types))
+        is_later = F.col(j.AT_SEQ) > F.col("after_seq")
+        is_later &= F.unix_micros(c.PUT_TIME) >= F.col("since")
+        rows = self._hops.where(F.col(j.HOP) == hop).join(wanted, j.AT_QMGR).where(is_later)
+        own = {c.QMGR: F.col(j.AT_QMGR), c.PUT_SEQ: F.col(j.AT_SEQ), c.OUT_OF_ORDER: F.lit(False)}
+        return to_arrow(rows.withColumns(own).select(*dict.fromkeys((*ANSWER, *ORDER, *PUT))))
+
+    def _choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
+        heads = timeline_heads(self._pins)
+        puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
+        recorded = (recorded_request(x, heads) for x in puts if x[c.SNAPSHOT_ID] in heads)
+        requests = (x._replace(snapshot_id=heads[x.snapshot_id]) for x in recorded)
+        by_id = {spark_hash(x): x for x in requests}
+        facts = self._plans.facts(by_id, self._pins, has_state=True, is_complete=True)
+        documents = {x[c.QMGR]: read_document(x[FACTS]) for x in facts.to_pylist()}
+        return AnswerChoices(outcomes.answers, read_facts(documents, [*heads]), [*heads])
+
+
+def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
+    """Yield (queue manager, problem, rows) for rows of `hops` that contradict other rows."""
+    hops, outcomes = lake.read(HOPS.name), lake.read_or_empty(OUTCOMES.name)
+    # Retention and users can delete the oldest rows of one table before those of the other.
+    is_kept = F.unix_micros(c.PUT_TIME) >= max(first_put_time(hops), first_put_time(outcomes))
+    hops, hop = hops.where(is_kept), F.col(j.HOP)
+    first = hops.where(hop == 1).withColumn(c.QMGR, F.col(j.AT_QMGR))
+    later, going = hops.where(hop > 1), hops.where(F.col(j.ENDS).isNull())
+    sent = going.withColumn(j.HOP, hop + 1)
+    # The destination of a channel that is not in a cluster can be any queue manager.
+    reached = sent.where(F.col(c.CHANNEL).isNotNull()).withColumn(j.AT_QMGR, F.col(c.DEST_QMGR))
+    key, arrived = [*_MESSAGE, j.HOP], _with_rejected(lake, later)
+    endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(j.ORDINAL) == 0)
+    final = [j.ENDING_ID, *j.FINAL]
+    ended = hops.where(F.col(j.DISPOSITION).isNotNull())
+    problems: Mapping[str, DataFrame] = {
+        "first hops that differ from their outcomes": _surplus(first, outcomes, _COPIED),
+        "hops without a previous hop": _surplus(later, sent, key),
+        "hops whose next hop is missing": _surplus(sent, arrived, key),
+        "hops whose next hop is elsewhere": _surplus(reached, arrived, [*key, j.AT_QMGR]),
+        "local hops to another queue manager": hops.where(
+            F.col(c.IS_LOCAL) & (F.col(c.DEST_QMGR) != F.col(j.AT_QMGR))
+        ),
+        "hops that differ from their endings": _surplus(
+            ended.select(c.QMGR, *final).distinct(), endings, final, once=False
+        ),
+    }
+    for problem, rows in problems.items():
+        for qmgr, count in sorted(rows.groupBy(c.QMGR).count().collect(), key=str):
+            yield qmgr, problem, count
+
+
+def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
+    """Add the arrivals that were rejected, which have no row in `hops`."""
+    names = [*_MESSAGE, j.HOP, j.AT_QMGR]
+    parts = [later.select(*names)]
+    for hop in range(2, HopLog.of(lake).depth + 1):
+        if (here := lake_at(lake, hop)).exists(REJECTED_MESSAGES.name):
+            rows = here.read(REJECTED_MESSAGES.name)
+            rows = rows.withColumns({j.AT_QMGR: F.col(c.QMGR), j.HOP: F.lit(hop)})
+            parts.append(rows.withColumns(unpacked(F.col(c.MESSAGE_ID), hop)).select(*names))
+    return reduce(DataFrame.union, parts)
+
+
+def _surplus(
+    rows: DataFrame, others: DataFrame, names: Sequence[str], *, once: bool = True
+) -> DataFrame:
+    """Return the `qmgr` of values that `others` lack or, with `once`, have in fewer rows."""
+
+    def cell(name: str) -> Column:
+        return F.coalesce(F.col(name), no_trail()) if name == c.MESSAGE_ID else F.col(name)
+
+    key = F.xxhash64(*map(cell, names)).alias("key")
+    own = rows.groupBy(c.QMGR, key).count()
+    other = others.groupBy(key).agg(F.count(F.lit(1)).alias("others"))
+    needed = F.col("count") if once else F.lit(1)
+    return own.join(other, "key", "left").where(F.coalesce("others", F.lit(0)) < needed)
+
+
+# MERGED verify:
+# Whether a lake's outcomes lead to what its queue managers remember.
+
 
 _AT_ONCE: Final = 8_000_000
 _NOTHING: Final = "nothing"
@@ -219,8 +614,8 @@ class _Replay:
     """What the parts of the outcomes have led to so far, and the bindings that differ."""
 
     lake: Lake
-    known: Mapping[str, Memory]
-    before: Mapping[str, Memory]
+    known: Mapping[str, RoutingState]
+    before: Mapping[str, RoutingState]
     batches: Mapping[int, Resets]
     used: set[str]
     is_whole: bool
@@ -282,14 +677,16 @@ def _by_validity(lake: Lake) -> list[str]:
     return [x.snapshot_id for x in snapshot_catalog(lake).ordered if x.valid_from is not None]
 
 
-def first_memories(lake: Lake) -> dict[str, Memory]:
+def first_memories(lake: Lake) -> dict[str, RoutingState]:
     """What was imported before the lake's first batch; nothing once clean-up has deleted it."""
     if imported_semantics(lake) is None:
         return {}
     return _initial_memories(lake, _runs_since(lake, 0)) or {}
 
 
-def _initial_memories(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, Memory] | None:
+def _initial_memories(
+    lake: Lake, runs: Sequence[Mapping[str, Any]]
+) -> dict[str, RoutingState] | None:
     """What was remembered before the first of the batches: nothing, unless it was imported.
 
     Returns:
@@ -321,20 +718,20 @@ def _batches(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> tuple[dict[int, R
 
 def _compare(
     verdict: Verification,
-    known: Mapping[str, Memory],
+    known: Mapping[str, RoutingState],
     rebuilt: ReplayResult,
-    before: Mapping[str, Memory],
+    before: Mapping[str, RoutingState],
 ) -> None:
     """Add what memories differ in, but for bindings."""
     verdict.untold = dict(sorted(rebuilt.untold.items()))
     for qmgr in sorted((known.keys() | rebuilt.memories.keys()) - rebuilt.untold.keys()):
         verdict.queue_managers += 1
-        memory = rebuilt.memories.get(qmgr, before.get(qmgr, Memory()))
-        differ = _differences(known.get(qmgr, Memory()), memory)
+        memory = rebuilt.memories.get(qmgr, before.get(qmgr, RoutingState()))
+        differ = _differences(known.get(qmgr, RoutingState()), memory)
         verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]
 
 
-def _differences(known: Memory, rebuilt: Memory) -> Iterator[tuple[str, str, str]]:
+def _differences(known: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
     """What two memories of a queue manager differ in, but for bindings."""
     for name in ("counter", "highest_put_seq"):
         yield from _unequal(name, getattr(known, name), getattr(rebuilt, name))
@@ -361,7 +758,7 @@ def _unequal(what: str, known: int, rebuilt: int) -> Iterator[tuple[str, str, st
         yield what, str(known), str(rebuilt)
 
 
-def _compare_history(lake: Lake, verdict: Verification, known: Mapping[str, Memory]) -> None:
+def _compare_history(lake: Lake, verdict: Verification, known: Mapping[str, RoutingState]) -> None:
     """Add what `balance_history` has otherwise than the memory."""
     rows: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
     for row in lake.read_or_empty(BALANCE_HISTORY.name).toArrow().to_pylist():

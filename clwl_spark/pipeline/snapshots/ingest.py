@@ -1,9 +1,9 @@
-"""Files that MQ's tools wrote, into the topology tables of one snapshot.
+"""Ingest MQ configuration files into a stored snapshot."""
 
-Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
-"""
-
-from collections.abc import Mapping, Sequence
+import hashlib
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -11,25 +11,203 @@ from pathlib import Path
 from typing import Any, Final
 
 import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.attributes import Role, columns_of, default_of
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
-from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.snapshots.earlier_release import as_repeat
+from clwl_spark.mq.vocabulary import CHLAUTH, SnapshotStatus
 from clwl_spark.pipeline.snapshots.listing import is_stale
-from clwl_spark.pipeline.snapshots.unchanged_files import FileDigests
-from clwl_spark.pipeline.snapshots.write import DROPPED, Snapshot, commit, renew_base, snapshot_row
+from clwl_spark.pipeline.snapshots.write import (
+    DROPPED,
+    Snapshot,
+    commit,
+    first_used,
+    renew_base,
+    snapshot_row,
+)
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.for_everybody import RepositoryConflict
-from clwl_spark.snapshots.in_memory import ON_DEMAND, SnapshotContent, read_snapshot
+from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect, inspect_parsed
+from clwl_spark.snapshots.default_view import RepositoryConflict
 from clwl_spark.snapshots.input_files import Sources, definitions_in
-from clwl_spark.snapshots.inspection import CONTENT, Inspection, inspect_parsed
-from clwl_spark.snapshots.rejects import reject_rows, standing_rejects
-from clwl_spark.tables import ACTIONS, INGEST_REJECTS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS, VIEWS
+from clwl_spark.snapshots.qmgr_update import Neighbours
+from clwl_spark.snapshots.reading import (
+    ON_DEMAND,
+    OwnFiles,
+    SnapshotContent,
+    Tables,
+    as_table,
+    read_snapshot,
+    reject_rows,
+    reported,
+    standing_rejects,
+)
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    ACTIONS,
+    APPLICATION_STATUS,
+    CAPTURES,
+    DEFINITIONS,
+    INGEST_REJECTS,
+    INGESTED_FILES,
+    LISTENERS,
+    MESSAGE_CHANNEL_STATUS,
+    MESSAGE_CHANNELS,
+    QUEUE_MANAGERS,
+    SNAPSHOT_REPLACEMENTS,
+    SNAPSHOTS,
+    VIEWS,
+)
 from clwl_spark.tables import columns as c
+from clwl_spark.version import __version__
+
+# MERGED earlier_release:
+# Recognise an ingest that only repeats one made by an earlier release.
+#
+# Each release stores more of the same files. A snapshot that routing has used cannot take the
+# additions, but repeating its ingest must still succeed.
+
+
+_INFORMATIVE: Final[tuple[str, ...]] = (
+    c.QUEUES_COMPLETE, c.DEADQ, c.TRIGGERED, c.UNIFORM_CLUSTER, c.CLWLEXIT, c.CHADEXIT, c.PSMODE,
+    c.PSCLUS, c.PARENT, c.MSGEXIT, c.USEDLQ, c.QGET, c.QSCOPE, c.MCAST,
+)  # fmt: skip
+"""Columns of release 1.1 that may have any value."""
+_REDIRECTING: Final = (c.SQQMNAME, c.IGQ, c.TARGTYPE, c.STREAMQ, c.STRMQOS, c.WILDCARD)
+"""Columns of release 1.1 in which any value but the default is a change."""
+_AFTER_1_1: Final = tuple(
+    x.name for x in (MESSAGE_CHANNEL_STATUS, LISTENERS, CAPTURES, DEFINITIONS)
+)
+
+
+def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
+    """Return an inspection without changes, if the ingest only adds what is newly stored.
+
+    The result is None unless the snapshot is from an earlier release and routing has used it.
+    """
+    if not inspection.changed_content or not first_used(lake, frozenset([snapshot_id])):
+        return None
+    frames = {**inspection.frames}
+    later = {x: lake.in_memory(x, c.SNAPSHOT_ID, [snapshot_id]) for x in _AFTER_1_1}
+    if not any(x.num_rows for x in later.values()):
+        frames = {x: _as_in_1_1(x, rows) for x, rows in frames.items() if x not in _AFTER_1_1}
+    elif CHLAUTH in later[DEFINITIONS.name][c.KIND].to_pylist():
+        return None
+    else:
+        for table, column in ((DEFINITIONS.name, c.KIND), (CAPTURES.name, c.SUBJECT)):
+            if table in frames:
+                frames[table] = frames[table].where(F.lower(column) != CHLAUTH)
+    stored = lake.in_memory(QUEUE_MANAGERS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    if all(x.get(c.QUEUES_COMPLETE) is None for x in stored):
+        frames = {name: _as_in_1_0(name, x) for name, x in frames.items()}
+    repeat = inspect(lake, [snapshot_id], frames)
+    return None if repeat.changed_content else repeat
+
+
+def _as_in_1_1(table: str, frame: DataFrame) -> DataFrame:
+    return frame.drop(*added) if (added := columns_of(table, Role.DELIVERY)) else frame
+
+
+def _as_in_1_0(table: str, frame: DataFrame) -> DataFrame:
+    if table == APPLICATION_STATUS.name:
+        return frame.limit(0)
+    if table == MESSAGE_CHANNELS.name:
+        frame = frame.where(F.col(c.CHLTYPE).isin("SDR", "SVR"))
+    present: list[str] = [x for x in _REDIRECTING if x in frame.columns]
+    columns = {x: F.when(F.col(x) != default_of(table, x), F.col(x)) for x in present}
+    return (frame.withColumns(columns) if columns else frame).drop(*_INFORMATIVE)
+
+
+# MERGED unchanged_files:
+# Skip the queue managers whose files have not changed since the snapshot's last ingest.
+
+
+class FileDigests:
+    """The digests of an ingest's files. Small inputs have none, and are always read in full."""
+
+    def __init__(self, lake: Lake, snapshot_id: str, sources: Sources) -> None:
+        """Hash the files. Do this before reading them, in case one changes meanwhile."""
+        self._lake, self._snapshot_id, self._sources = lake, snapshot_id, sources
+        self._files: dict[str, tuple[int, str]] = {}
+        for at, path in enumerate(sources.files if sources.are_many else ()):
+            with suppress(OSError), path.open("rb") as file:  # Reading reports the error.
+                self._files[str(path)] = at, hashlib.file_digest(file, "sha256").hexdigest()
+
+    def read_changed(
+        self, read: Callable[[Sources], SnapshotContent], stored: Tables
+    ) -> SnapshotContent:
+        """Return the result of merging all files into `stored`, reading as few as possible."""
+        if unchanged := self._unchanged():
+            skipped = {file for x in unchanged.values() for file in x.files}
+            rest = tuple(x for x in self._sources.files if str(x) not in skipped)
+            with suppress(IngestError):  # A file may need the others to name its queue manager.
+                content = read(replace(self._sources, files=rest))
+                if (
+                    content.is_separable
+                    and content.qmgrs.isdisjoint(unchanged)
+                    and Neighbours.of(content.tables, ()) == Neighbours.of(stored, ())
+                ):
+                    given = sum(
+                        (Counter(x.given) for x in unchanged.values()), Counter(content.given)
+                    )
+                    return replace(
+                        content,
+                        given=reported(given),
+                        used=True,
+                        qmgrs=content.qmgrs.union(unchanged),
+                        repeatable={**content.repeatable, **unchanged},
+                    )
+        return read(self._sources)
+
+    def record(self, content: SnapshotContent) -> None:
+        """Store the digests, after the snapshot is written. Any later change invalidates them."""
+        if not self._files or self._unchanged() == content.repeatable:
+            return
+        state = self._state()
+        rows = (
+            {c.SNAPSHOT_ID: self._snapshot_id, c.QMGR: qmgr, "digest": self._digest(x.files, state)}
+            | {"files": x.files, "row_counts": [*x.given.items()]}
+            for qmgr, x in content.repeatable.items()
+        )
+        self._lake.create([INGESTED_FILES])
+        table = as_table(INGESTED_FILES.name, rows)
+        self._lake.replace(INGESTED_FILES.name, table, c.SNAPSHOT_ID, [self._snapshot_id])
+
+    def _unchanged(self) -> Mapping[str, OwnFiles]:
+        rows = self._rows(INGESTED_FILES.name) if self._files else []
+        state = self._state() if rows else ""
+        return {
+            x[c.QMGR]: OwnFiles(x["files"], dict(x["row_counts"]))
+            for x in rows
+            if x["digest"] and x["digest"] == self._digest(x["files"], state)
+        }
+
+    def _state(self) -> str:
+        """Describe everything other than the files that the result depends on."""
+        heads = [(str(x[c.LOADED_AT]), x[c.BEING_WRITTEN]) for x in self._rows(SNAPSHOTS.name)]
+        sources = self._sources
+        # Entries match by path, so a file that is only renamed can be read differently.
+        projects = [(x, sources.files) for x in sources.projects if x.entries]
+        return repr((__version__, sources.observer, sources.encoding, heads, *projects))
+
+    def _digest(self, files: Sequence[str], state: str) -> str:
+        if not all(x in self._files for x in files):  # Also for the members of an archive.
+            return ""
+        in_order = [digest for _, digest in sorted(self._files[x] for x in files)]
+        return hashlib.sha256(repr((state, in_order)).encode()).hexdigest()
+
+    def _rows(self, table: str) -> list[dict[str, Any]]:
+        return [*self._lake.in_memory(table, c.SNAPSHOT_ID, [self._snapshot_id]).to_pylist()]
+
+
+# MERGED ingest:
+# Files that MQ's tools wrote, into the topology tables of one snapshot.
+#
+# Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
+
 
 STEM: Final = "{stem}"
 """Observer that stands for each file's name without its suffix: QM1 for scripts/QM1.mqsc."""

@@ -1,21 +1,34 @@
-"""The list of a lake's snapshots, with their sizes."""
+"""List a lake's snapshots: their sizes, their gate results, and the runs that used them."""
 
 from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import reduce
+from itertools import takewhile
+from operator import eq
 from typing import Any, Final
 
+import pyarrow.compute as pc
+import xxhash
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.inspection import CONTENT, WRITABLE
-from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
+from clwl_spark.errors import LakeStateError, first_names
+from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
+from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import moment_text
-from clwl_spark.tables.stored_changes import ADDED, CHANGE, REMOVED
+from clwl_spark.tables.analyses import JUDGED_AT, SNAPSHOT_LOADED_AT
+from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
+from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
+
+# MERGED listing:
+# The list of a lake's snapshots, with their sizes.
+
 
 _MORE: Final = {ADDED: 1, REMOVED: -1}
 
@@ -132,3 +145,178 @@ def _counts(lake: Lake) -> dict[tuple[str, str], int]:
             counts[name, table] = counts[base, table] + more[name, table]
         before[step.root] = name
     return counts
+
+
+# MERGED checked:
+# Which snapshots the quality gates have checked, according to `gate_results`.
+
+
+class UncheckedSnapshotError(LakeStateError):
+    """Routing would use a snapshot that no gate has checked, and the settings forbid that."""
+
+    @classmethod
+    def of(cls, lake: TableSource, names: Sequence[str]) -> "UncheckedSnapshotError":
+        """Return the error for some snapshots of a lake."""
+        return cls(
+            f"the quality gates have not checked snapshot(s) {first_names(names)} in lake "
+            f'{lake.root}, and unchecked_snapshots is "reject", so no message was routed with '
+            "them. Run `clwl validate` first"
+        )
+
+
+def checked_snapshots(lake: TableSource) -> set[str]:
+    """Return the snapshots on whose current content a validation has evaluated all its gates."""
+    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT)).to_pylist()
+    loaded = {x[c.SNAPSHOT_ID]: x[c.LOADED_AT] for x in heads}
+    keys = ["validation_id", c.SNAPSHOT_ID, JUDGED_AT, SNAPSHOT_LOADED_AT]
+    rows = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
+    rows = rows.append_column("broken", pc.equal(rows["verdict"], "ERROR"))
+    checked = set()
+    for row in rows.group_by(keys).aggregate([("broken", "any")]).to_pylist():
+        name, then = row[c.SNAPSHOT_ID], row[SNAPSHOT_LOADED_AT]
+        if row["broken_any"] or name not in loaded:
+            continue
+        now = loaded[name]
+        # Earlier releases recorded only the time of the validation.
+        if then == now or (then is None and row[JUDGED_AT] >= now):
+            checked.add(name)
+    return checked
+
+
+def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:
+    """Return the snapshots that routing can use although they are not `checked`, oldest first.
+
+    A timeline can have thousands of snapshots that only change a channel's status. Those count as
+    checked if the valid snapshot that they continue is.
+    """
+    passed, unchecked = set(), []
+    for head in catalog.valid:
+        if head.snapshot_id in checked or (head.base in passed and head.continues(head.base)):
+            passed.add(head.snapshot_id)
+        else:
+            unchecked.append(head.snapshot_id)
+    return unchecked
+
+
+def usable_pins(lake: TableSource, *, only_checked: bool) -> tuple[SnapshotRef, ...]:
+    """Return the snapshots for a batch. They are read once, so none can arrive after the check.
+
+    Raises:
+        UncheckedSnapshotError: `only_checked` is set, and one of them is unchecked.
+    """
+    if not only_checked:
+        return snapshot_catalog(lake).pins
+    # In this order, because `validate` quarantines a snapshot before it records the results.
+    checked, catalog = checked_snapshots(lake), snapshot_catalog(lake)
+    if names := unchecked_among(catalog, checked):
+        raise UncheckedSnapshotError.of(lake, names)
+    return catalog.pins
+
+
+def unchecked_snapshots(lake: TableSource) -> list[str]:
+    """Return the snapshots that routing can use although no gate has checked them."""
+    if not lake.exists(SNAPSHOTS.name):
+        return []
+    return unchecked_among(snapshot_catalog(lake), checked_snapshots(lake))
+
+
+# MERGED run_snapshots:
+# The valid snapshots that each run knew, stored without repeating the history in every row.
+#
+# A row of `runs` lists the newest snapshots, and all that differ from the previous run's list. It
+# omits the older ones, and stores their number and a hash of their names. The hash lets a run check
+# its own list against the previous row without reading any earlier row.
+
+
+ALWAYS_LISTED: Final = 10
+_BATCH: Final = "batch_id"
+_LISTED: Final = "snapshots"
+
+
+@dataclass(frozen=True, slots=True)
+class KnownSnapshots:
+    """The snapshots of consecutive runs, between which snapshots were only added at the end.
+
+    Attributes:
+        names: the last run's snapshots, in order of validity.
+        counts: by batch, how many of the first names its run knew.
+    """
+
+    names: tuple[str, ...]
+    counts: dict[int, int]
+
+
+def hash_of(names: Sequence[str]) -> str | None:
+    """Return the `omitted_hash` of a row that omits these snapshots."""
+    return xxhash.xxh3_128_hexdigest("\0".join(names).encode()) if names else None
+
+
+def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
+    """Whether a list starts with the snapshots that a row of `runs` omits."""
+    return hash_of(names[: row.get(OMITTED_SNAPSHOTS) or 0]) == row.get(OMITTED_HASH)
+
+
+def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
+    """Return how many of a run's first snapshots its row can omit, given the previous row."""
+    if not omits_start_of(previous, names):
+        return 0
+    omitted: int = previous.get(OMITTED_SNAPSHOTS) or 0
+    is_same = map(eq, previous[_LISTED] or (), names[omitted:])
+    shared: int = omitted + sum(takewhile(bool, is_same))
+    return max(min(shared, len(names) - ALWAYS_LISTED), 0)
+
+
+def snapshots_of(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
+    """Return all snapshots that the run of a row of `runs` knew.
+
+    Raises:
+        LakeStateError: earlier rows were deleted, and the snapshots have changed since.
+    """
+    omitted = _omitted_by_catalog(lake, row)
+    if omitted is None:
+        known = next(x for x in known_snapshots(lake, row[_BATCH]) if row[_BATCH] in x.counts)
+        omitted = known.names[: row[OMITTED_SNAPSHOTS]]
+    return [*omitted, *(row[_LISTED] or ())]
+
+
+def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
+    """Return the snapshots of at least the runs from batch `first` on, newest runs first.
+
+    Raises:
+        LakeStateError: earlier rows were deleted, and the snapshots have changed since.
+    """
+    columns = [_BATCH, _LISTED, OMITTED_SNAPSHOTS, OMITTED_HASH]
+    rows = lake.in_memory(RUNS.name, names=columns).sort_by(_BATCH)
+    lists: list[KnownSnapshots] = []
+    names: list[str] = []
+    counts: dict[int, int] = {}
+    # A row that omits nothing needs no earlier row, so gaps before it do not matter.
+    heads = rows.select([_BATCH, OMITTED_SNAPSHOTS]).to_pylist()
+    whole = (at for at, x in enumerate(heads) if x[_BATCH] <= first and not x[OMITTED_SNAPSHOTS])
+    # A few rows at a time, because each row of an earlier release lists the whole history.
+    parts = rows.slice(max(whole, default=0)).to_batches(max_chunksize=32)
+    for row in (x for part in parts for x in part.to_pylist()):
+        omitted, listed = row[OMITTED_SNAPSHOTS] or 0, row[_LISTED] or []
+        if omitted and row[_BATCH] - 1 not in counts and not omits_start_of(row, names):
+            start = _omitted_by_catalog(lake, row)
+            if start is None:
+                raise LakeStateError(
+                    f"the log of routing runs (table {lake.name_of(RUNS.name)}) in lake "
+                    f"{lake.root} has no batch {row[_BATCH] - 1}, which is needed to determine "
+                    f"the snapshots that batch {row[_BATCH]} used. Restore the table from a backup"
+                )
+            omitted, listed = 0, [*start, *listed]
+        if names[omitted:] != listed[: len(names) - omitted]:
+            lists.append(KnownSnapshots(tuple(names), counts))
+            counts = {}
+        names[omitted:] = listed
+        counts[row[_BATCH]] = len(names)
+    return [KnownSnapshots(tuple(names), counts), *reversed(lists)] if counts else []
+
+
+def _omitted_by_catalog(lake: Lake, row: Mapping[str, Any]) -> Sequence[str] | None:
+    """Return the snapshots that a row omits, if they are still the lake's oldest valid ones."""
+    if not row.get(OMITTED_SNAPSHOTS):
+        return ()
+    names = [x.snapshot_id for x in snapshot_catalog(lake).pins]
+    return names[: row[OMITTED_SNAPSHOTS]] if omits_start_of(row, names) else None

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.errors import SetupError
-from clwl_spark.spark.runtime.libraries import install_command
+from clwl_spark.spark.libraries import install_command
 
 OLDEST_JAVA: Final = 17
 NEWEST_JAVA: Final = 25

@@ -1,7 +1,4 @@
-"""Operations of activity trace as a table of typed columns; what cannot be read is refused.
-
-Grain: one row per operation. Columns are of this module alone; `traces` makes messages of them.
-"""
+"""The operations of activity trace as a table."""
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -13,10 +10,18 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+from numpy.typing import NDArray
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
+from clwl_spark.traffic.spool import Gatherer, Longs, pieces, ranges, scratch, slices
 from clwl_spark.traffic.tabular.file_table import RefusedPiece
+
+# MERGED operations:
+# Operations of activity trace as a table of typed columns; what cannot be read is refused.
+#
+# Grain: one row per operation. Columns are of this module alone; `traces` makes messages of them.
+
 
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
@@ -288,3 +293,182 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 def _since_1970(when: datetime) -> int:
     passed = when - _EPOCH
     return (passed.days * 86_400 + passed.seconds) * 1_000_000 + passed.microseconds
+
+
+# MERGED connections:
+# Connections of activity trace as numbers, the same in all slices of operations.
+
+
+class Connections:
+    """Queue manager and connection of operations, numbered as they are met.
+
+    Attributes:
+        names: (queue manager, connection) of each number.
+    """
+
+    def __init__(self) -> None:
+        """None yet."""
+        self.names: list[tuple[str | None, str | None]] = []
+        self._number: dict[tuple[str | None, str | None], int] = {}
+
+    def codes(self, operations: pa.Table) -> Longs:
+        """(operations,) the number of each one's connection.
+
+        Args:
+            operations: one chunk.
+        """
+        qmgrs, names = (operations[x].combine_chunks() for x in (QMGR, CONNECTION))
+        both = (_indices(qmgrs) << 32) | (_indices(names) + 1)
+        distinct, first, code = np.unique(both, return_index=True, return_inverse=True)
+        number = np.zeros(len(distinct), dtype=np.int64)
+        for at in np.argsort(first, kind="stable").tolist():
+            row = int(first[at])
+            name = (qmgrs[row].as_py(), names[row].as_py())
+            if name not in self._number:
+                self._number[name] = len(self.names)
+                self.names.append(name)
+            number[at] = self._number[name]
+        return number[code]
+
+
+def _indices(words: pa.DictionaryArray) -> Longs:
+    indices: Longs = pc.fill_null(words.indices, -1).to_numpy().astype(np.int64)
+    return indices
+
+
+def filled(table: pa.Table, name: str, absent: int = 0) -> Longs:
+    """A column of whole numbers, with another one for null."""
+    numbers: Longs = pc.fill_null(table[name], absent).to_numpy().astype(np.int64)
+    return numbers
+
+
+def begins(ordered: Longs) -> NDArray[np.bool_]:
+    """Where rows in an order have another number than the one before."""
+    is_first = np.ones(len(ordered), dtype=np.bool_)
+    is_first[1:] = np.diff(ordered) != 0
+    return is_first
+
+
+# MERGED duplicate_operations:
+# Operations of activity trace that are there a second time, and whether they are in order.
+
+
+Flags = NDArray[np.bool_]
+_NONE: Final = -1
+_STRIDE: Final = np.int64(1_000_003)
+_COLUMNS: Final = (
+    KIND, QMGR, CONNECTION, IS_CONNECTION, SEQUENCE, PLACE, TIME, IS_EXACT, "hobj",
+    "msgid",
+)  # fmt: skip
+
+
+def looked_through(operations: pa.Table, connections: Connections) -> tuple[Flags, bool]:
+    """Operations that are certainly there a second time; and whether their files are in order.
+
+    They have the connection, the microsecond and the message's identifier of an earlier one; where
+    there is no such moment or no identifier, the connection, the number of its event and the place
+    in it.
+
+    Args:
+        operations: of all files.
+        connections: gets theirs.
+
+    Returns:
+        (operations,) whether it is there before; and whether the events of each connection have
+        the order of their numbers.
+    """
+    operations = operations.select(_COLUMNS)
+    sums = scratch(operations.num_rows)
+    last: dict[int, int] = {}
+    is_ordered = True
+    for start, part in slices(operations):
+        codes = connections.codes(part)
+        sequence = filled(part, SEQUENCE)
+        is_ordered = is_ordered and _are_in_order(codes, sequence, last)
+        keys = [codes, *_keys(part).values()]
+        with np.errstate(over="ignore"):
+            parts = [x.astype(np.int64) * _STRIDE**at for at, x in enumerate(keys)]
+            sums[start : start + len(codes)] = np.sum(parts, axis=0)
+    return _repeated(operations, sums, connections), is_ordered
+
+
+def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
+    """Whether numbers do not become less in a connection.
+
+    Args:
+        codes: the connections.
+        sequence: the numbers.
+        last: the last number of each connection; these become it.
+    """
+    order = np.argsort(codes, kind="stable")
+    sorted_codes, number = codes[order], sequence[order]
+    first = np.flatnonzero(begins(sorted_codes))
+    ends = np.append(first[1:], len(sorted_codes)) - 1
+    less = np.diff(number) < 0
+    less[first[1:] - 1] = False
+    in_order = not less.any()
+    for code, at, end in zip(
+        sorted_codes[first].tolist(), first.tolist(), ends.tolist(), strict=True
+    ):
+        in_order = in_order and bool(last.get(code, number[at]) <= number[at])
+        last[code] = int(number[end])
+    return in_order
+
+
+def _keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
+    """What tells operations of a connection apart, but for identifiers."""
+    is_exact = operations[IS_EXACT].to_numpy() & operations["msgid"].is_valid().to_numpy()
+    place = (filled(operations, SEQUENCE) << 32) | filled(operations, PLACE)
+    moment = pc.fill_null(operations[TIME].cast(pa.int64()), 0).to_numpy()
+    return {
+        "hobj": filled(operations, "hobj", _NONE),
+        KIND: filled(operations, KIND),
+        "is_exact": is_exact,
+        "at": np.where(is_exact, moment, place),
+    }
+
+
+def _repeated(operations: pa.Table, sums: Longs, connections: Connections) -> Flags:
+    """Operations that are there before, among those whose keys have the same sum."""
+    repeated = np.zeros(len(sums), dtype=np.bool_)
+    alike = rows_alike(sums)
+    if not len(alike):
+        return repeated
+    source = Gatherer(operations)
+    buckets = pieces(len(alike))
+    for bucket in range(buckets):
+        rows = alike[sums[alike] % buckets == bucket]
+        if not len(rows):
+            continue
+        part = source.take(rows)
+        keys = {"connection": connections.codes(part), **_keys(part)}
+        key_rows = pa.table({name: pa.array(key) for name, key in keys.items()})
+        msgid = pc.if_else(pa.array(keys["is_exact"]), part["msgid"], b"")
+        key_rows = key_rows.append_column("msgid", msgid).append_column("row", pa.array(rows))
+        key_rows = key_rows.filter(part[IS_CONNECTION])
+        first = key_rows.group_by([*keys, "msgid"], use_threads=False).aggregate([("row", "min")])
+        repeated[key_rows["row"].to_numpy()] = True
+        repeated[first["row_min"].to_numpy()] = False
+    return repeated
+
+
+def rows_alike(sums: Longs) -> Longs:
+    """The rows whose number others have as well."""
+    ordered = scratch(len(sums))
+    for at in ranges(len(sums)):
+        ordered[at] = sums[at]
+    ordered.sort()
+    twice = several(ordered)
+    if not len(twice):
+        return np.zeros(0, dtype=np.int64)
+    rows = [at.start + np.flatnonzero(np.isin(sums[at], twice)) for at in ranges(len(sums))]
+    return np.concatenate(rows)
+
+
+def several(ordered: Longs) -> Longs:
+    """The numbers that are there more than once among numbers in order; each once."""
+    repeats = [np.zeros(0, dtype=np.int64)]
+    for at in ranges(len(ordered)):
+        own = ordered[at.start : at.stop + 1]
+        repeats.append(own[1:][np.diff(own) == 0])
+    return np.unique(np.concatenate(repeats))

@@ -18,7 +18,7 @@ from clwl_spark.mq import jms
 from clwl_spark.mq.vocabulary import NAME_LENGTH, Bind, ObjectType, Reach, Via
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.tabular import calls, values
+from clwl_spark.traffic.tabular import values
 from clwl_spark.traffic.tabular.mapping import (
     OPERATION,
     PUT_DATE,
@@ -159,7 +159,7 @@ def messages_of(
 def _keep_puts(operations: pa.Array, cells: Cells) -> pa.Array:
     """Leave out the rows of other calls. Return which rows are MQPUT1, which has no handle."""
     texts = as_text(operations).fill_null("")
-    names = converted(texts, calls.call_of, pa.string())[0]
+    names = converted(texts, values.call_of, pa.string())[0]
     cells.reject(
         names.is_null(),
         lambda at: (
@@ -167,9 +167,9 @@ def _keep_puts(operations: pa.Array, cells: Cells) -> pa.Array:
             "--map operation="
         ),
     )
-    cells.other_calls = cells.usable & ~_mask(pc.is_in(names, pa.array(calls.PUTS)))
+    cells.other_calls = cells.usable & ~_mask(pc.is_in(names, pa.array(values.PUTS)))
     cells.usable &= ~cells.other_calls
-    return pc.equal(names, calls.PUT1).fill_null(False)
+    return pc.equal(names, values.PUT1).fill_null(False)
 
 
 def column_of(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:

@@ -19,7 +19,7 @@ from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, container_of, members
 from clwl_spark.traffic.model import LoadReject
-from clwl_spark.traffic.tabular.header import HEADER_BYTES, header_of
+from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, header_of
 from clwl_spark.traffic.tabular.mapping import NEEDED, needed_among
 
 _OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"

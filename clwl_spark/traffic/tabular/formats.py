@@ -12,15 +12,13 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.cuts import Bytes
+from clwl_spark.mq.traffic.read import Bytes
 from clwl_spark.tables.cells import with_readable_texts
 from clwl_spark.text.encoding import marked, to_utf8
 from clwl_spark.traffic.spool import end_of_line, mapped_bytes
-from clwl_spark.traffic.tabular.csv_tables import csv_table
+from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, csv_table, header_of
 from clwl_spark.traffic.tabular.file_table import FileTable, RefusedPiece, UnreadableFileError
-from clwl_spark.traffic.tabular.header import HEADER_BYTES, header_of
-from clwl_spark.traffic.tabular.json_records import BETWEEN
-from clwl_spark.traffic.tabular.json_tables import json_table
+from clwl_spark.traffic.tabular.json_tables import BETWEEN, json_table
 
 PARQUET: Final = b"PAR1"
 ARROW: Final = b"ARROW1"

@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import duration
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.moments import LAST
+from clwl_spark.tables.timestamps import LAST
 from clwl_spark.text import limits
 from clwl_spark.traffic.spool import Longs, ranges
 from clwl_spark.traffic.tabular.mapping import COUNT, INTERVAL, PER_GROUP, PER_OPEN

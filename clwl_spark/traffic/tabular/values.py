@@ -1,7 +1,7 @@
-"""Single values of a table of puts: cleaning, numbers, identifiers and MQ's constants."""
+"""Clean and parse single values in a table of puts."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from decimal import Decimal
 from typing import Final
 
@@ -11,6 +11,10 @@ import pyarrow.compute as pc
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.cells import in_type
+
+# MERGED values:
+# Single values of a table of puts: cleaning, numbers, identifiers and MQ's constants.
+
 
 NULL_WORDS: Final = frozenset({"null", "(null)", "<null>", "none", "nan", "n/a", "#n/a", "na", "-"})
 """What exports write for a missing value, in lower case."""
@@ -197,3 +201,53 @@ def whole_number(bits: int, text: str) -> int:
 def has_thousands(text: str) -> bool:
     """Return whether a number seems to have thousands separators."""
     return bool(_THOUSANDS.fullmatch(text.strip(' ="')))
+
+
+# MERGED calls:
+# A table's operation column, which tells puts from other MQI calls.
+
+
+PUT1: Final = "MQPUT1"
+PUTS: Final = ("MQPUT", PUT1)
+_VERBS: Final = (
+    "PUT1|PUT|GET|OPEN|CLOSE|CONNX|CONN|DISC|INQMP|INQ|SETMP|SET|BEGIN|CMIT|BACK|SUBRQ|SUB|CB|CTL|"
+    "STAT|CALLBACK|CRTMH|DLTMH|DLTMP|BUFMH|MHBUF|XA[A-Z]+"
+)
+_CALL: Final = re.compile(rf"(?P<prefix>MQ(?:XF)?[ _]?)?(?P<verb>{_VERBS})(?:\(\))?")
+_SYNONYMS: Final = {
+    **dict.fromkeys(("SEND", "PUBLISH", "PRODUCE"), "PUT"),
+    **dict.fromkeys(("RECEIVE", "CONSUME", "BROWSE", "PROCESS"), "GET"),
+    "CONNECT": "CONN",
+    "DISCONNECT": "DISC",
+    "COMMIT": "CMIT",
+    "ROLLBACK": "BACK",
+}
+
+
+def call_of(text: str) -> str:
+    """Return the MQI call that a value such as MQXF_PUT, Get or receive stands for.
+
+    Raises:
+        ValueError: it is not a call.
+    """
+    if not (match := _match(text)):
+        raise ValueError(text)
+    return f"MQ{match['verb']}"
+
+
+def is_mqi_name(text: str) -> bool:
+    """Return whether a value can only be an MQI call."""
+    return bool((match := _match(text)) and match["prefix"])
+
+
+def are_calls(values: Iterable[str]) -> bool:
+    """Tell calls from HTTP methods and business operations, which share words such as GET."""
+    matches = [_match(x) for x in values]
+    if any(x and x["prefix"] for x in matches):
+        return True
+    return all(matches) and any(x and x["verb"] in ("PUT", "PUT1", "GET") for x in matches)
+
+
+def _match(text: str) -> re.Match[str] | None:
+    word = text.strip().upper()
+    return _CALL.fullmatch(_SYNONYMS.get(word, word))

@@ -11,8 +11,8 @@ from typing import Any, Final
 import pyarrow as pa
 from deltalake import DeltaTable
 
-from clwl_spark.delta.creation import create_in_folder
-from clwl_spark.delta.local_writes import append_rows
+from clwl_spark.store.creation import create_in_folder
+from clwl_spark.store.local_writes import append_rows
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 

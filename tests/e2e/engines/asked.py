@@ -17,23 +17,23 @@ from random_clusters import Case, merged_tables, random_case
 from scenario_files import read_scenario, scenario_names
 from worlds import put_rows
 
+from clwl_spark.analyses.sweep import FirstHopCosts
 from clwl_spark.cli import main
-from clwl_spark.delta.lake import Lake
-from clwl_spark.mq.algorithm.request import REQUEST_TYPES, Request
-from clwl_spark.mq.algorithm.semantics import Semantics
+from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
+from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.changes.outages import OutageKind, components_of
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
-from clwl_spark.planning.plans import Ladder, make_plans, plan_id
-from clwl_spark.present.questions.running import prepared
-from clwl_spark.present.questions.texts import Question as Asked
-from clwl_spark.present.questions.texts import all_questions, all_views
+from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
+from clwl_spark.render.questions.running import prepared
+from clwl_spark.render.questions.sql import Question as Asked
+from clwl_spark.render.questions.sql import all_questions, all_views
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, inline
-from clwl_spark.studies.sweep.survival import FirstHopCosts
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY
 
 Row = dict[str, Any]
@@ -143,7 +143,7 @@ def _planned(
     rows = [Request(*x) for x in asked]
     requests = frame_from_rows(spark, rows, REQUEST_TYPES).withColumn("plan_id", plan_id())
     topology = read_topology(lake, sorted({x[0] for x in asked}), checkpoint)
-    made = make_plans(requests, topology, Ladder(Semantics(algorithm)), inline)
+    made = make_plans(requests, topology, RuleSet(Semantics(algorithm)), inline)
     return {"plans": _rows(made.plans), "candidates": _rows(made.candidates)}
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pyspark
 import pytest
 
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 

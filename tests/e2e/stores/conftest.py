@@ -6,9 +6,9 @@ import pytest
 from object_stores import WEED, s3_server
 from store_faults import proxy_before
 
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.access import Storage
 from clwl_spark.pipeline.engines.workers import start_soon
-from clwl_spark.storage import access
-from clwl_spark.storage.access import Storage
 
 
 @pytest.fixture(scope="session")

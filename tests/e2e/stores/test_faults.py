@@ -14,17 +14,16 @@ from pyarrow.fs import FileSelector, copy_files
 from store_faults import Fault
 
 from clwl_spark.cli import main
-from clwl_spark.delta.commits import mark_transaction
-from clwl_spark.delta.creation import create_in_folder
-from clwl_spark.delta.local_tables import newest_version
-from clwl_spark.delta.local_writes import append_rows, merge_rows
-from clwl_spark.delta.opening import delta_table
-from clwl_spark.delta.protocol import opened, rows_of
 from clwl_spark.errors import StorageError
-from clwl_spark.pipeline.ledger.one_runner import HEARTBEAT
-from clwl_spark.storage import access
-from clwl_spark.storage.access import Storage
-from clwl_spark.storage.files import delete_folder, is_file
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.access import Storage
+from clwl_spark.filesystem.files import delete_folder, is_file
+from clwl_spark.pipeline.ledger.lock import HEARTBEAT
+from clwl_spark.store.commits import mark_transaction
+from clwl_spark.store.creation import create_in_folder, delta_table
+from clwl_spark.store.local_reads import newest_version
+from clwl_spark.store.local_writes import append_rows, merge_rows
+from clwl_spark.store.protocol import opened, rows_of
 from clwl_spark.tables import SNAPSHOTS
 
 QUICK = ("--set", "storage.timeout_seconds=1", "--set", "storage.retries=5")
@@ -153,7 +152,7 @@ def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_it
 
 
 def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
-    monkeypatch.setattr("clwl_spark.pipeline.ledger.heartbeat.SILENT_BEATS", 1)
+    monkeypatch.setattr("clwl_spark.pipeline.ledger.lock.SILENT_BEATS", 1)
     first, _ = in_its_batch
     first.kill()
     first.wait()
@@ -199,7 +198,7 @@ def test_a_commit_that_arrives_just_after_it_was_looked_for_is_not_made_again(
 
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
-    monkeypatch.setattr("clwl_spark.delta.attempts._wait", until_it_is_there)
+    monkeypatch.setattr("clwl_spark.store.local_writes._wait", until_it_is_there)
     proxy.faults.append(Fault(of("PUT", COMMIT), "slow", seconds=2))
     assert append_rows(folder, SNAPSHOTS, snapshots("A"))
     assert ids(folder) == ["A-0"]
@@ -257,7 +256,7 @@ def test_a_commit_that_the_listing_lacks_is_waited_for(place, proxy):
 
 
 def test_a_listing_that_never_has_it_is_an_error(place, proxy, monkeypatch):
-    monkeypatch.setattr("clwl_spark.delta.opening._WAITS", (0.01, 0.01))
+    monkeypatch.setattr("clwl_spark.store.creation._WAITS", (0.01, 0.01))
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
     append_rows(folder, SNAPSHOTS, snapshots("A"))

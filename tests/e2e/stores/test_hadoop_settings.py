@@ -2,9 +2,8 @@
 
 import pytest
 
-from clwl_spark.storage import access
-from clwl_spark.storage.access import Storage
-from clwl_spark.storage.hadoop import spark_settings
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.access import Storage, spark_settings
 
 PLACES = ("s3://bucket/lake", "abfss://lakes@account.dfs.core.windows.net/lake", "gs://bucket/lake")
 

@@ -16,10 +16,10 @@ from store_faults import Fault
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.delta.opening import delta_table
-from clwl_spark.delta.upkeep import Permission, maintain_folder
-from clwl_spark.storage import access
-from clwl_spark.storage.files import delete_folder, files_in, write_new
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.files import delete_folder, files_in, write_new
+from clwl_spark.store.creation import delta_table
+from clwl_spark.store.maintenance import Permission, maintain_folder
 
 MESSAGES = 110_000
 """So many that worker processes route them."""

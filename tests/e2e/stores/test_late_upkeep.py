@@ -9,17 +9,16 @@ import pytest
 from object_stores import BUCKET
 from store_faults import Fault
 
-from clwl_spark.delta import attempts, compaction
-from clwl_spark.delta.commits import mark_transaction
-from clwl_spark.delta.creation import create_in_folder, properties
-from clwl_spark.delta.local_writes import add_columns, append_rows, renew_checks
-from clwl_spark.delta.opening import delta_table
-from clwl_spark.delta.protocol import opened, rows_of
-from clwl_spark.delta.upkeep import Permission, maintain_folder
 from clwl_spark.errors import StorageError
-from clwl_spark.storage import access
-from clwl_spark.storage.access import Storage
-from clwl_spark.storage.files import delete_folder
+from clwl_spark.filesystem import access
+from clwl_spark.filesystem.access import Storage
+from clwl_spark.filesystem.files import delete_folder
+from clwl_spark.store import local_writes, maintenance
+from clwl_spark.store.commits import mark_transaction
+from clwl_spark.store.creation import create_in_folder, delta_table, properties
+from clwl_spark.store.local_writes import add_columns, append_rows, renew_checks
+from clwl_spark.store.maintenance import Permission, maintain_folder
+from clwl_spark.store.protocol import opened, rows_of
 from clwl_spark.tables import SNAPSHOTS
 
 NEVER = 3600
@@ -74,21 +73,21 @@ def test_compaction_that_is_always_late_ends_with_a_sentence_about_the_store(fol
 def test_compaction_in_passing_ends_no_run_and_keeps_each_row_once(
     folder, proxy, monkeypatch, kind, files
 ):
-    monkeypatch.setattr(compaction, "_AT_A_TIME", 3)
+    monkeypatch.setattr(maintenance, "_AT_A_TIME", 3)
     three_files(folder)
     access.use(Storage(timeout_seconds=5, retries=1))
     late_commits(proxy, 0, times=10, kind=kind)
-    compaction.compact_in_passing(folder)
+    maintenance.compact_in_passing(folder)
     assert len(opened(folder).file_uris()) == files
     proxy.faults.clear()
-    compaction.compact_in_passing(folder)
+    maintenance.compact_in_passing(folder)
     table = delta_table(folder)
     assert (table.version(), len(table.file_uris())) == (4, 1)
     assert sorted(rows_of(table).to_table()["snapshot_id"].to_pylist()) == ["A", "B", "C"]
 
 
 def test_commits_before_a_checkpoint_of_a_few_commits_ago_are_not_read(folder, proxy, monkeypatch):
-    monkeypatch.setattr(attempts, "_INTERVAL_IN_STORES", 5)
+    monkeypatch.setattr(local_writes, "_INTERVAL_IN_STORES", 5)
     three_files(folder)
     for version in (4, 5):
         mark_transaction(folder, "test", version)

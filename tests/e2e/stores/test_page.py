@@ -7,7 +7,7 @@ from cli.readme_commands import ROOT
 from object_stores import BUCKET
 
 from clwl_spark.cli import main
-from clwl_spark.storage.files import delete_folder
+from clwl_spark.filesystem.files import delete_folder
 
 PAGE = ROOT / "docs" / "how-to" / "deploy.md"
 LINES = [

@@ -6,11 +6,11 @@ import pytest
 
 from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError
+from clwl_spark.filesystem import locations
+from clwl_spark.filesystem.files import store_error
+from clwl_spark.filesystem.locations import HIDDEN, without_secrets
 from clwl_spark.logs import LogFormat, Loudness, configure_logs, structlog
 from clwl_spark.settings import read_settings
-from clwl_spark.storage import places
-from clwl_spark.storage.files import store_error
-from clwl_spark.storage.secrets import HIDDEN, without_secrets
 
 PLANTED = "Pl4nted/Se+cret"
 
@@ -33,19 +33,19 @@ PLANTED = "Pl4nted/Se+cret"
     ],
 )
 def test_what_a_place_is(place, kind, is_uri):
-    assert places.store_kind(place) == kind
-    assert places.is_store(place) is bool(kind)
-    assert places.is_uri(place) is is_uri
+    assert locations.store_kind(place) == kind
+    assert locations.is_store(place) is bool(kind)
+    assert locations.is_uri(place) is is_uri
 
 
 def test_places_below_a_place():
-    assert places.joined("s3://b/lake/", "runs", "_delta_log") == "s3://b/lake/runs/_delta_log"
-    assert places.joined("/lake/", "runs") == "/lake/runs"
-    assert places.name_of("s3://b/lake/runs") == "runs"
-    assert places.parts_of("s3://b/lake/runs/") == ("s3://b", "lake/runs")
-    assert places.absolute("gs://b/x") == "gs://b/x"
-    assert not places.is_plain_uri("s3://b/a b")
-    assert places.is_plain_uri("abfss://c@a.dfs.core.windows.net/x-1/y=2")
+    assert locations.joined("s3://b/lake/", "runs", "_delta_log") == "s3://b/lake/runs/_delta_log"
+    assert locations.joined("/lake/", "runs") == "/lake/runs"
+    assert locations.name_of("s3://b/lake/runs") == "runs"
+    assert locations.parts_of("s3://b/lake/runs/") == ("s3://b", "lake/runs")
+    assert locations.absolute("gs://b/x") == "gs://b/x"
+    assert not locations.is_plain_uri("s3://b/a b")
+    assert locations.is_plain_uri("abfss://c@a.dfs.core.windows.net/x-1/y=2")
 
 
 def test_slashes_and_dots_mean_what_they_do_in_a_folder():

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
-from clwl_spark.mq.algorithm.follow import AGREES, DIFFERS, NOT_SEEN, Seen, Verdicts, follow
+from clwl_spark.mq.algorithm.replay import AGREES, DIFFERS, NOT_SEEN, Seen, Verdicts, follow
 
 WEIGHTS = st.lists(st.sampled_from([50, 50, 20, 99]), min_size=2, max_size=6)
 

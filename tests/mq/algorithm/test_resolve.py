@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.algorithm.resolve import QmgrView, QueueDefinition, resolve
+from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve
 
 LOCAL = QueueDefinition("QLOCAL")
 CLOSED = QueueDefinition("QLOCAL", put_enabled=False)

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.algorithm.weights import nearest_weights
+from clwl_spark.mq.algorithm.shares import nearest_weights
 
 STEPS = sorted({1000 // weight for weight in range(1, 100)})
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.read.pairs import clean, is_open, is_unclosed, pairs_of
+from clwl_spark.mq.read.display import clean, is_open, is_unclosed, pairs_of
 
 
 @pytest.mark.parametrize(

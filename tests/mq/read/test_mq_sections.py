@@ -3,11 +3,10 @@
 import pytest
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.needless import action_of, needless
 from clwl_spark.mq.read.records import DisplayObject, Script
 from clwl_spark.mq.read.scan import scan
-from clwl_spark.mq.read.sections import read_sections
-from clwl_spark.mq.read.stray_lines import unknown_lines
+from clwl_spark.mq.read.sections import read_sections, unknown_lines
+from clwl_spark.mq.read.state import action_of, needless
 
 QUEUE = "AMQ8409I: Display Queue details.\n   QUEUE({}) TYPE(QLOCAL)"
 QMGR = "AMQ8408I: Display Queue Manager details.\n   QMNAME({})"

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 from readings import read_text
 
-from clwl_spark.mq.read.display_commands import requested_kind, requested_kind_on
+from clwl_spark.mq.read.captures import requested_kind, requested_kind_on
 
 OTHER = clusqmgr(
     "CLUSQMGR(QM2)", "CHANNEL(TO.QM2)", "CLUSTER(K)", "DEFTYPE(CLUSSDRA)", "QMID(QM2_1)"

@@ -4,10 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from clwl_spark.mq.quoting import cook_list
-from clwl_spark.mq.read.joining import join
-from clwl_spark.mq.read.mqsc import parse
+from clwl_spark.mq.read.mqsc import join, parse
 from clwl_spark.mq.read.records import PieceRefusedError
+from clwl_spark.mq.syntax import cook_list
 
 NAMES = st.text(alphabet="AZaz09./_% ',", min_size=1, max_size=20).filter(
     lambda name: name == name.strip() and name.strip("' ,")

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import queue
 
 from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.in_memory import read_snapshot
+from clwl_spark.snapshots.reading import read_snapshot
 
 FIRST = "DEFINE QLOCAL(A) DESCR('it''s') NOSHARE BOTHRESH(3) CLWLPRTY(1)\n"
 KEPT = {"DESCR": "'it''s'", "SHARE": False, "BOTHRESH": "3"}

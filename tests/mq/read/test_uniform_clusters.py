@@ -3,7 +3,6 @@
 import pytest
 from readings import combine
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import read_states
@@ -11,6 +10,7 @@ from clwl_spark.mq.read.uniform import apply_to_members, parse_members
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.export import export
+from clwl_spark.store.lake import Lake
 
 INI = """# shared by all members
 Log:

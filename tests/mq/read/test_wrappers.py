@@ -6,8 +6,8 @@ from mq.read.mqsc_texts import chstatus
 from readings import read_text
 
 from clwl_spark.errors import IngestError
-from clwl_spark.snapshots.in_memory import read_snapshot
 from clwl_spark.snapshots.input_files import sources_of
+from clwl_spark.snapshots.reading import read_snapshot
 
 DEFINE = "DEFINE QLOCAL(Q)"
 

@@ -3,12 +3,12 @@
 import pytest
 from estates import Estate
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
 from clwl_spark.services.context import Context
 from clwl_spark.services.ingest import IngestOptions, ingest
 from clwl_spark.settings import read_settings
+from clwl_spark.store.lake import Lake
 
 
 @pytest.fixture(scope="module")

@@ -3,8 +3,8 @@
 import pytest
 
 from clwl_spark.errors import InputError
-from clwl_spark.paths.changes.change_mqsc import NothingHitError, SnapshotOutline, texts_of
-from clwl_spark.paths.changes.change_parser import understood
+from clwl_spark.paths.changes.mqsc import NothingHitError, SnapshotOutline, texts_of
+from clwl_spark.paths.changes.parser import understood
 
 KNOWN = SnapshotOutline(
     qmgrs=frozenset({"QM1", "QM2", "QM3", "qm4", "ALONE"}),

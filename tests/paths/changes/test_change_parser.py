@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.paths.changes.change_parser import (
+from clwl_spark.paths.changes.parser import (
     ChannelState,
     DefinitionChange,
     QmgrDown,

@@ -6,15 +6,14 @@ import pytest
 from estates import HARMFUL, HARMLESS
 from seed import SEED
 
-from clwl_spark.paths.changes.change_parser import understood
-from clwl_spark.paths.changes.changed_tables import changed_by_words
+from clwl_spark.paths.changes.apply import changed_by_words
 from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.parser import understood
 from clwl_spark.paths.compare import compare
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.network import Network
+from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.services.what_if import WhatIfOptions, what_if
-from clwl_spark.tables.journeys import Disposition
+from clwl_spark.tables.hops import Disposition
 
 FAILS_NO_PUT = ("description", "local_queue_shadows", "cipher_mismatch")
 

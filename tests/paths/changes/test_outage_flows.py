@@ -1,24 +1,25 @@
 """Outages on whole flows, as the sweep, assertions and what-if report them."""
 
 import pytest
-from checks.assertions.hand_made import assertions
+from analyses.assertions.hand_made import assertions
 
-from clwl_spark.checks.assertions.answering import SnapshotAnswers
-from clwl_spark.checks.assertions.judge import judge
-from clwl_spark.checks.assertions.parse import parse
-from clwl_spark.checks.assertions.wording import statement_words
-from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.changes.outage_flows import (
+from clwl_spark.analyses import sweep as end_to_end
+from clwl_spark.analyses.assertions.answering import SnapshotAnswers
+from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.model import statement_words
+from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.paths.changes.outages import (
+    Outage,
+    OutageKind,
     changes_during,
+    components_of,
     paths_during,
     single_points_of_failure,
 )
-from clwl_spark.paths.changes.outages import Outage, OutageKind, components_of
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.model import Place
-from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, entry_points, network_of
 from clwl_spark.services.context import Context
 from clwl_spark.services.explain import ExplainOptions
 from clwl_spark.services.ingest import IngestOptions, ingest
@@ -34,7 +35,7 @@ from clwl_spark.services.what_if import (
     what_if,
 )
 from clwl_spark.settings import read_settings
-from clwl_spark.studies.sweep import end_to_end
+from clwl_spark.store.lake import Lake
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +70,7 @@ def test_only_unharmed_flows_are_skipped(context):
     harmed = {
         (case, x.put) for case, own in changes_during(base, flows, cases) for x in own if x.new_harm
     }
-    assert ((Outage(OutageKind.QMGR, "HUBS1"),), Place("Z1G1", "HUB.SERVICE1")) in harmed
+    assert ((Outage(OutageKind.QMGR, "HUBS1"),), Put("Z1G1", "HUB.SERVICE1")) in harmed
     assert harmed == {
         (case, put)
         for case, paths in paths_during(base, dict.fromkeys(cases, flows)).items()
@@ -80,7 +81,7 @@ def test_only_unharmed_flows_are_skipped(context):
 
 @pytest.mark.core
 def test_single_points_of_failure(before, gateway, names):
-    puts = Place("Z1B1", names["remote"]), Place("Z1A1", names["alias"])
+    puts = Put("Z1B1", names["remote"]), Put("Z1A1", names["alias"])
     found = single_points_of_failure(before, puts)
     assert [{x.name for x in found[put]} for put in puts] == [{gateway, f"Z1B1.{gateway}"}, set()]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from clwl_spark.delta.lake import Lake
-from clwl_spark.paths.changes.repository_updates import passed_on
+from clwl_spark.paths.changes.apply import passed_on
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
+from clwl_spark.store.lake import Lake
 
 
 def channel(observer, qmgr, cluster="K", **rest):

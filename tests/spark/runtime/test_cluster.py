@@ -14,9 +14,8 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 from standalone import standalone_cluster
 
-from clwl_spark.delta.lake import Lake
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.synthetic import GenerateSpec, messages, topology
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     MESSAGES,
@@ -29,6 +28,8 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 pytestmark = [pytest.mark.java, pytest.mark.platforms]
 

@@ -8,8 +8,8 @@ from structlog.testing import capture_logs
 
 from clwl_spark.cli.failures import failure
 from clwl_spark.errors import SetupError
-from clwl_spark.spark.runtime import doctor
-from clwl_spark.spark.runtime.doctor import (
+from clwl_spark.spark import doctor
+from clwl_spark.spark.doctor import (
     Check,
     check_jars,
     check_java,
@@ -21,7 +21,7 @@ from clwl_spark.spark.runtime.doctor import (
     doctor_report,
     healthy,
 )
-from clwl_spark.spark.runtime.libraries import warn_if_untested
+from clwl_spark.spark.libraries import warn_if_untested
 
 
 def test_every_part_is_looked_at():

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from clwl_spark.cli import main
-from clwl_spark.spark.runtime.libraries import install_command
+from clwl_spark.spark.libraries import install_command
 
 LACKING = """
 import sys

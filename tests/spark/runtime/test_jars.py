@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from clwl_spark.errors import SetupError
+from clwl_spark.spark.doctor import check_jars
 from clwl_spark.spark.embedded import why_not_here
 from clwl_spark.spark.runtime import cache_folder, jars
-from clwl_spark.spark.runtime.doctor import check_jars
 from clwl_spark.spark.runtime.jars import (
     DELTA_JARS,
     JarsMissing,

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from clwl_spark.spark.runtime import network
+from clwl_spark.spark.runtime import jars
+from clwl_spark.spark.runtime.jars import proxy_options, trust_options
 from clwl_spark.spark.runtime.java import java_home
-from clwl_spark.spark.runtime.network import proxy_options, trust_options
 
 
 @pytest.mark.parametrize(
@@ -37,12 +37,12 @@ def test_proxies_are_told_to_java(env, options):
 
 
 def test_no_authorities_no_option(tmp_path, monkeypatch):
-    monkeypatch.setattr(network, "_authorities", lambda _env: ())
+    monkeypatch.setattr(jars, "_authorities", lambda _env: ())
     assert trust_options(tmp_path, {}) == ()
 
 
 def test_the_store_has_the_layout_that_java_reads(tmp_path, monkeypatch):
-    monkeypatch.setattr(network, "_authorities", lambda _env: (b"certificate",))
+    monkeypatch.setattr(jars, "_authorities", lambda _env: (b"certificate",))
     store, *_ = trust_options(tmp_path, {})
     content = (tmp_path / "authorities.jks").read_bytes()
     assert store == f"-Djavax.net.ssl.trustStore={tmp_path / 'authorities.jks'}"
@@ -60,7 +60,7 @@ def test_bundles_named_in_the_environment_are_trusted_too(tmp_path, monkeypatch)
         def get_ca_certs(self, *, binary_form):
             return [b"x"] if binary_form else []
 
-    monkeypatch.setattr(network.ssl, "create_default_context", Context)
+    monkeypatch.setattr(jars.ssl, "create_default_context", Context)
     bundle = tmp_path / "bundle.pem"
     bundle.write_text("")
     assert trust_options(tmp_path, {"PIP_CERT": str(bundle), "SSL_CERT_FILE": "/nowhere"})
@@ -86,4 +86,4 @@ def test_java_opens_the_store(tmp_path):
         "System.out.println(s.size()); } }"
     )
     size = output_of(java, str(program), str(tmp_path / "authorities.jks"))
-    assert int(size) == len(network._authorities({}))
+    assert int(size) == len(jars._authorities({}))

@@ -8,8 +8,8 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from clwl_spark import __version__
+from clwl_spark.spark.libraries import REQUIREMENTS
 from clwl_spark.spark.runtime.jars import DELTA_JARS, jars_for
-from clwl_spark.spark.runtime.libraries import REQUIREMENTS
 
 ROOT = Path(__file__).parents[3]
 LOCK = (ROOT / "requirements-dev.txt").read_text()

@@ -1,0 +1,1 @@
+"""Assertions about a cluster, for the CI of an MQ configuration."""

@@ -1,0 +1,223 @@
+"""Answer the questions of all assertions together, with the path engine."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from clwl_spark.analyses.assertions.model import (
+    Answer,
+    ChannelStopped,
+    Destination,
+    DownClause,
+    Hit,
+    Inventory,
+    KnownChannel,
+    PutClause,
+    PutQuestion,
+    RouteShare,
+    WholeWay,
+    XmitqLine,
+)
+from clwl_spark.analyses.separation import Leg, legs_of
+from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Usage, Via
+from clwl_spark.paths.changes.outages import (
+    Case,
+    Channels,
+    Outage,
+    OutageKind,
+    components_of,
+    paths_during,
+)
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow, Step, walk
+from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.paths.queues import InstanceReaders, ReaderState, readers_at
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import Disposition
+
+
+class SnapshotAnswers:
+    """Answers questions of assertions about one snapshot."""
+
+    def __init__(self, network: Network, ladder: RuleSet) -> None:
+        """Answer about a snapshot, by these rules."""
+        self._network = network
+        self._ladder = ladder
+        self._channels: Channels = components_of(network)
+
+    def network(self) -> Inventory:
+        """What there is."""
+        topology = self._network.topology
+        objects = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
+        xmitqs = {x[c.QUEUE] for x in objects if x[c.USAGE] == Usage.XMITQ}
+        beyond = {x[c.RQMNAME] for x in objects if x[c.XMITQ] or x[c.RQMNAME] in xmitqs}
+        qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
+        return Inventory(
+            qmgrs=frozenset(qmgrs),
+            objects=frozenset(str(row[0]) for row in objects),
+            channels=frozenset(
+                KnownChannel(channel=channel, qmgr=qmgr, cluster=cluster)
+                for qmgr, channel, cluster in self._channels.rows
+                if cluster
+            ),
+            beyond=frozenset(filter(None, beyond)),
+            senders=frozenset(
+                ChannelStopped(channel=x.name, to=x.to or None, on=x.on)
+                for x in self._channels.senders
+            ),
+        )
+
+    def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
+        """Answer each question; puts are planned together, in all cases."""
+        base = Paths(self._network, self._ladder)
+        puts = {x: _place(x.request) for x in questions}
+        paths = _planned(base, {x: [put] for x, put in puts.items()})
+        flows = {x: paths[x].flow(put) for x, put in puts.items()}
+        reply_puts = {
+            x: base.reply_puts(replace(flow, eventual=flow.endings), *x.request.reply_to)
+            for x, flow in flows.items()
+            if x.request.reply_to
+        }
+        replies = {
+            x: [(back.flow(put), share) for put, share in reply_puts[x].items()]
+            for x, back in _planned(base, reply_puts).items()
+        }
+        legs = legs_of([puts[x] for x in questions if x.is_lines], self._network, self._ladder)
+        return {
+            x: _answer(
+                flow,
+                _way(flow, replies.get(x), self._network.snapshot) if x.is_whole_way else None,
+                legs[flow.put] if x.is_lines else None,
+            )
+            for x, flow in flows.items()
+        }
+
+
+def _planned(base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]) -> dict[PutQuestion, Paths]:
+    """Return the paths of each question's case, with these puts planned."""
+    by_case: dict[Case, list[Put]] = defaultdict(list)
+    for question, own in puts.items():
+        by_case[_case(question)] += own
+    paths = paths_during(base, by_case)
+    return {x: paths[_case(x)] for x in puts}
+
+
+def _case(question: PutQuestion) -> Case:
+    return tuple(sorted(_outage(hit) for hit in question.case))
+
+
+def _outage(hit: Hit) -> Outage:
+    """What is down, as the sweep has it."""
+    if isinstance(hit, DownClause):
+        return Outage(OutageKind.QMGR, hit.qmgr)
+    if isinstance(hit, ChannelStopped):
+        return Outage(OutageKind.CHANNEL, hit.channel, hit.to or "", hit.on or "")
+    return Outage(OutageKind.CLUSTER, hit.cluster)
+
+
+def _place(request: PutClause) -> Put:
+    of_type = ObjectType.TOPIC if request.is_topic else ObjectType.QUEUE
+    return Put(
+        request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, of_type.value
+    )
+
+
+def _answer(flow: Flow, way: WholeWay | None, legs: Iterable[Leg] | None) -> Answer:
+    hop = flow.steps[0].hop
+    is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)
+    if reason := hop.plan[c.REASON] or (is_refused and min(x.reason for x in flow.endings)):
+        return Answer(reason=reason, way=way)
+    routes = [
+        RouteShare(
+            dest_qmgr=row[c.DEST_QMGR],
+            channel=None if row[c.IS_LOCAL] else row[c.CHANNEL],
+            cluster=None if row[c.IS_LOCAL] else row[c.CLUSTER],
+            share=row[EXPECTED_SHARE],
+        )
+        for row in hop.routes
+        if not row[c.PUT_REASON] and row[EXPECTED_SHARE] > 0
+    ]
+    if not hop.routes:
+        dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
+        routes = [RouteShare(dest_qmgr=dest or "", share=1.0)]
+    lines = None if legs is None else frozenset(XmitqLine(**x._asdict()) for x in legs)
+    return Answer(routes=tuple(routes), way=way, lines=lines)
+
+
+def _way(flow: Flow, replies: Sequence[tuple[Flow, float]] | None, index: Snapshot) -> WholeWay:
+    """Describe a flow. With `replies`, a message that arrives ends as its reply does."""
+    ends = [*_ends(flow, 1.0)]
+    total = sum(flow.endings.values())
+    if replies is not None:
+        ends = [x for x in ends if x.missed]
+        ends += (x for reply, share in replies for x in _ends(reply, share / total, "reply "))
+    flows = [flow, *(x for x, _ in replies or ())]
+    gaps = (x for y in flows for x in y.problems if x.is_unknown)
+    # Messages that fail anyway do so whether or not the name is cached.
+    may_arrive = not all(x.missed for x in ends)
+    gap = next((x for x in gaps if may_arrive or x.cause != "REPOSITORIES"), None)
+    onward = {x.hop.place: [*_onward(x)] for x in flow.steps}
+    routes = (x.branch.route for step in flow.steps for x in step.transfers if x.branch)
+    reached = {x.qmgr for x in flow.endings if x.disposition != Disposition.WAITING}
+    arrived = (
+        (x.qmgr, x.queue, share / total) for x, share in flow.endings.items() if x.has_arrived
+    )
+    levels, odds = walk(flow.put, lambda x: onward.get(x, ()), MOST_HOPS)
+    loop = next((x.places for x in odds.loops if x.share > 0), ())
+    return WholeWay(
+        ends=tuple(ends),
+        hops=_most_hops(flow.put, onward),
+        clusters=frozenset(
+            x[c.CLUSTER] for x in routes if x and not (x[c.IS_LOCAL] or x[c.PUT_REASON])
+        ),
+        qmgrs=frozenset(reached | {x.qmgr for own in onward.values() for x, _ in own}),
+        loop=tuple([*levels][at].qmgr for at in loop),
+        readers=tuple(_with_get_disabled(readers_at(index, arrived), flow)),
+        unknown=f"{gap.detail}; {gap.fix}" if gap else "",
+    )
+
+
+def _ends(flow: Flow, whole: float, prefix: str = "") -> Iterator[Destination]:
+    """Yield a flow's endings, with shares that add up to `whole` even in a publication."""
+    total = sum(flow.endings.values())
+    for ending, share in flow.ranked():
+        missed = f"{prefix}{ending.phrase}" if ending.is_harm or ending.is_unknown else ""
+        missed += f" ({ending.detail})" if ending.is_harm and ending.detail else ""
+        yield Destination(qmgr=ending.qmgr, share=min(whole * share / total, 1.0), missed=missed)
+
+
+def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
+    """Mark the queues that nothing can read although they may be open."""
+    unread = {(x.qmgr, x.queue) for x in flow.endings if x.disposition == Disposition.NO_READER}
+    return [
+        replace(x, state=ReaderState.NO_READER) if (x.qmgr, x.queue) in unread else x
+        for x in readers
+    ]
+
+
+def _onward(step: Step) -> Iterator[tuple[Put, float]]:
+    """Yield the next puts. A nameless one stands for a queue manager on which a route ends."""
+    for transfer in (x for x in step.transfers if not x.wait):
+        crossing = transfer.crossing
+        if transfer.to:
+            yield transfer.to, transfer.share
+        elif crossing and crossing.link.dest and not crossing.failure:
+            yield Put(crossing.link.dest, ""), transfer.share
+
+
+def _most_hops(start: Put, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> int:
+    """Count the channels on the longest path. Returning to a put ends the count."""
+    known: dict[Put, int] = {}
+
+    def longest(place: Put) -> int:
+        if place not in known:
+            known[place] = 0
+            counts = ((to.qmgr != place.qmgr) + longest(to) for to, _ in onward.get(place, ()))
+            known[place] = max(counts, default=0)
+        return known[place]
+
+    return longest(start)

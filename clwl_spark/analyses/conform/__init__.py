@@ -1,0 +1,1 @@
+"""Compare predicted destinations with the ones that MQ recorded."""

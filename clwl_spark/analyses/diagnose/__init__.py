@@ -1,0 +1,1 @@
+"""Find out why messages do not arrive, from any mix of evidence."""

@@ -1,0 +1,403 @@
+"""Explain observed failures: failed calls, dead letters and waiting messages."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from clwl_spark.analyses.diagnose.authority import NOT_AUTHORIZED, denial, is_long_before
+from clwl_spark.checks.findings import Depth, Finding, Impact, sentence
+from clwl_spark.mq import commands
+from clwl_spark.mq.evidence.browsed import BrowsedMessages
+from clwl_spark.mq.evidence.catalog import client_cause, fill, reason_code
+from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
+from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
+from clwl_spark.paths.model import Put
+
+# MERGED failures:
+# Explain failures that were observed: dead letters, waiting messages and reason codes.
+
+
+if TYPE_CHECKING:
+    from clwl_spark.paths.engine import Paths
+    from clwl_spark.paths.flows import Flow
+    from clwl_spark.paths.network import Network
+
+_GENERATED: Final = re.compile(r"(?:AMQ|CSQ)\..*|.*(?=[0-9]*[A-F])[0-9A-F]{16}")
+"""MQ completes the name of a dynamic queue with 16 hexadecimal digits."""
+_GONE: Final = (Reason.UNKNOWN_OBJECT_NAME, 2052)
+
+
+class Failure(NamedTuple):
+    """Messages of one put that did not arrive.
+
+    Attributes:
+        put: the put that failed, which a retry repeats. Its queue manager can be unknown.
+        reason: the reason code; None if the messages wait on a transmission queue.
+        messages: how many.
+        evidence: where they were seen.
+        queue: the dead-letter or transmission queue; None if an application's put was refused.
+        channel: the channel that they wait for, if it is known.
+    """
+
+    put: Put
+    reason: int | None
+    messages: int
+    evidence: Evidence
+    queue: str | None = None
+    channel: str = ""
+
+
+def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
+    """Yield one failure for each destination and reason."""
+    for x, group in browsed.groups.items():
+        # Most reasons arise at the destination, so that is where the dead-letter queue is.
+        is_elsewhere = x.reason in (
+            None,
+            Reason.UNKNOWN_REMOTE_Q_MGR,
+            Reason.MSG_TOO_BIG_FOR_CHANNEL,
+        )
+        put = Put(x.qmgr or ("" if is_elsewhere else x.dest_qmgr), x.dest_queue, x.dest_qmgr)
+        header = "MQXQH" if x.reason is None else f"MQDLH with reason {x.reason}"
+        text = f"{header} for {put.target} {group.details}".strip()
+        evidence = Evidence(group.file, group.line, text)
+        yield Failure(put, x.reason, group.count, evidence, x.queue, x.channel)
+
+
+def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterator[Finding]:
+    """Yield a finding for each failure, with the definition at fault where the snapshot has it."""
+    combined: dict[tuple[object, ...], Failure] = {}
+    for x in failures:
+        put = x.put
+        if _is_dynamic(x):  # Each requester has its own queue, but the cause is the same.
+            put = replace(put, object_name=put.object_name[:-16])
+        first = combined.setdefault(key := (put, x.reason, x.queue), x._replace(messages=0))
+        combined[key] = first._replace(messages=first.messages + x.messages)
+    known = paths.network.defined if paths else ()
+    puts = [x.put for x in combined.values() if x.put.qmgr in known and x.put.object_name]
+    flows = paths.flows(puts) if paths else {}
+    for x in combined.values():
+        found = _waiting(x) if x.reason is None else _failed(x, x.reason)
+        if paths and x.put in flows and not _is_dynamic(x):
+            found = with_definitions(found, x, paths.network, flows[x.put])
+        yield found
+
+
+def _is_dynamic(failure: Failure) -> bool:
+    return failure.reason in _GONE and bool(_GENERATED.fullmatch(failure.put.object_name))
+
+
+def _waiting(failure: Failure) -> Finding:
+    put, channel = failure.put, failure.channel
+    count = "1 message" if failure.messages == 1 else f"{failure.messages:,} messages"
+    return Finding(
+        "waiting",
+        put.qmgr,
+        channel or failure.queue or put.object_name,
+        f"{failure.queue or 'A transmission queue'} holds {count} for {put.target}"
+        + (f", waiting for channel {channel}." if channel else "."),
+        "Start the channel. If it does not start, pass the error log to clwl diagnose.",
+        Impact.SUSPECTED,
+        established=False,
+        confirm=commands.display("CHSTATUS", channel or "*", "XQMSGSA"),
+        evidence=(failure.evidence,),
+        held=failure.messages,
+        depth=Depth.EFFECT,
+        subjects=(("status", put.qmgr, channel), ("channel", channel)) if channel else (),
+    )
+
+
+def _failed(failure: Failure, code: int) -> Finding:
+    put, reason, is_one = failure.put, reason_code(code), failure.messages == 1
+    name, is_denied = put.object_name, code == NOT_AUTHORIZED
+    if failure.queue is None:
+        count = "A put" if is_one else f"{failure.messages:,} puts"
+        summary = f"{count} from {put.qmgr} to {put.target} failed with {reason}."
+    else:
+        count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
+        summary = f"{count} for {put.target} {verb} dead-lettered with {reason}."
+    fix = fill(reason.fix, {"queue": name})
+    if _is_dynamic(failure):
+        summary += " The name is that of a dynamic queue, which was deleted before the reply came."
+        fix = (
+            "Make the requester wait longer, or give its replies an expiry or a permanent queue. "
+            "A retry cannot succeed."
+        )
+    confirm = commands.display("QUEUE", name or "*", "CLUSINFO", "ALL")
+    if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
+        confirm = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
+    return Finding(
+        f"reason-{code}",
+        put.qmgr,
+        name,
+        summary,
+        fix,
+        established=False,
+        confirm=f"{confirm} on {put.qmgr}" if put.qmgr else confirm,
+        evidence=(failure.evidence,),
+        held=failure.messages,
+        depth=Depth.HINT if is_denied else Depth.ERROR,
+        subjects=(denial(put.qmgr, name),) if is_denied else (),
+        explains=()
+        if failure.queue is None
+        else (("dead letters", put.qmgr), ("dead letters", "")),
+    )
+
+
+def with_definitions(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
+    """Repeat the put in the snapshot, to find the fault and the outcome of a retry."""
+    # Without definitions, a diagnosis must not import the path engine.
+    from clwl_spark.checks.dead_ends import (  # noqa: PLC0415
+        ending_finding,
+        spelling_hint,
+    )
+
+    harms = [x for x in flow.problems if x.is_harm]
+    if same := next((x for x in harms if x.reason == (failure.reason or 0)), None):
+        fault = ending_finding(network, flow, same)
+        if failure.reason is None:
+            return replace(fault, evidence=(*found.evidence, *fault.evidence), held=found.held)
+        detail = sentence(same.detail) + spelling_hint(network, same)
+        return replace(
+            fault,
+            summary=f"{found.summary} {detail} A retry would fail again.",
+            evidence=(*found.evidence, *fault.evidence),
+            held=found.held,
+            depth=Depth.CONFIRMED,
+            explains=found.explains,
+            retry="fails",
+        )
+    if failure.reason is None:
+        return found
+    if harms:
+        text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
+        fix = sentence(harms[0].fix)
+        return replace(found, summary=f"{found.summary} {text}", fix=fix, retry="fails")
+    if flow.problems or not _can_be_checked(failure.reason, network, flow):
+        text = "The snapshot does not show whether a retry would succeed."
+        return replace(found, summary=f"{found.summary} {text}")
+    fix = "Retry the messages with the dead-letter queue handler, runmqdlq."
+    if failure.queue is None:
+        fix = (
+            "Retry the put. If it still fails, capture the definitions and DISPLAY QCLUSTER again."
+        )
+    text = "With the definitions given, a retry would now succeed."
+    return replace(found, summary=f"{found.summary} {text}", fix=fix, retry="succeeds")
+
+
+def _can_be_checked(reason: int, network: Network, flow: Flow) -> bool:
+    """Return whether the path engine would have found this failure if it still occurred."""
+    from clwl_spark.tables import QUEUE_STATUS  # noqa: PLC0415
+    from clwl_spark.tables import columns as c  # noqa: PLC0415
+
+    if reason == Reason.Q_FULL:
+        return all(
+            network.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.queue).get(c.CURDEPTH) is not None
+            and network.queue(x.qmgr, x.queue).get(c.MAXDEPTH) is not None
+            for x in flow.endings
+        )
+    if reason == Reason.CLUSTER_RESOLUTION_ERROR:
+        return False  # The repository's answer comes back over channels that no flow crosses.
+    return reason in REASON_TEXTS and "TOO_BIG" not in REASON_TEXTS[reason]
+
+
+# MERGED calls:
+# Explain the MQ calls that failed in applications.
+
+
+if TYPE_CHECKING:
+    from clwl_spark.paths.engine import Paths
+    from clwl_spark.paths.network import Network
+
+_WRONG_QMGR, _NO_LISTENER, _UNKNOWN_CHANNEL = 2058, 2538, 2540
+_PASSING: Final = (2003, 2009, 2161, 2162, 2202, 2203)
+"""Reasons after which an application normally reconnects or retries."""
+_ACTIONS: Final = {
+    "connect": "connect",
+    "open": "open",
+    "put": "put to",
+    "get": "get from",
+    "subscribe": "subscribe to",
+}
+
+
+def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
+    """Yield a finding for each distinct call, checked against the definitions if there are any."""
+    # Applications often log the bare reason, and then the exception with the names.
+    named = {(y.source, x.reason) for x, y in calls.groups.items() if not _is_bare(x, y)}
+    for call, seen in calls.groups.items():
+        if _is_bare(call, seen) and (seen.source, call.reason) in named:
+            continue
+        found = _finding(call, _evidence(call, seen))
+        found = replace(found, entries=seen.total)
+        is_old = is_long_before(seen.time, calls.latest[seen.source])
+        is_named = call.name or call.channel or call.user
+        if seen.time and is_named and not is_old and call.reason not in _PASSING:
+            found = replace(found, impact=Impact.HARM)
+        if paths:
+            found = _compared(found, call, paths)
+        if is_old:
+            note = f"The log shows no such failure after {seen.time[:19]}."
+            found = replace(found, summary=f"{found.summary} {note}")
+        yield found
+
+
+def reason_finding(call: Call, paths: Paths | None) -> Finding:
+    """Explain a reason code that the user specified without a complete put."""
+    found = _finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
+    return _compared(found, call, paths) if paths else found
+
+
+def _is_bare(call: Call, seen: Occurrences) -> bool:
+    return call == Call(call.reason, qmgr=seen.source.qmgr)
+
+
+def _evidence(call: Call, seen: Occurrences) -> Evidence:
+    fields = {
+        "call": call.verb,
+        "reason": call.reason,
+        "topic" if call.is_topic else "queue": call.name,
+        "queue manager": call.qmgr,
+        "channel": call.channel,
+        "host": call.host,
+        "user": call.user,
+        "last at": seen.time[:19],
+    }
+    text = ", ".join(f"{label} {value}" for label, value in fields.items() if value)
+    return Evidence(seen.source.file, seen.line, text)
+
+
+def _finding(call: Call, evidence: Evidence) -> Finding:
+    reason, cause = reason_code(call.reason), client_cause(call.cause)
+    values = {"queue": call.name, "qmgr": call.qmgr, "channel": call.channel, "host": call.host}
+    action = _ACTIONS.get(call.verb, "use")
+    if call.verb == "connect" or not (call.verb or call.name):
+        what = "An application could not connect[ to {qmgr}]"
+        what = what if call.verb else "An MQ call[ to {qmgr}] failed"
+    else:
+        target = "{queue}" if call.name else "a queue"
+        what = f"An application could not {action} {target}[ on {{qmgr}}]"
+    summary = fill(what + "[ at {host}][ over channel {channel}]", values)
+    summary += f"{f' as user {call.user}' if call.user else ''}: {reason}. {cause.meaning}"
+    fix, confirm = cause.fix or reason.fix, reason.confirm
+    if call.reason == NOT_AUTHORIZED:
+        fix, confirm = _authority_fix(call), ""
+    elif call.reason == Reason.UNKNOWN_OBJECT_NAME:
+        fix = "Correct the name in the application, or define {queue}. Names are case-sensitive."
+        if call.verb != "put":
+            fix += " A get needs a local queue: it cannot read a cluster queue that is elsewhere."
+    if not call.name:
+        fix = fix.replace("{queue}", "the queue")
+    if not confirm and call.name and not call.is_topic:
+        confirm = "DISPLAY QUEUE({QUEUE}) CLUSINFO ALL"
+    subjects: tuple[tuple[str, ...], ...] = ()
+    if call.reason == NOT_AUTHORIZED:
+        target = "" if call.verb == "connect" else call.name or "*"
+        subjects = (denial(call.qmgr, target, call.user),)
+    return Finding(
+        f"reason-{call.reason}",
+        call.qmgr,
+        call.name or call.channel or call.user or call.host,
+        summary.strip(),
+        fill(fix, values),
+        Impact.SUSPECTED,
+        established=False,
+        confirm=fill(confirm, values),
+        evidence=(evidence,),
+        depth=Depth.HINT if subjects else Depth.ERROR,
+        subjects=subjects,
+    )
+
+
+def _authority_fix(call: Call) -> str:
+    if call.racf:
+        resource, kind, access = call.racf
+        return (
+            f"If the access is intended, run PERMIT {resource} CLASS({kind}) ID({call.user}) "
+            f"ACCESS({access}) and refresh MQ's security. If only a generic profile covers the "
+            "resource, define this one first."
+        )
+    log = "Add the queue manager's error log, which names the user and what was denied."
+    if call.verb == "connect" or not call.name:
+        return (
+            f"{log} A connection is denied by a wrong or missing password, a CHLAUTH rule or a "
+            "lack of CONNECT authority."
+        )
+    if call.is_topic:
+        return log
+    grant = commands.command(
+        "SET",
+        "AUTHREC",
+        None,
+        PROFILE=call.name,
+        OBJTYPE="QUEUE",
+        PRINCIPAL=...,  # The channel can map the client's user to another.
+        AUTHADD=call.verb.upper() if call.verb in ("put", "get") else ...,
+    )
+    return f"{log} If it is this queue and the access is intended, run {grant}."
+
+
+def _compared(found: Finding, call: Call, paths: Paths) -> Finding:
+    """Add what the definitions show. They never make a call more certain than its evidence."""
+    network = paths.network
+    qmgr = call.qmgr or _only_candidate(call, network)
+    if note := _connection_note(call, qmgr, network):
+        return replace(found, summary=f"{found.summary} {note}")
+    if qmgr not in network.defined or not call.name or call.verb not in ("put", "open", ""):
+        return found
+    if call.reason == NOT_AUTHORIZED or call.reason in _PASSING:
+        return found
+    kind = ObjectType.TOPIC if call.is_topic else ObjectType.QUEUE
+    put = Put(qmgr, call.name, call.object_qmgr, object_type=kind.value)
+    failure = Failure(put, call.reason, found.entries, found.evidence[0])
+    replayed = with_definitions(found, failure, network, paths.flows([put])[put])
+    if call.verb != "put" and replayed.depth != Depth.CONFIRMED:
+        return found  # The open may have been for a get.
+    is_certain = bool(call.qmgr) and found.impact == Impact.HARM and replayed.retry != "succeeds"
+    guess = "" if call.qmgr else f" This assumes that the application connects to {qmgr}."
+    return replace(
+        replayed,
+        summary=replayed.summary + guess,
+        impact=Impact.SUSPECTED if replayed.retry == "succeeds" else found.impact,
+        established=replayed.established and is_certain,
+        entries=found.entries,
+    )
+
+
+def _only_candidate(call: Call, network: Network) -> str:
+    """Return the only queue manager that the call can have been made on, or ''."""
+    names = [*network.defined]
+    if len(names) > 1 and call.name and call.reason != Reason.UNKNOWN_OBJECT_NAME:
+        network.prefetch(names)
+        names = [x for x in names if network.queue(x, call.name)]
+    return names[0] if len(names) == 1 else ""
+
+
+def _connection_note(call: Call, qmgr: str, network: Network) -> str:
+    """Compare the names and the port that a client used with those that are defined."""
+    from clwl_spark.tables import LISTENERS  # noqa: PLC0415
+    from clwl_spark.tables import columns as c  # noqa: PLC0415
+
+    def similar(name: str, known: list[str]) -> str:
+        by_case = {x.upper(): x for x in known}
+        close = get_close_matches(name.upper(), by_case, 1)
+        return f", but there is {by_case[close[0]]}." if close else "."
+
+    if qmgr not in network.defined:
+        if call.reason == _WRONG_QMGR and qmgr:
+            ending = similar(qmgr, sorted(network.defined))
+            return f"The definitions have no queue manager {qmgr}{ending}"
+    elif call.reason == _UNKNOWN_CHANNEL and call.channel:
+        if network.has_all_channels(qmgr) and not network.channel(qmgr, call.channel):
+            ending = similar(call.channel, sorted(network.definitions(qmgr, "channel")))
+            return f"The definitions of {qmgr} have no channel {call.channel}{ending}"
+    elif call.reason == _NO_LISTENER and (used := re.findall(r"\((\d+)\)", call.host)):
+        listeners = network.snapshot.lookup(LISTENERS, c.QMGR, [qmgr])
+        ports = {str(x[c.PORT] or 1414) for x in listeners if x[c.PORT] is not None}
+        if ports and ports.isdisjoint(used):
+            return f"The listeners of {qmgr} use port {', '.join(sorted(ports))}, not {used[0]}."
+    return ""

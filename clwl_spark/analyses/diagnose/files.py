@@ -1,0 +1,366 @@
+"""The one way in for evidence: unwrap each file, classify all its text, and record its source."""
+
+import re
+import shutil
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from io import BytesIO
+from itertools import chain
+from pathlib import Path
+from tempfile import NamedTemporaryFile, TemporaryDirectory
+from typing import IO, Final
+
+from clwl_spark.errors import InputError
+from clwl_spark.mq.evidence import browsed, envelopes, log_entries
+from clwl_spark.mq.evidence.browsed import BrowsedMessages
+from clwl_spark.mq.evidence.error_logs import FDC_TITLE, ErrorLogs
+from clwl_spark.mq.evidence.failed_calls import FailedCalls
+from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.read.owners import Owners
+from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.mq.read.uniform import parse_members
+from clwl_spark.mq.traffic import counters
+from clwl_spark.mq.traffic.read import is_recorded
+from clwl_spark.snapshots.input_files import (
+    STANDARD_INPUT,
+    Sources,
+    check_environments,
+    definitions_in,
+    read_text,
+)
+from clwl_spark.text import limits
+from clwl_spark.text.archives import ArchiveError, container_of, members
+from clwl_spark.text.encoding import decode, decode_blocks, is_binary
+
+_BLOCK: Final = 1 << 20
+_TABLES: Final = (".csv", ".tsv", ".parquet", ".arrow", ".xlsx", ".xls")
+_TABLE_STARTS: Final = (b"PAR1", b"ARROW1", b"PK", b"\xd0\xcf\x11\xe0", b"\xff\xff\xff\xff")
+_DOCUMENTS: Final = (".md", ".rst", ".html", ".htm", ".pdf", ".docx", ".java", ".py", ".js", ".go")
+"""These can mention an error without being evidence of one."""
+_NO_TRAFFIC: Final = (*_DOCUMENTS, ".log", ".ini", ".sh", ".xml", ".yml", ".yaml", ".properties")
+_CONFIGURATION: Final = (
+    re.compile(
+        r"\n[ >]*+(?:(?i:DEF(?:INE)? +\w+ ?\(|ALTER +QMGR +\w+\(|Starting MQSC)|CHSTATUS\("
+        r"|AMQ84(?:08|09|14|17|41|50)I?:)"
+    ),
+    re.compile(r"CSQM[24]\d\dI"),
+)
+"""Definitions or DISPLAY output among other evidence."""
+_NO_LOG_LINE: Final = re.compile(r'\n(?!\{"ibm_|\d{4}-.{18}Z AMQ\d|\Z)')
+_MQ_NAME: Final = re.compile(r"AMQERR\d+[^/\\]*$|\.mqsc$", re.IGNORECASE)
+_MQ_ERROR: Final = re.compile(r"AMQ\d{4}[EST]|MQRC_(?!NONE)[A-Z]|(?:JMSWMQ|CWSMQ)\d{4}|\bDLH [.\0]")
+_CONTAINER_FAILED: Final = re.compile(r"Error (?:starting|creating) queue manager")
+_QMGR_FOLDER: Final = re.compile(r"qmgrs[/\\]([\w.!%]+)[/\\]errors[/\\]")
+
+
+@dataclass(slots=True)
+class EvidenceFiles:
+    """What some files contain.
+
+    Attributes:
+        damage: the files and entries that could not be read.
+        skipped: the files that have nothing to do with a diagnosis.
+        logs: the error logs.
+        browsed: the output of amqsbcg and dmpmqmsg.
+        calls: the failed calls of applications.
+        readings: definitions and DISPLAY output.
+        guessed: the names that were made up for definitions that name no queue manager.
+        traffic: the names and paths of files and Delta tables that may be traffic. They are unread.
+        count: the number of files.
+        recognized: the number of those with logs, browsed messages or application errors.
+    """
+
+    damage: Damage = field(default_factory=Damage)
+    skipped: Damage = field(default_factory=Damage)
+    logs: ErrorLogs = field(init=False)
+    browsed: BrowsedMessages = field(init=False)
+    calls: FailedCalls = field(init=False)
+    readings: list[FileReading] = field(default_factory=list)
+    guessed: set[str] = field(default_factory=set)
+    traffic: list[tuple[str, Path]] = field(default_factory=list)
+    count: int = 0
+    recognized: int = 0
+    _from_mq: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        self.logs, self.browsed = ErrorLogs(self.damage), BrowsedMessages(self.damage)
+        self.calls = FailedCalls(self.damage)
+
+    def expect_evidence(self, name: str) -> None:
+        """Note that a file seems to come from MQ, so that it is damaged if it cannot be read."""
+        self._from_mq.add(name)
+
+    def not_recognized(self, name: str, advice: str = "") -> None:
+        """Record a file that no reader can use."""
+        if name in self._from_mq:
+            self.damage.add(name, 0, f"it seems to come from MQ, but is not recognized{advice}")
+        else:
+            self.skipped.add(name, 0, f"not recognized{advice}")
+
+
+@contextmanager
+def evidence_files(
+    paths: Sequence[Path],
+    observer: str | None = None,
+    encoding: str | None = None,
+    member: Sequence[str] = (),
+    uploads: Sequence[tuple[str, bytes]] = (),
+) -> Iterator[EvidenceFiles]:
+    """Read files, folders, archives and `-`. Unpacked traffic is deleted when the block ends.
+
+    `uploads` are names with their content. Such a name is only a label, and never opened.
+
+    Raises:
+        InputError: a path does not exist, or a file exceeds a limit.
+    """
+    named = [x for x in paths if str(x) != STANDARD_INPUT]
+    if missing := next((x for x in named if not x.exists()), None):
+        raise InputError(f"no such file or folder: {missing}")
+    with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
+        sorter = _Sorter(EvidenceFiles(), Path(folder), observer, encoding)
+        if named:
+            sorter.add_paths(named)
+        if len(named) < len(paths):
+            sorter.add_standard_input()
+        for name, content in uploads:
+            sorter.add_upload(name, content)
+        yield sorter.finished(member)
+
+
+@dataclass(slots=True)
+class _Sorter:
+    found: EvidenceFiles
+    folder: Path
+    observer: str | None
+    encoding: str | None
+    unnamed: dict[str, str] = field(default_factory=dict)
+    """The texts that name no queue manager, by file."""
+    sources: Sources = field(default_factory=lambda: Sources((), ""))
+
+    def add_paths(self, paths: Sequence[Path]) -> None:
+        self.sources = definitions_in(paths, self.observer, self.encoding)
+        for x in self.sources.passed:
+            self.found.damage.add(x.file, 0, f"skipped, because it is {x.why}")
+        for x in self.sources.skipped:
+            self.found.skipped.add(x.file, 0, x.why)
+        files: Sequence[Path] = self.sources.files
+        if any(x.suffix == ".parquet" or "_delta_log" in x.parts for x in files):
+            from clwl_spark.traffic.tabular.delta_tables import apart  # noqa: PLC0415  (slow)
+
+            files, tables = apart(files)
+            self.found.traffic += [(str(x), x) for x in tables]
+        for path in files:
+            self._add_path(path, str(path))
+
+    def add_standard_input(self) -> None:
+        head = sys.stdin.buffer.read(_BLOCK)
+        if container_of(head):  # An archive is not read in order, so it needs a copy.
+            self._add_path(self._copy(head, sys.stdin.buffer), "standard input")
+        else:
+            self._add(head, sys.stdin.buffer, "standard input", None)
+
+    def add_upload(self, name: str, content: bytes) -> None:
+        self._add_path(self._copy(content, BytesIO()), name)
+
+    def finished(self, member: Sequence[str]) -> EvidenceFiles:
+        """Name the queue manager of pasted output, which is better than rejecting it."""
+        found = self.found
+        logged = {x.qmgr for x in found.logs.ends if x.qmgr}
+        found.readings = Owners(found.readings).infer(self.observer, parse_members(member)).readings
+        check_environments(found.readings, self.sources)
+        unnamed = {
+            at: x.source
+            for at, x in enumerate(found.readings)
+            if x.error and x.source in self.unnamed
+        }
+        for at, source in unnamed.items():
+            qmgr = re.sub(r"[^A-Za-z0-9_]", "_", Path(source).name.partition(".")[0])[:48] or "_"
+            if len(logged) == len(unnamed) == 1:
+                qmgr = min(logged)
+            found.readings[at] = _configuration(self.unnamed[source], source, qmgr)
+            found.guessed.add(qmgr)
+            problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
+            found.damage.add(source, 0, problem)
+        return found
+
+    def _add_path(self, path: Path, source: str) -> None:
+        try:
+            with path.open("rb") as file:
+                for name, stream in members(file, source):
+                    if stream is None:
+                        self.found.damage.add(name, 0, "skipped, because it is a link or a device")
+                    else:
+                        own_path = path if stream is file else None
+                        self._add(stream.read(_BLOCK), stream, name, own_path)
+        except (ArchiveError, OSError) as error:
+            self.found.damage.add(source, 0, str(error))
+
+    def _copy(self, head: bytes, rest: IO[bytes]) -> Path:
+        with NamedTemporaryFile(dir=self.folder, delete=False) as copy:
+            copy.write(head)
+            shutil.copyfileobj(rest, copy)
+        return Path(copy.name)
+
+    def _add(self, head: bytes, rest: IO[bytes], name: str, path: Path | None) -> None:
+        text, lower = decode(head, self.encoding), name.lower()
+        is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
+        if not is_evidence and path is None:  # It may be traffic, which is read from a file.
+            with (copy := self._copy(head, rest)).open("rb") as file:
+                self._add(file.read(_BLOCK), file, name, copy)
+            return
+        self.found.count += 1
+        if not text.strip():  # MQ creates AMQERR02.LOG and AMQERR03.LOG empty.
+            return
+        is_document = lower.endswith(_DOCUMENTS)
+        if _MQ_NAME.search(name) or (not is_document and _MQ_ERROR.search(text)):
+            self.found.expect_evidence(name)
+        is_configuration = _has_configuration(text)
+        if not (is_evidence or is_configuration) and path:
+            is_table = lower.endswith(_TABLES) or (
+                is_binary(text) and head.startswith(_TABLE_STARTS)
+            )
+            is_records = is_recorded(head) and not counters.SIGN__from_statuses.search(text)
+            if (is_table and not envelopes.export_header(text)[1]) or is_records:
+                self.found.traffic.append((name, path))
+                return
+            if is_binary(text):
+                self.found.not_recognized(name)
+                return
+            is_configuration = not is_table and _reads_as_configuration(text, name)
+        blocks = decode_blocks(head, rest, self.encoding) if len(head) == _BLOCK else iter([text])
+        if self._classify(blocks, name, is_configuration=is_configuration):
+            return
+        if path is None or lower.endswith(_NO_TRAFFIC):
+            self.found.not_recognized(name)
+        else:
+            self.found.traffic.append((name, path))
+
+    def _classify(self, blocks: Iterator[str], name: str, *, is_configuration: bool) -> bool:
+        """Give each part of a text to every reader that finds something in it."""
+        folder = _QMGR_FOLDER.search(name)
+        # In the name of a queue manager's folder, MQ writes ! for a period.
+        qmgr = folder[1].replace("!", ".") if folder else observer_of(self.observer, name)
+        unwrapper = envelopes.Unwrapper(Source(name, qmgr=qmgr or ""), self.found.damage)
+        line, is_recognized, definitions = 1, False, _Definitions(name)
+        try:
+            for block in _pieces(blocks, name):
+                # Text from a web page has non-breaking spaces.
+                passages = unwrapper.passages(block.replace("\xa0", " "), line)
+                others = [self._read(x) for x in passages]
+                is_recognized |= any(x for x, _ in others)
+                is_configuration = is_configuration or any(_has_configuration(x) for _, x in others)
+                if is_configuration and unwrapper.is_export:
+                    definitions.add("".join(x for _, x in others), line)
+                elif is_configuration:
+                    has_bodies = any(self.found.browsed.is_reading(x.source) for x in passages)
+                    definitions.add(browsed.without_bodies(block) if has_bodies else block, line)
+                line += block.count("\n")
+        finally:  # A damaged archive ends the file early.
+            self.found.logs.finish()
+            self.found.browsed.finish()
+            self.found.recognized += is_recognized
+        if text := "".join(definitions.parts):
+            how = replace(self.sources, observer=self.observer, parse=_configuration)
+            readings = read_text(text, name, how)
+            if readings[0].error:
+                self.unnamed[name] = text
+            self.found.readings += readings
+        return is_recognized or bool(text)
+
+    def _read(self, passage: Passage) -> tuple[bool, str]:
+        """Return whether a passage is evidence, and the text that may hold definitions too."""
+        found, text = self.found, passage.text
+        if text.count("\n", 0, 1 << 14) > 1 and not _NO_LOG_LINE.search(text):
+            found.logs.read(passage)  # Searching it for other evidence would take as long again.
+            return True, ""
+        if is_fdc := FDC_TITLE in text:
+            text = found.logs.read_first_failures(passage)
+        if passage.source.file.upper().endswith(".FDC"):  # The rest is a dump of MQ's memory.
+            return is_fdc, ""
+        if is_browsed := found.browsed.is_reading(passage.source) or browsed.is_browsed(text):
+            found.browsed.read(passage)
+            text = browsed.without_bodies(text)
+        passage = passage._replace(text=text)
+        if failed := _CONTAINER_FAILED.search(text):
+            line = passage.lines[text.count("\n", 0, failed.start())]
+            problem = "the container could not start its queue manager; this line has the reason"
+            found.damage.add(passage.source.file, line, problem)
+        if is_log := found.logs.is_reading(passage.source) or log_entries.is_log(text):
+            found.logs.read(passage)
+        return found.calls.read(passage) or any((is_fdc, is_browsed, is_log, failed)), text
+
+
+@dataclass(slots=True)
+class _Definitions:
+    """The part of a file from its first definitions on. It is parsed in memory."""
+
+    name: str
+    parts: list[str] = field(default_factory=list)
+    size: int = 0
+
+    def add(self, text: str, line: int) -> None:
+        self.parts.append(text if self.parts else "\n" * (line - 1) + text)
+        self.size += len(text)
+        if self.size > limits.DUMP_BYTES or line + text.count("\n") > limits.DUMP_LINES:
+            raise limits.LimitError(
+                f"{self.name} exceeds the limit of {limits.size_text(limits.DUMP_BYTES)} or "
+                f"{limits.DUMP_LINES:,} lines for a file with definitions; split it"
+            )
+
+
+def _pieces(blocks: Iterator[str], name: str) -> Iterator[str]:
+    """Cut a text where no log entry or row is divided. An export is kept whole if possible."""
+    text = next(blocks)
+    if envelopes.is_wrapped(text):
+        yield from _export_pieces(chain([text], blocks), name)
+        return
+    for block in blocks:
+        cut = log_entries.last_entry_start(text)
+        yield text[:cut]
+        text = text[cut:] + block
+    yield text
+
+
+def _export_pieces(blocks: Iterable[str], name: str) -> Iterator[str]:
+    parts: list[str] = []
+    size = quotes = 0
+    is_table = is_document = None
+    for block in blocks:
+        if is_table is None:
+            is_table = bool(envelopes.export_header(block)[1])
+            is_document = envelopes.is_json_document(block)
+        parts.append(block)
+        size, quotes = size + len(block), quotes + block.count('"')
+        is_in_cell = is_table and quotes % 2 and size < 2 * limits.EXPORT_BYTES
+        if size <= limits.EXPORT_BYTES or is_in_cell:
+            continue
+        if is_document and any(map(log_entries.is_log, parts)):
+            raise limits.LimitError(
+                f"{name} exceeds the limit of {limits.size_text(limits.EXPORT_BYTES)} for one JSON "
+                "document of logs; export it as CSV or JSON Lines"
+            )
+        if is_document:  # Probably puts, which have no such limit.
+            return
+        yield "".join(parts)
+        parts, size = [], 0
+    yield "".join(parts)
+
+
+def _has_configuration(text: str) -> bool:
+    return any(x.search(f"\n{text}") for x in _CONFIGURATION)
+
+
+def _reads_as_configuration(text: str, name: str) -> bool:
+    if '"commandResponse"' in text:
+        return True
+    probe = read_states(text, name)
+    return bool(probe.states or probe.ini or probe.error or probe.needless)
+
+
+def _configuration(text: str, name: str, observer: str | None) -> FileReading:
+    reading = read_states(text, name, observer)
+    return replace(
+        reading, rejects=tuple(x for x in reading.rejects if not log_entries.is_log(x.text))
+    )

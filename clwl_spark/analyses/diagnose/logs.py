@@ -1,0 +1,311 @@
+"""Turn the events of error logs into findings: one for each channel, with its latest cause."""
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from clwl_spark.analyses.diagnose.authority import authority_findings
+from clwl_spark.checks.findings import Depth, Finding, Impact
+from clwl_spark.mq.evidence.catalog import errno_text, fill, reason_code
+from clwl_spark.mq.evidence.error_logs import ErrorLogs, LogEvent, Order, time_text
+from clwl_spark.mq.evidence.log_entries import Log
+from clwl_spark.mq.evidence.passages import Evidence
+
+StatusOf = Callable[[str, str], str | None]
+"""Returns the status of a queue manager's message channel: '' = not captured, None = no channel."""
+
+_DEPTHS: Final = {
+    "authority": Depth.ERROR,
+    "failure": Depth.ERROR,
+    "unknown": Depth.HINT,
+    "symptom": Depth.HINT,
+    "dropped": Depth.HINT,
+    "abend": Depth.SYMPTOM,
+}
+"""The roles of errors, from the one that explains most."""
+_ATTEMPT: Final = timedelta(minutes=3)
+"""An attempt to start a channel has failed by then, even if the connection times out."""
+_RETRY: Final = timedelta(minutes=30)
+_QUIET: Final = timedelta(hours=2)
+"""By default, a channel that still fails does so every 20 minutes."""
+_CLIENT: Final = re.compile(r"SVRCON|SRVCON|CLIENT|CLNT", re.IGNORECASE)
+_OF_ADDRESS: Final = ("unreachable", "unknown-host")
+_NEVER: Final[Order] = ("", -1)
+_NO_TIME: Final = "The entry has no time, so this may be over."
+_REPEATS: Final = 3
+"""A channel that has failed this often is unreliable, even if it works in between."""
+_RECENT: Final = timedelta(days=1)
+
+
+@dataclass(frozen=True, slots=True)
+class _History:
+    """All that one log says about a channel.
+
+    Attributes:
+        events: its starts, ends and errors.
+        log_end: the time of the log's latest entry.
+        status: as `StatusOf` returns it.
+        worked_elsewhere: the latest normal end in any log of the same queue manager.
+    """
+
+    events: Sequence[LogEvent]
+    log_end: str
+    status: str | None
+    worked_elsewhere: str
+
+
+def log_findings(logs: ErrorLogs, status_of: StatusOf) -> Iterator[Finding]:
+    """Yield what the logs report, and whether it continues."""
+    histories: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
+    worked = _latest_normal_ends(logs)
+    denials = {id(x): x for x in logs.events.values() if x.meaning.role == "authority"}
+    for event in logs.events.values():
+        role, name = event.meaning.role, event.values.get("channel") or event.values.get("queue")
+        if role == "risk":
+            yield _limited(replace(_finding([event]), impact=Impact.RISK, subjects=()), event)
+        elif role == "problem":
+            subjects = (("dead letters", event.qmgr),)
+            yield _limited(replace(_finding([event]), subjects=subjects), event)
+        elif role != "authority" or "channel" in event.values:
+            histories[event.log, name or _address(event) or event.message_id].append(event)
+    for (log, name), events in histories.items():
+        if not (errors := _latest_errors(events)):
+            continue
+        status = status_of(log.qmgr, name)
+        history = _History(events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
+        impact, note = _state(errors, history)
+        if errors[0].meaning.role == "authority":
+            # Each user is a cause of its own, unless a message channel has connected since.
+            if impact != Impact.RECOVERED:
+                continue
+            for error in errors:
+                denials.pop(id(error), None)
+        found = _finding(errors)
+        yield replace(
+            found,
+            summary=f"{found.summary} {note}".strip(),
+            impact=impact,
+            established=found.established and impact == Impact.HARM,
+            # An error that is over must not be taken for the cause of a current symptom.
+            subjects=found.subjects if impact.is_cause and impact != Impact.RISK else (),
+        )
+    yield from authority_findings([*denials.values()], lambda x: logs.ends.get(x.log, ""))
+    yield from _first_failure_findings(logs)
+
+
+def _latest_normal_ends(logs: ErrorLogs) -> dict[tuple[str, str], str]:
+    """Return when each channel of a named queue manager last ended normally, in any log."""
+    worked: dict[tuple[str, str], str] = defaultdict(str)
+    for x in logs.events.values():
+        if x.meaning.role == "end" and x.qmgr:
+            key = (x.qmgr, x.values.get("channel", ""))
+            worked[key] = max(worked[key], x.order[0])
+    return worked
+
+
+def _limited(found: Finding, event: LogEvent) -> Finding:
+    """Claim no more than an entry without a time or a subject can show."""
+    is_named = "channel" in event.values or "queue" in event.values
+    if event.log.is_timed and (is_named or found.impact != Impact.HARM):
+        return found
+    summary = found.summary if event.log.is_timed else f"{found.summary} {_NO_TIME}"
+    impact = max(found.impact, Impact.SUSPECTED)
+    return replace(found, summary=summary, impact=impact, established=False)
+
+
+def _first_failure_findings(logs: ErrorLogs) -> Iterator[Finding]:
+    """Yield the internal errors in FDC files. One is over if the log continues long after it."""
+    latest = logs.latest
+    for x in logs.first_failures.values():
+        log_end = latest.get(x.qmgr) or latest.get("", "")
+        fields = ", ".join(filter(None, (x.probe and f"probe {x.probe}", x.code, x.time)))
+        yield Finding(
+            "first-failure",
+            x.qmgr,
+            x.probe or "FDC",
+            f"MQ recorded an internal error in an FDC file ({fields or 'without details'}).",
+            "Search IBM's support pages for the probe ID, or send the file to IBM.",
+            Impact.RECOVERED if _between(x.time, log_end) > _RECENT else Impact.UNCLEAR,
+            established=False,
+            evidence=(Evidence(x.file, x.line, f"FDC {fields}".strip()),),
+            depth=Depth.HINT,
+        )
+
+
+def _address(event: LogEvent) -> str:
+    """Return a partner's IP address, or else its name. MQ writes one partner in several forms."""
+    return min(_host_names(event), key=lambda x: (not x[0].isdigit(), x), default="")
+
+
+def _last(events: Sequence[LogEvent], *roles: str) -> Order:
+    return max((x.order for x in events if x.meaning.role in roles), default=_NEVER)
+
+
+def _between(earlier: str, later: str) -> timedelta:
+    """Return the time between two entries, or zero if it is unknown."""
+    try:
+        return datetime.fromisoformat(later[:19]) - datetime.fromisoformat(earlier[:19])
+    except (ValueError, TypeError):
+        return timedelta()
+
+
+def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
+    """Return the errors of the last attempt that failed, starting with its cause.
+
+    If that attempt shows only symptoms, an earlier one since the channel last worked can show why.
+    """
+    failed = _last(events, *_DEPTHS)
+    before = [x for x in events if x.order < failed]
+    started, worked = _last(before, "start"), _last(before, "end")
+    errors = sorted(
+        (x for x in events if x.meaning.role in _DEPTHS and x.order > worked),
+        key=lambda x: x.order,
+        reverse=True,
+    )
+    last = [x for x in errors if x.order > started and _between(x.order[0], failed[0]) <= _ATTEMPT]
+    if all(_DEPTHS[x.meaning.role] < Depth.ERROR for x in last):
+        earlier = (x for x in errors if _between(x.order[0], failed[0]) <= _QUIET)
+        last += [x for x in earlier if x.meaning.role == "failure" and x.meaning.kind != "stopped"][
+            :1
+        ]
+    return sorted(last, key=lambda x: [*_DEPTHS].index(x.meaning.role))
+
+
+def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
+    """Decide whether a failure continues. The first case that applies wins."""
+    events, log_end, status = history.events, history.log_end, history.status
+    cause, is_timed = errors[0].meaning, errors[0].log.is_timed
+    failed, started, worked = _last(errors, *_DEPTHS), _last(events, "start"), _last(events, "end")
+    has_ended = _last(errors, "abend") != _NEVER
+    is_named = any("channel" in x.values or "queue" in x.values for x in errors)
+    # MQ logs the start of message channels only.
+    is_message_channel = started != _NEVER or status is not None
+    is_client = not is_message_channel and bool(_CLIENT.search(errors[0].values.get("channel", "")))
+    is_dropped = cause.role == "dropped"
+    is_stopped = cause.kind == "stopped"
+    has_restarted = started > failed and (is_stopped or _between(started[0], log_end) > _ATTEMPT)
+    has_recovered = is_timed and (worked > failed or has_restarted)
+    abends = [x for x in events if x.meaning.role == "abend"]
+    again = sorted(y for x in abends for y in (x.order, x.previous))[-2:-1] or [_NEVER]
+    keeps_failing = again[0] > worked and _between(again[0][0], failed[0]) <= _RETRY
+    cases = (
+        (cause.role == "unknown" and not has_ended, Impact.UNCLEAR, ""),
+        (
+            not is_named and (cause.kind == "invalid-data" or (is_dropped and has_ended)),
+            Impact.NOISE,
+            "The connection never named a channel.",
+        ),
+        (is_stopped and started < failed and status != "RUNNING", Impact.SUSPECTED, ""),
+        (
+            max(started, worked) > failed
+            and _between(failed[0], log_end) <= _QUIET
+            and _only_others_worked(errors, events),
+            Impact.SUSPECTED,
+            "It works for other partners, but the log does not show that this one has recovered.",
+        ),
+        (
+            has_recovered
+            and is_message_channel
+            and sum(x.count for x in abends) >= _REPEATS
+            and _between(again[0][0], log_end) <= _RECENT
+            and _between(again[0][0], failed[0]) > _RETRY,
+            Impact.RISK,
+            f"It works in between, but has failed {sum(x.count for x in abends):,} times.",
+        ),
+        (is_timed and worked > failed, Impact.RECOVERED, "It has worked since."),
+        (has_recovered, Impact.RECOVERED, "It has started since, without an error."),
+        (status == "RETRYING", Impact.HARM, ""),
+        (
+            status == "RUNNING" and ((is_timed and started > failed) or not has_ended),
+            Impact.RECOVERED,
+            "Its status is RUNNING.",
+        ),
+        (
+            status == "RUNNING",
+            Impact.UNCLEAR,
+            "Its status is RUNNING, but the log shows no restart.",
+        ),
+        (is_client and (is_dropped or cause.role == "abend"), Impact.NOISE, ""),
+        (is_dropped and not is_message_channel, Impact.UNCLEAR, "This may be only a client."),
+        (not is_timed, Impact.SUSPECTED, _NO_TIME),
+        (not is_named, Impact.SUSPECTED, "The log does not name the channel."),
+        (
+            started > failed and not keeps_failing,
+            Impact.SUSPECTED,
+            "The log ends before the result of the next attempt.",
+        ),
+        (is_client, Impact.SUSPECTED, "The name suggests a client channel."),
+        (
+            cause.kind == "unreachable" and started != _NEVER and not abends,
+            Impact.SUSPECTED,
+            "It did not end, so it may be running on another address in its CONNAME.",
+        ),
+        (
+            history.worked_elsewhere > failed[0],
+            Impact.SUSPECTED,
+            "Another log of a queue manager with this name shows it working later.",
+        ),
+        (
+            _between(failed[0], log_end) > _QUIET,
+            Impact.SUSPECTED,
+            f"The log shows neither a failure nor a recovery after {time_text(failed[0])}.",
+        ),
+    )
+    return next(((impact, note) for applies, impact, note in cases if applies), (Impact.HARM, ""))
+
+
+def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) -> bool:
+    """Detect a receiver with several partners, whose starts and ends say nothing of each other."""
+    cause = errors[0]
+    failing = {y for x in errors for y in _host_names(x)}
+    if not failing or cause.meaning.role == "dropped" or cause.meaning.kind in _OF_ADDRESS:
+        return False
+    ends = [x for x in events if x.meaning.role == "end" and _host_names(x)]
+    own = [x for x in ends if failing & _host_names(x)]
+    return len(own) < len(ends) and all(x.order < cause.order for x in own)
+
+
+def _host_names(event: LogEvent) -> set[str]:
+    """Return the names and addresses in a value such as `depot (192.0.2.7) (1414)`."""
+    parts = re.findall(r"[\w.:-]+", event.values.get("host", "").lower())
+    return {x for x in parts if not x.isdigit()}
+
+
+def _finding(errors: Sequence[LogEvent]) -> Finding:
+    """Describe the first error, with values from the others where it has none."""
+    cause, meaning = errors[0], errors[0].meaning
+    values = {name: value for x in reversed(errors) for name, value in x.values.items()}
+    values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
+    hosts = sorted(
+        {x.values["host"] for x in errors if x.meaning is meaning and "host" in x.values}
+    )
+    values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
+    errno, reason = (int(values.pop(x, 0)) for x in ("errno", "reason"))
+    values |= {"errno": errno_text(errno)} if errno else {}
+    values |= {"reason": str(reason_code(reason))} if reason else {}
+    values["remedy"] = fill(reason_code(reason).fix, values)
+    channel, queue = values.get("channel", ""), cause.values.get("queue", "")
+    subjects: list[tuple[str, ...]] = [("queue", cause.qmgr, queue)] if queue else []
+    if channel:
+        subjects.append(("status", cause.qmgr, channel))
+    if channel and meaning.kind != "stopped":
+        subjects.append(("channel", channel))
+    if meaning.kind in _OF_ADDRESS:
+        subjects += [("address", x) for x in hosts]
+    return Finding(
+        meaning.kind,
+        cause.qmgr,
+        queue or channel or values.get("name") or values["host"],
+        fill(meaning.summary, values),
+        fill(meaning.fix, values),
+        established=meaning.role in ("failure", "problem", "risk"),
+        confirm=fill(meaning.confirm, values),
+        evidence=tuple(x.evidence for x in errors),
+        entries=sum(x.count for x in errors),
+        may_be_deliberate=meaning.kind in ("stopped", "chlauth"),
+        depth=_DEPTHS.get(meaning.role, Depth.SYMPTOM),
+        subjects=tuple(subjects),
+    )

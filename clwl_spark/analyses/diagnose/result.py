@@ -1,0 +1,178 @@
+"""The result of a diagnosis: the verdict, the ranked causes, and what was examined."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any, Final
+
+from clwl_spark.checks.findings import MOST_LISTED, Finding, Impact
+from clwl_spark.mq.evidence.passages import Damage
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.text.lists import listed
+
+# MERGED result:
+# The result of a diagnosis: the verdict, the ranked causes, and what was examined.
+
+
+_NOUNS: Final = {
+    "files": ("file", "files"),
+    "log_entries": ("log entry", "log entries"),
+    "browsed_messages": ("browsed message", "browsed messages"),
+    "failed_puts": ("failed put", "failed puts"),
+    "failed_calls": ("failed call", "failed calls"),
+    "qmgrs": ("queue manager", "queue managers"),
+    "flows": ("flow", "flows"),
+    "messages": ("message of traffic", "messages of traffic"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Examined:
+    """How much of each kind of evidence a diagnosis had."""
+
+    files: int = 0
+    log_entries: int = 0
+    browsed_messages: int = 0
+    failed_puts: int = 0
+    qmgrs: int = 0
+    qmgrs_with_status: int = 0
+    flows: int = 0
+    messages: int = 0
+    message_ids: Mapping[str, int] = field(default_factory=dict)
+    failed_calls: int = 0
+
+    @property
+    def text(self) -> str:
+        """The counts as a sentence."""
+        counts = ((getattr(self, name), nouns) for name, nouns in _NOUNS.items())
+        parts = [f"{count:,} {nouns[count != 1]}" for count, nouns in counts if count]
+        return f"Examined {', '.join(parts) or 'nothing'}."
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """Why messages do not arrive.
+
+    Attributes:
+        findings: all of them, most important first.
+        examined: the evidence.
+        damage: the parts of it that could not be read.
+        snapshot_id: the lake's snapshot that was used, if any.
+        assumption: the line that says whose channels are assumed to run.
+        skipped: unrelated files, which do not affect the verdict.
+    """
+
+    findings: Sequence[Finding]
+    examined: Examined
+    damage: Damage = field(default_factory=Damage)
+    snapshot_id: str | None = None
+    assumption: str = ""
+    skipped: Damage = field(default_factory=Damage)
+
+    @property
+    def causes(self) -> list[Finding]:
+        """The findings that affect messages, or can."""
+        return [x for x in self.findings if x.impact.is_cause]
+
+    @property
+    def folded(self) -> dict[Impact, list[Finding]]:
+        """The other findings, by impact."""
+        impacts = Counter(x.impact for x in self.findings if not x.impact.is_cause)
+        return {impact: [x for x in self.findings if x.impact == impact] for impact in impacts}
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict, and its reason."""
+        causes = self.causes
+        if harms := [x for x in causes if x.verdict == Verdict.HARM]:
+            which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
+            return Assessment(
+                Verdict.HARM, f"some messages do not arrive, and {which} concerns {harms[0].name}."
+            )
+        if doubt := self._doubt():
+            return Assessment(Verdict.UNKNOWN, f"no harm is established, but {doubt}.")
+        text = "nothing in this evidence keeps messages from arriving"
+        if unread := next((x for x in causes if x.impact == Impact.UNREAD), None):
+            text = f"messages arrive, but nothing reads {unread.object} on {unread.qmgr}"
+        elif causes:
+            text += (
+                f", but {len(causes):,} {'findings need' if causes[1:] else 'finding needs'} a look"
+            )
+        return Assessment(Verdict.OK, f"{text}.", self.assumption)
+
+    def _doubt(self) -> str:
+        seen = self.examined
+        if doubts := sum(x.verdict == Verdict.UNKNOWN for x in self.findings):
+            return f"this evidence cannot settle {doubts:,} finding{'s' * (doubts > 1)}"
+        if self.damage.count:
+            return "part of the input could not be read"
+        if seen.qmgrs and not seen.qmgrs_with_status:
+            return "no channel status was captured: add the output of DISPLAY CHSTATUS(*) ALL"
+        if not seen.qmgrs and (seen.messages or not (seen.log_entries or seen.browsed_messages)):
+            return "there are no definitions to follow: add the output of dmpmqcfg -a"
+        return ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl diagnose --json`."""
+        return {
+            **self.assessment.to_json(),
+            "snapshot_id": self.snapshot_id,
+            "causes": [x.to_json() for x in self.causes],
+            "folded": [
+                {
+                    "impact": impact.name.lower(),
+                    "count": len(found),
+                    "examples": [x.to_json() for x in found[:MOST_LISTED]],
+                }
+                for impact, found in self.folded.items()
+            ],
+            "examined": {**asdict(self.examined), "text": self.examined.text},
+            "damaged": [x._asdict() for x in self.damage.listed],
+            "damaged_count": self.damage.count,
+            "skipped": [x._asdict() for x in self.skipped.listed],
+            "skipped_count": self.skipped.count,
+        }
+
+
+# MERGED guesses:
+# Keep a queue manager name that was only guessed from deciding a verdict.
+
+
+_OF_STATUS: Final = ("stopped", "retrying", "paused", "backlog", "dead-letters")
+"""The kinds of finding that only repeat a queue manager's own status."""
+_OF_NAMES: Final = ("qmgr-name", "defxmitq", "loop", "channel-chlauth", "channel-qmname")
+"""The kinds of finding that compare a name with those of the queue managers."""
+
+
+@dataclass(frozen=True, slots=True)
+class Guesses:
+    """The names of queue managers that the evidence does not prove.
+
+    Attributes:
+        invented: given to definitions that may belong to any queue manager, even a named one.
+        unconfirmed: taken from the files of cluster members, which are certainly distinct.
+    """
+
+    invented: Collection[str] = ()
+    unconfirmed: Collection[str] = ()
+
+    def applied_to(self, found: Finding) -> Finding:
+        """Return a finding from the definitions as a suspicion, if it may rest on a guess."""
+        is_own_status = found.kind in _OF_STATUS and found.qmgr not in self.invented
+        names = [*(() if is_own_status else self.invented)]
+        names += self.unconfirmed if found.kind in _OF_NAMES else ()
+        if not names:
+            return found
+        guessed = f"names {listed(names)} were" if names[1:] else f"name {names[0]} was"
+        return replace(
+            found,
+            summary=f"{found.summary} This may be wrong: the queue manager {guessed} guessed.",
+            fix="First give the real names: use --observer NAME, or name each file after its "
+            f"queue manager and use --observer '{{stem}}'. If the finding remains: {found.fix}",
+            # A put that was seen to fail is harm, whatever its cause is.
+            impact=Impact.SUSPECTED
+            if found.impact < Impact.SUSPECTED and not found.retry
+            else found.impact,
+            established=False,
+            retry=None,
+        )

@@ -1,0 +1,90 @@
+"""What definitions and traffic add to a diagnosis. Without them, no engine is loaded."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from clwl_spark.analyses.diagnose.failures import Failure
+from clwl_spark.analyses.diagnose.logs import StatusOf
+from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
+from clwl_spark.checks.findings import Finding
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.verdicts import percent
+
+if TYPE_CHECKING:
+    from clwl_spark.paths.engine import Paths
+
+
+class Destination(NamedTuple):
+    """A queue, its share of a put's messages, and the rule that leaves it out, if one does."""
+
+    qmgr: str
+    queue: str
+    share: float
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Split:
+    """Where the messages of one put are predicted to arrive, largest share first."""
+
+    put: Put
+    destinations: Sequence[Destination]
+    is_publication: bool = False
+
+    @property
+    def text(self) -> str:
+        """The split in one sentence."""
+        shares = [round(x.share, 6) for x in self.destinations]
+        arriving = sum(x.share for x in self.destinations)
+        subject = f"Messages from {self.put.qmgr} to {self.put.target}"
+        if not arriving:
+            return f"{subject} are not known to arrive anywhere."
+        if self.is_publication:
+            return f"{subject} are copied to each subscriber."
+        if round(arriving, 6) < 1:
+            return f"{subject} are known to arrive in only {percent(arriving)} of cases."
+        if shares[0] == 1:
+            return f"{subject} all go to {self.destinations[0].qmgr}."
+        how = "evenly" if len({*shares}) == 1 else "unevenly"
+        return f"{subject} are split {how}."
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the key `split`."""
+        destinations = [x._asdict() for x in self.destinations]
+        return {**self.put.to_json(), "text": self.text, "destinations": destinations}
+
+
+@dataclass(frozen=True, kw_only=True)
+class PutDiagnosis(Diagnosis):
+    """A diagnosis of one put. The findings that affect the put are first."""
+
+    split: Split
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl diagnose --json`."""
+        return {**super().to_json(), "split": self.split.to_json()}
+
+
+@dataclass(frozen=True)
+class Estate:
+    """The results of examining a snapshot and traffic. The default is for having neither.
+
+    Attributes:
+        found: the snapshot's findings, not yet ranked.
+        paths: the path engine; None without definitions.
+        events: the findings of recorded channel events.
+        failures: the puts that the traffic records as failed.
+        has_traffic: one of the files is traffic.
+        guesses: the names that are not proven. `found` already allows for them.
+        split: that of the put that the user asks about.
+    """
+
+    found: Diagnosis = field(default_factory=lambda: Diagnosis((), Examined()))
+    paths: "Paths | None" = None
+    status_of: StatusOf = field(default_factory=lambda: lambda _qmgr, _channel: None)
+    events: Sequence[Finding] = ()
+    failures: Sequence[Failure] = ()
+    has_traffic: bool = False
+    guesses: Guesses = field(default_factory=Guesses)
+    split: Split | None = None

@@ -1,0 +1,248 @@
+"""Explain one put's split: what makes it uneven, or sends everything to one place."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.analyses.diagnose.sources import Destination, Split
+from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.checks.dead_ends import definition_text
+from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
+from clwl_spark.checks.starvation import is_lopsided
+from clwl_spark.checks.usage import Usage
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.rules import RECENTLY_USED
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, Algorithm, DefBind, PlanKind, Via
+from clwl_spark.paths.causes import exclusions
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, object_text
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
+
+_USE_LOCAL: Final = 6
+_BY_STATUS: Final = (8, 9, 10, 11)
+_BY_NETPRTY: Final = 12
+
+
+def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
+    """Return where a put's messages arrive, and the hosts that the rules leave out."""
+    shares: dict[tuple[str, str], float] = defaultdict(float)
+    for ending, share in flow.endings.items():
+        if ending.has_arrived:
+            shares[ending.qmgr, ending.queue] += share
+    left_out: dict[tuple[str, str], str] = {}
+    for hop, _ in _choices(network, flow):
+        used = {x[c.DEST_QMGR] for x in _taken(hop)}
+        whys = reasons_why(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
+        for x, why in zip(hop.candidates, whys, strict=True):
+            if x[c.DEST_QMGR] not in used:
+                left_out[x[c.DEST_QMGR], x[c.DEST_OBJECT]] = why or "CLWLMRUC leaves it out"
+    destinations = [Destination(*x, share) for x, share in shares.items()]
+    destinations += [Destination(*x, 0.0, why) for x, why in left_out.items() if x not in shares]
+    return Split(flow.put, sorted(destinations, key=lambda x: (-x.share, x)), flow.is_publication)
+
+
+def split_findings(usage: Usage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield the causes that are ordinary configuration, and so are reported only on request.
+
+    `known` has the findings about the whole snapshot, which are not repeated.
+    """
+    network, flow = usage.network, usage.flows[put]
+    flows = usage.affected([(put, 1.0)])
+    reached = {x.place.qmgr for x in flow.hops}
+    reached |= {y[c.DEST_QMGR] for x in flow.hops for y in x.candidates}
+    unshared = {
+        (x.qmgr, x.object)
+        for x in known
+        if x.kind in ("unshared-instance", "stray-queue") and x.concerns(put)
+    }
+    for hop, planned in _choices(network, flow):
+        found = (
+            *_local_preferred(network, hop, planned),
+            *_by_status(hop),
+            *_by_channels(network, hop),
+            *_recently_used(network, hop),
+            *_not_candidates(planned, reached, unshared),
+            *_bound(network, hop, planned),
+        )
+        yield from (replace(x, flows=flows) for x in found)
+
+
+def _choices(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
+    """Yield the hops that decide where a queue's messages go."""
+    for hop in flow.hops:
+        planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
+        if not (planned.is_delivery or planned.is_publication or planned.reason):
+            yield hop, planned
+
+
+def _taken(hop: Hop) -> list[Row]:
+    return [x for x in hop.routes if x[EXPECTED_SHARE]]
+
+
+def _diverted(kind: str, row: Row, name: str, fact: str, effect: str, fix: str) -> Finding:
+    return Finding(
+        kind,
+        row.get(c.QMGR, ""),
+        name,
+        f"{fact}, so {effect}. This may be deliberate.",
+        f"If it is not, {fix}.",
+        Impact.DIVERTED,
+        evidence=evidence_in(row, fact),
+        may_be_deliberate=True,
+    )
+
+
+def _local_preferred(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
+    qmgr, name = hop.place.qmgr, planned.name
+    others = {x[c.DEST_QMGR] for x in hop.candidates if x[c.ELIMINATED_BY] == _USE_LOCAL}
+    if others and hop.place.via == Via.LOCAL:
+        row = network.queue(qmgr, name)
+        fact = f"{name} on {qmgr} has CLWLUSEQ(LOCAL)"
+        if row.get(c.CLWLUSEQ) != "LOCAL":
+            fact += ", which it inherits from its queue manager"
+        effect = f"all messages stay on {qmgr}, and none go to {listed(others)}"
+        fix = f"run {commands.alter('QLOCAL', name, CLWLUSEQ='ANY')} on {qmgr}"
+        yield _diverted("local-queue-preferred", row, name, fact, effect, fix)
+
+
+def _by_status(hop: Hop) -> Iterator[Finding]:
+    qmgr = hop.place.qmgr
+    for x in (x for x in hop.candidates if x[c.ELIMINATED_BY] in _BY_STATUS):
+        channel = x[c.CHANNEL]
+        yield Finding(
+            "starved-by-status",
+            qmgr,
+            channel,
+            f"Channel {channel} on {qmgr} is {x[c.STATUS]}, so messages avoid it.",
+            f"If it stays so, pass the error log of {qmgr} to clwl diagnose.",
+            Impact.DIVERTED,
+            confirm=f"{commands.display('CHSTATUS', channel, 'ALL')} on {qmgr}",
+            # The finding about the channel has the fix, and absorbs this one.
+            depth=Depth.EFFECT,
+            subjects=(("status", qmgr, channel),),
+        )
+
+
+def _by_channels(network: Network, hop: Hop) -> Iterator[Finding]:
+    """Yield what gives hosts different shares: their weights, and how many channels they have."""
+    routes = _taken(hop)
+    weights: Counter[str] = Counter()
+    for x in routes:
+        weights[x[c.DEST_QMGR]] += x[c.CLWLWGHT]
+    if len({*weights.values()}) <= 1:
+        return
+    heaviest = max(x[c.CLWLWGHT] for x in routes)
+    counts = Counter(x[c.DEST_QMGR] for x in routes)
+    are_equal = all(x[c.CLWLWGHT] == heaviest for x in routes)
+    for x in routes:
+        host, channel, weight = x[c.DEST_QMGR], x[c.CHANNEL], x[c.CLWLWGHT]
+        is_reported = len(counts) == len(routes) and is_lopsided(weight, heaviest)
+        if are_equal or weight == DEFAULT_WEIGHT or is_reported:
+            continue
+        fact = f"CLUSRCVR {channel} on {host} has CLWLWGHT({weight})"
+        effect = f"it gets about {weight} in {weights.total()} messages from {hop.place.qmgr}"
+        if any((y[c.DEST_QMGR], y[c.ELIMINATED_BY]) == (host, _BY_NETPRTY) for y in hop.candidates):
+            fact += ", and its higher NETPRTY excludes the host's other channels and their weights"
+        alter = commands.alter("CHANNEL", channel, CHLTYPE="CLUSRCVR", CLWLWGHT=DEFAULT_WEIGHT)
+        row, fix = network.channel(host, channel), f"run {alter} on {host}"
+        found = _diverted("uneven-weights", row, channel, fact, effect, fix)
+        yield replace(found, qmgr=host)
+    for host in (x for x, count in counts.items() if count > min(counts.values())):
+        first, *others = sorted(x[c.CHANNEL] for x in routes if x[c.DEST_QMGR] == host)
+        fact = f"{host} has {counts[host]} CLUSRCVRs in use ({listed([first, *others])})"
+        effect = "it gets a share for each: MQ balances over channels, not queue managers"
+        row = network.channel(host, first)
+        netprty = min((row.get(c.NETPRTY) or 0) + 1, 9)
+        alter = commands.alter("CHANNEL", first, CHLTYPE="CLUSRCVR", NETPRTY=netprty)
+        fix = f"divide the host's CLWLWGHT among them, or prefer one with {alter} on {host}"
+        yield replace(_diverted("several-receivers", row, first, fact, effect, fix), qmgr=host)
+
+
+def _recently_used(network: Network, hop: Hop) -> Iterator[Finding]:
+    qmgr = hop.place.qmgr
+    row = network.snapshot.qmgr(qmgr)
+    is_limited = any(x[c.ELIMINATED_BY] == RECENTLY_USED for x in hop.candidates)
+    if is_limited or len(_taken(hop)) < len(hop.routes):
+        fact = f"{qmgr} has CLWLMRUC({row.get(c.CLWLMRUC)})"
+        effect = "it keeps to the channels that it used most recently"
+        fix = f"run {commands.alter('QMGR', CLWLMRUC=DEFAULT_MRUC)} on {qmgr}"
+        yield _diverted("starved-by-clwlmruc", row, qmgr, fact, effect, fix)
+
+
+def _not_candidates(
+    planned: PlannedPut, reached: set[str], reported: set[tuple[str, str]]
+) -> Iterator[Finding]:
+    """Yield the instances in the sender's clusters that take no part in the choice."""
+    index, qmgr = planned.index, planned.qmgr
+    seen = set(reached)
+    for name in dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported):
+        for x in exclusions(planned, name):
+            hosts = [
+                host
+                for host in x.hosts
+                if host not in seen
+                and (host, name) not in reported
+                and index.clusters(host) & index.clusters(qmgr)
+            ]
+            if not hosts:
+                continue
+            seen.update(hosts)
+            fix, row = sentence(x.fix), index.queue(hosts[0], name) or {}
+            remotes = (y for y in planned.definitions if y[c.RNAME] == name and y[c.RQMNAME])
+            if x.is_by_name and (remote := next(remotes, None)):
+                row = remote
+                fix = f"Replace {object_text(row)} on {qmgr} by a QALIAS whose TARGET is {name}."
+            yield Finding(
+                "named-queue-manager" if x.is_by_name else "not-a-candidate",
+                qmgr if x.is_by_name else hosts[0],
+                name,
+                f"{name} on {listed(hosts)} gets no messages from {qmgr}, because {x.why}. This "
+                "may be deliberate.",
+                fix,
+                Impact.DIVERTED,
+                evidence=evidence_in(row, definition_text(row)) if row else (),
+                may_be_deliberate=True,
+            )
+
+
+def _bound(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
+    hosts = sorted({x[c.DEST_QMGR] for x in _taken(hop)})
+    # Over a cluster channel, the binding is the one that the sender chose.
+    if len(hosts) <= 1 or planned.is_from_cluster or hop.plan[c.BIND_DEFAULT] != DefBind.OPEN:
+        return
+    name = planned.name if hop.plan[c.KIND] == PlanKind.QUEUE else planned.named_qmgr
+    rows = planned.definitions[:1]
+    if not rows or rows[0][c.QUEUE] == name:
+        rows = [x for host in hosts if (x := network.queue(host, name))]
+    bound = [x for x in rows if x[c.DEFBIND] in (None, DefBind.OPEN)]
+    fixes: dict[str, list[str]] = defaultdict(list)
+    for x in bound:
+        fixes[commands.alter(x[c.QTYPE], x[c.QUEUE], DEFBIND="NOTFIXED")].append(x[c.QMGR])
+    fix = " and ".join(f"{x} on {', '.join(on)}" for x, on in fixes.items())
+    yield Finding(
+        "bind-on-open",
+        hop.place.qmgr,
+        hop.place.object_name,
+        f"Puts to {hop.place.target} on {hop.place.qmgr} bind on open by default. MQ then balances "
+        "opens, not messages: a handle that stays open sends everything to one of "
+        f"{listed(hosts)}.",
+        "Unless the messages must stay together, "
+        + (f"run {fix}, and reopen the queue" if fix else "open it with MQOO_BIND_NOT_FIXED")
+        + ". A bind option in the application overrides DEFBIND.",
+        Impact.DIVERTED,
+        established=False,
+        confirm=f"{commands.display('CONN', '*', 'OBJNAME', 'OPENOPTS', 'DESTQMGR', TYPE='HANDLE')}"
+        f" on {hop.place.qmgr}",
+        evidence=tuple(
+            y
+            for x in bound
+            for y in evidence_in(x, f"{object_text(x)} DEFBIND(OPEN) on {x[c.QMGR]}")
+        ),
+        may_be_deliberate=True,
+        depth=Depth.HINT,
+    )

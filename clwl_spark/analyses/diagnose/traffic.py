@@ -1,0 +1,89 @@
+"""What loaded traffic adds to a diagnosis: the puts in use, failed puts and channel events."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.diagnose.failures import Failure
+from clwl_spark.checks.channels import DOWN, status_finding
+from clwl_spark.checks.findings import Finding
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.vocabulary import Bind, ObjectType
+from clwl_spark.paths.model import Put
+from clwl_spark.routing.intake import with_requests
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, STATUS_EVENTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import AT
+
+if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
+    from clwl_spark.traffic.model import LoadFile
+
+_EVER: Final = -(2**62)
+_WARNINGS: Final = (0, 2049, 2104)
+"""Reason codes of puts that succeed."""
+
+
+def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
+    """Count a lake's messages by put. Lengths within a factor of 16 count as the greatest."""
+    puts: Counter[Put] = Counter()
+    if lake.exists(MESSAGES.name):
+        messages = with_requests(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
+        length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+        size = F.floor(F.log2(length.cast("double") + 1) / 4).alias("size")
+        groups = messages.where(F.col(c.ERROR).isNull()).groupBy(
+            *REQUEST, c.BIND, c.PERSISTENT, size
+        )
+        rows = groups.agg(F.max(length), F.count("*")).collect()
+        for *request, bind, persistent, _, longest, count in rows:
+            put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+            puts[replace(put, is_persistent=persistent is not False or not by_persistence)] += count
+    return puts
+
+
+def puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
+    """Count the messages of files that were read but not loaded, as `puts_in` does."""
+    tables = [x.rows[MESSAGES.name] for x in files if MESSAGES.name in x.rows]
+    if not tables:
+        return Counter()
+    rows = pa.concat_tables(tables)
+    # Only a load numbers the puts, and their order does not matter here.
+    at = rows.column_names.index(c.PUT_SEQ)
+    rows = rows.set_column(at, c.PUT_SEQ, rows[c.PUT_SEQ].fill_null(1))
+    return puts_in(MemoryTables(spark, tables={MESSAGES.name: rows}))
+
+
+def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
+    """Yield the puts that MQ's traces and events record as failed."""
+    keys = [c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE, c.REASON]
+    for file in (x for x in files if OBSERVED_ROUTES.name in x.rows):
+        reason = pc.field(c.REASON)
+        rows: pa.Table = file.rows[OBSERVED_ROUTES.name].filter(
+            reason.is_valid() & ~reason.isin(_WARNINGS)
+        )
+        for x in rows.group_by(keys).aggregate([([], "count_all")]).to_pylist():
+            kind = x[c.OBJECT_TYPE] or ObjectType.QUEUE.value
+            qmgr, name, named_qmgr = (x[y] or "" for y in keys[:3])
+            put = Put(qmgr, name, named_qmgr, object_type=kind)
+            evidence = Evidence(file.name, 0, f"puts to {put.target} with reason {x[c.REASON]}")
+            yield Failure(put, x[c.REASON], x["count_all"], evidence)
+
+
+def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
+    """Yield the channels whose latest recorded status is down."""
+    events = (
+        {**row, c.SOURCE: x.name}
+        for x in files
+        if STATUS_EVENTS.name in x.rows
+        for row in x.rows[STATUS_EVENTS.name].to_pylist()
+    )
+    latest = {(x[c.QMGR], x[c.CHANNEL]): x for x in sorted(events, key=lambda x: x[AT])}
+    return (status_finding([x]) for x in latest.values() if x[c.STATUS] in DOWN)

@@ -1,0 +1,1 @@
+"""Explain where one put goes, and why."""

@@ -1,0 +1,510 @@
+"""Caveats and notes on a plan."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import Row as SparkRow
+from pyspark.sql import functions as F
+from pyspark.sql.types import LongType, StringType, StructField, StructType
+
+from clwl_spark.checks.findings import Finding, Impact
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.syntax import named
+from clwl_spark.mq.vocabulary import (
+    QSG_TRANSMIT_QUEUE,
+    SCTQ,
+    STATUS_TIERS,
+    TIER_OF_WAITING,
+    Edition,
+    ObjectType,
+    PlanKind,
+    QueueType,
+    Reach,
+    Reason,
+    StreamQuality,
+    Via,
+    WildcardOperation,
+)
+from clwl_spark.paths.causes import exclusions, instances
+from clwl_spark.paths.opens import repository_problem
+from clwl_spark.paths.put_plans import (
+    UNKNOWN_NAMES,
+    PlannedPut,
+    PutPlan,
+    listed,
+    object_text,
+    topic_string,
+)
+from clwl_spark.planning.put_authority import PutPermission, put_authority
+from clwl_spark.planning.topic_tree import REACH, STRING, scopes_with_origin
+from clwl_spark.planning.topics import matching_topics, published
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import Caveat, caveats_for
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import EVERYBODY, VIEW_KEY, VIEWER, TopologyFrames, viewers
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import (
+    AUTHORITIES,
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TOPICS,
+)
+from clwl_spark.tables import columns as c
+
+# MERGED authority:
+# Which profiles decide whether an application may make a put: a note of an explanation.
+#
+# A put to a cluster queue that its queue manager has no definition of is checked on
+# SYSTEM.CLUSTER.TRANSMIT.QUEUE, whatever transmission queue its channel has.
+#
+# Source: CONTRACT, "What MQ's texts become", 13; the sources on transmission queues and aliases.
+
+
+def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
+    """Say which profiles decide; '' where the snapshot has no authorities of the queue manager.
+
+    Args:
+        lake: with the snapshot.
+        put: the put.
+        answer: what it comes to.
+    """
+    is_put = put.object_type == ObjectType.QUEUE and put.via == Via.LOCAL
+    if not is_put or answer.plan[c.REASON] != 0 or not lake.exists(AUTHORITIES.name):
+        return ""
+    rows = lake.rows(AUTHORITIES.name, c.QMGR, [put.qmgr])
+    records = [x for x in rows if x[c.SNAPSHOT_ID] == put.snapshot_id]
+    if not records:
+        return ""
+    name, why = _checked(lake, put, answer)
+    profiles = _profiles_text(put_authority(records, name))
+    return f"put authority is checked on {name}, {why}: {profiles}"
+
+
+def _checked(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
+    """The name whose profiles count, and why that."""
+    is_named = put.object_qmgr not in ("", put.qmgr)
+    if not is_named and _is_defined(lake, put):
+        return put.object_name, f"which {put.qmgr} defines"
+    if answer.plan[c.KIND] == PlanKind.LOCAL:
+        return answer.plan[c.RESOLVED_OBJECT], "a local queue"
+    if answer.plan[c.KIND] == PlanKind.XMITQ:
+        return answer.plan[
+            c.XMITQ
+        ], f"the transmission queue to {put.object_qmgr or put.object_name}"
+    if is_named:
+        return SCTQ, f"because {put.qmgr} has no local definition for {put.object_qmgr}"
+    return SCTQ, f"because {put.qmgr} has no local definition of the queue"
+
+
+def _is_defined(lake: TableSource, put: Request) -> bool:
+    """Whether the queue manager has a queue of that name; an alias of a queue manager is none."""
+    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
+    own = (
+        (F.col(c.QMGR) == put.qmgr)
+        & (F.col(c.QUEUE) == put.object_name)
+        & F.col(c.OBSERVER).isin(EVERYBODY, put.qmgr)
+    )
+    queues = lake.read_or_empty(QUEUES.name, c.SNAPSHOT_ID, [put.snapshot_id])
+    return not queues.where(own & ~F.coalesce(is_alias, F.lit(False))).isEmpty()
+
+
+def _profiles_text(puts: Sequence[PutPermission]) -> str:
+    """The profiles that decide, each with those whom it lets put and whom it does not."""
+    by_profile: dict[tuple[str, bool], list[str]] = {}
+    for put in puts:
+        who = f"{put.entity_type.lower()} {put.entity}"
+        by_profile.setdefault((put.profile, put.may_put), []).append(who)
+    parts = [
+        f"profile {profile} {'allows' if may else 'does not allow'} {', '.join(names)} to put"
+        for (profile, may), names in sorted(by_profile.items())
+    ]
+    return "; ".join(parts) or "no profile matches, so only administrators can put"
+
+
+# MERGED stays:
+# Why a publication stays where it is published: a note of an explanation.
+#
+# Source: SEMANTICS 9, P17, P18, P38, P39.
+
+
+_ASKED: Final = StructType(
+    [
+        StructField(c.PLAN_ID, LongType()),
+        *(StructField(VIEWER if x == c.QMGR else x, StringType()) for x in REQUEST),
+    ]
+)
+
+
+def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition: Edition) -> str:
+    """Say why a publication stays on its queue manager; '' where it does not, and for queues.
+
+    Args:
+        put: the put.
+        answer: what it comes to.
+        topology: of the snapshot.
+        edition: of SEMANTICS.
+    """
+    string = topic_string(answer.plan)
+    if string is None or answer.plan[c.KIND] != PlanKind.LOCAL or answer.plan[c.REASON] != 0:
+        return ""
+    if put.object_type != ObjectType.TOPIC:
+        put = Request(put.snapshot_id, put.qmgr, ObjectType.TOPIC.value, string)
+    if edition != Edition.FIRST and put.scope == Reach.QMGR:
+        return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
+    publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _ASKED)
+    known = viewers(publication.select(*VIEW_KEY), topology)
+    if edition != Edition.FIRST and put.via == Via.LOCAL:
+        note = _scope(put, publication, known, topology)
+        if note:
+            return note
+    return _no_way(put, matching_topics(published(publication), known, topology).collect())
+
+
+def _scope(put: Request, publication: DataFrame, known: DataFrame, topology: TopologyFrames) -> str:
+    """Which topic object keeps it; '' = none does."""
+    strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
+    rows = scopes_with_origin(strings, known, topology, c.PUB_SCOPE).collect()
+    if not rows or rows[0][REACH] != Reach.QMGR:
+        return ""
+    return (
+        f"topic {_named(rows[0])} has PUBSCOPE(QMGR): only subscribers on {put.qmgr} receive the "
+        "publication"
+    )
+
+
+def _no_way(put: Request, topics: Sequence[SparkRow]) -> str:
+    """Why no queue manager gets a copy, though no scope keeps it."""
+    topics = [x for x in topics if x["is_shared"]]
+    if not topics:
+        return f"{put.qmgr}'s clusters have no topic object at or above {put.object_name}"
+    topic = topics[0][c.TOPIC]
+    if not topics[0]["is_host_routed"]:
+        return f"topic {topic} is CLROUTE(DIRECT), and no other queue manager subscribes to it"
+    if put.via == Via.CLUSTER:
+        return (
+            f"the publication arrived over a cluster channel and stays on {put.qmgr}, a topic host "
+            f"of {topic}"
+        )
+    return f"{put.qmgr} is itself a topic host of {topic}, so it does not choose one"
+
+
+def _named(row: SparkRow) -> str:
+    where = f"in cluster {row[c.CLUSTER]}" if row[c.CLUSTER] else "not shared"
+    return f"{row[c.TOPIC]} on {row[c.QMGR]} ({where})"
+
+
+# MERGED caveats:
+# What a user should know before relying on a plan: doubts from the snapshot, and surprises.
+#
+# Each function in `_CHECKS` looks at one planned put and yields caveats. `explain` runs them on its
+# put, and `trace` on every hop.
+
+
+_MOST_HOSTS: Final = 20
+"""With more destinations, their own repository channels are left to `clwl lint`."""
+
+
+Check = Callable[[PlannedPut], Iterator[Finding]]
+
+
+def caveats_of(
+    puts: Iterable[PlannedPut], checks: Sequence[Check] | None = None
+) -> tuple[list[str], list[str]]:
+    """Return the distinct notes and warnings about some puts; by default from all checks."""
+    found = [x for put in puts for check in checks or _CHECKS for x in check(put)]
+    notes, warnings = (
+        [*dict.fromkeys(x.summary for x in found if x.impact == impact)]
+        for impact in (Impact.NOISE, Impact.RISK)
+    )
+    return notes, warnings
+
+
+def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
+    """Build a note, or a warning that MQ may well behave differently from the answer.
+
+    The text names its queue manager, so that it can stand alone in a trace.
+    """
+    impact = Impact.RISK if is_warning else Impact.NOISE
+    return Finding("caveat", put.qmgr, put.name, text, "", impact)
+
+
+def _remote_routes(put: PlannedPut) -> list[Row]:
+    """The candidates that messages are sent to over a channel."""
+    taken = {(x[c.DEST_QMGR], x[c.CHANNEL], x[c.CLUSTER]) for x in put.routes if not x[c.IS_LOCAL]}
+    return [
+        x for x in put.candidates if (x[c.DEST_QMGR], x[c.CHANNEL], x[c.CHANNEL_CLUSTER]) in taken
+    ]
+
+
+def _sender_repositories(put: PlannedPut) -> Iterator[Finding]:
+    clusters = {x[c.CHANNEL_CLUSTER] for x in put.candidates if not x[c.IS_LOCAL]}
+    if put.is_delivery or not (clusters or put.misses_in_cluster):
+        return
+    for cluster in sorted(clusters or put.index.clusters(put.qmgr)):
+        problem = repository_problem(put.index, put.qmgr, cluster)
+        if problem is not None:
+            yield _caveat(
+                put,
+                f"{put.qmgr} has no working channel to a full repository of {cluster}: "
+                f"{problem.evidence}. Opening a name that it has not cached fails with 2189 or "
+                "2085. Check the name, CONNAME and CLUSTER of its CLUSSDR, and the listener",
+                is_warning=True,
+            )
+
+
+def _host_repositories(put: PlannedPut) -> Iterator[Finding]:
+    hosts = {(x[c.DEST_QMGR], x[c.CHANNEL_CLUSTER]) for x in _remote_routes(put)}
+    if not 0 < len(hosts) <= _MOST_HOSTS:
+        return
+    if any(put.index.held(x.name) is None for x in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
+        return  # It would take several queries per host.
+    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, (x for x, _ in hosts), observer=put.qmgr)
+    hosts -= {(x[c.QMGR], x[c.CLUSTER]) for x in seen}
+    put.index.lookup(CHANNEL_STATUS, c.QMGR, (x for x, _ in hosts))
+    for host, cluster in sorted(hosts):
+        problem = repository_problem(put.index, host, cluster)
+        if problem is not None and not problem.may_have_joined:
+            yield _caveat(
+                put,
+                f"{host} may never have reached a full repository of {cluster}: "
+                f"{problem.evidence}. In that case {put.qmgr} does not know its objects",
+                is_warning=True,
+            )
+
+
+def _channel_status(put: PlannedPut) -> Iterator[Finding]:
+    routes = _remote_routes(put)
+    if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
+        yield _caveat(
+            put,
+            f"the status of {put.qmgr}'s channels is unknown and assumed to be INACTIVE; ingest "
+            "its DISPLAY CHSTATUS(*) output to check",
+        )
+    down = [x for x in routes if STATUS_TIERS[x[c.STATUS]] >= TIER_OF_WAITING]
+    if down:
+        statuses = listed(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in down)
+        yield _caveat(
+            put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
+        )
+
+
+def _suspended(put: PlannedPut) -> Iterator[Finding]:
+    hosts = {x[c.DEST_QMGR] for x in _remote_routes(put) if x[c.SUSPENDED]}
+    if hosts:
+        yield _caveat(
+            put,
+            f"{put.qmgr} sends to suspended {listed(hosts)}, because no other destination is "
+            "left. SUSPEND QMGR only diverts messages that can go elsewhere",
+            is_warning=True,
+        )
+
+
+def _not_candidates(put: PlannedPut) -> Iterator[Finding]:
+    if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAMES:
+        return
+    is_choice = put.plan[c.KIND] == PlanKind.QUEUE and bool(put.candidates)
+    # A put that names a queue manager has said where it wants to go.
+    for name in dict.fromkeys(name for name, qmgr in put.path if not qmgr):
+        shared = {x[c.QMGR] for x in instances(put, name) if x[c.CLUSTER] and x[c.QUEUE] == name}
+        for hosts, why, *_ in exclusions(put, name):
+            if (is_choice and name == put.name) or shared.intersection(hosts):
+                yield _caveat(
+                    put,
+                    f"{name} on {listed(hosts)} is not a candidate for {put.qmgr}, because {why}",
+                )
+
+
+def _other_case(put: PlannedPut) -> Iterator[Finding]:
+    for kind, name, rows in _similar(put):
+        for other in sorted({x[1] for x in rows} - {name}):
+            hosts = listed(x[0] for x in rows if x[1] == other and x[0] != other)
+            yield _caveat(
+                put,
+                f"{kind} {named(other)}{' on ' + hosts if hosts else ''} differs from "
+                f"{named(name)} only in letter case. Names are case-sensitive, and runmqsc folds "
+                "unquoted names to upper case",
+            )
+
+
+def _similar(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]]:
+    """Yield (kind of object, name, [(owner, name in any case)]) for the names that matter."""
+    if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
+        for string in _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else ():
+            topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
+            yield "topic string", string, [(x[c.QMGR], x[c.TOPICSTR]) for x in topics]
+        return
+    if put.candidates and not put.is_delivery:
+        yield "queue", put.name, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, put.name)]
+    failed = put.plan[c.FAILED_OBJECT]
+    if failed and put.plan[c.KIND] == PlanKind.TOPIC:
+        topics = put.index.lookup(TOPICS, c.TOPIC, [failed], any_case=True)
+        yield "topic", failed, [(x[c.QMGR], x[c.TOPIC]) for x in topics]
+    elif failed:
+        yield "queue", failed, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, failed)]
+    qmgr = put.named_qmgr
+    if qmgr and qmgr != put.qmgr and (put.reason or put.plan[c.KIND] == PlanKind.XMITQ):
+        members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
+        members += put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
+        yield "queue manager", qmgr, [(x[c.QMGR], x[c.QMGR]) for x in members]
+        yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, qmgr)]
+
+
+def _blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
+    for topic in () if put.reason else _topics_above(put):
+        if topic[c.WILDCARD] == WildcardOperation.BLOCK and topic[c.TOPICSTR]:
+            yield _caveat(
+                put,
+                f"TOPIC({named(topic[c.TOPIC])}) on {topic[c.QMGR]} has WILDCARD(BLOCK): where it "
+                f"applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get nothing",
+            )
+
+
+def _all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
+    if put.reason == Reason.CLUSTER_PUT_INHIBITED and not put.is_publication:
+        yield _caveat(
+            put,
+            "an application with a local instance of the queue, or without a fixed binding, may "
+            "open the queue and get 2051 MQRC_PUT_INHIBITED from MQPUT instead of 2268",
+        )
+
+
+def _incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
+    is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
+    partial = (
+        f"the snapshot may not have all queues of {put.qmgr}"
+        if is_complete is None
+        else f"the queues of {put.qmgr} come only from a filtered DISPLAY"
+    )
+    xmitq = None if put.reason or is_complete else put.plan[c.XMITQ]
+    if put.reason in UNKNOWN_NAMES and is_complete is False:
+        yield _caveat(put, f"{partial}, so it may define the missing name", is_warning=True)
+    elif xmitq and not xmitq.startswith("SYSTEM.") and put.own(xmitq) is None:
+        yield _caveat(
+            put,
+            f"{partial}, so transmission queue {xmitq} is assumed to exist. If it does not, "
+            "MQOPEN fails with 2196 (XMITQ) or 2197 (DEFXMITQ)",
+            is_warning=True,
+        )
+
+
+def _intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
+    own = put.index.qmgr(put.qmgr)
+    if put.reason or not (own.get(c.IGQ) and own[c.QSGNAME]):
+        return
+    targets = {x[c.DEST_QMGR] for x in _remote_routes(put)}
+    if put.plan[c.KIND] == PlanKind.XMITQ and put.plan[c.XMITQ] != QSG_TRANSMIT_QUEUE:
+        targets.add(put.named_qmgr)
+    members = put.index.lookup(QUEUE_MANAGERS, c.QMGR, targets)
+    peers = [x[c.QMGR] for x in members if x[c.QSGNAME] == own[c.QSGNAME]]
+    if peers:
+        yield _caveat(
+            put,
+            f"{put.qmgr} has IGQ(ENABLED): messages for {listed(peers)} in queue-sharing group "
+            f"{own[c.QSGNAME]} go through {QSG_TRANSMIT_QUEUE} if they fit on it, and only "
+            "otherwise over a channel",
+            is_warning=True,
+        )
+
+
+def _local_queue(put: PlannedPut) -> Iterator[Finding]:
+    is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(x[c.IS_LOCAL] for x in put.routes)
+    queue = put.own(put.name) if is_local and not (put.reason or put.is_publication) else None
+    if queue is None:
+        return
+    if queue[c.QTYPE] == QueueType.QMODEL:
+        yield _caveat(put, f"opening {object_text(queue)} on {put.qmgr} creates a dynamic queue")
+    if queue[c.STREAMQ]:
+        is_strict = queue[c.STRMQOS] == StreamQuality.MUSTDUP
+        effect = "the put fails if the copy does" if is_strict else "a failed copy is dropped"
+        yield _caveat(
+            put,
+            f"{object_text(queue)} on {put.qmgr} streams a copy of each message to "
+            f"{queue[c.STREAMQ]}; {effect}",
+        )
+
+
+def _unmodelled(put: PlannedPut) -> Iterator[Finding]:
+    """Attributes that routing does not model, of the objects on the path."""
+    if not put.index.caveats:
+        return
+    objects = {*_objects(put)}
+    caveats = [
+        x
+        for qmgr in sorted({qmgr for qmgr, _, _ in objects})
+        for x in put.index.caveats.get(qmgr, ())
+        if _is_relevant(put, x)
+    ]
+    kind = ObjectType.TOPIC if put.is_publication else ObjectType.QUEUE
+    for text in caveats_for(caveats, objects, kind):
+        yield _caveat(put, text.removesuffix("."), is_warning=True)
+
+
+def _is_relevant(put: PlannedPut, caveat: Caveat) -> bool:
+    if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
+        return True
+    # The other attributes of a queue manager act on the choices that it makes itself.
+    is_exit = caveat.attribute in ("CLWLEXIT", "CHADEXIT")
+    return caveat.qmgr == put.qmgr and (bool(put.candidates) or not is_exit)
+
+
+def _objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
+    """Yield (queue manager, kind, name) of the objects that a put involves."""
+    yield put.qmgr, "QMGR", put.qmgr
+    xmitqs = [x[c.XMITQ] for x in (put.plan, *put.routes) if x[c.XMITQ]]
+    for name in (*(x[c.QUEUE] for x in put.definitions), *xmitqs):
+        yield put.qmgr, "QUEUE", name
+    for name in (*put.channels, *sender_channels(put)):
+        yield put.qmgr, "CHANNEL", name
+    for route in put.routes:
+        host = route[c.DEST_QMGR]
+        yield host, "QMGR", host
+        yield host, "QUEUE", route[c.DEST_OBJECT]
+        if not route[c.IS_LOCAL]:
+            yield host, "CHANNEL", route[c.CHANNEL]
+    for topic in _topics_above(put):
+        yield topic[c.QMGR], "TOPIC", topic[c.TOPIC]
+
+
+def _topics_above(put: PlannedPut) -> list[Row]:
+    """The sender's own and its clusters' topic objects at and above the published string."""
+    topics = put.index.lookup(TOPICS, c.TOPICSTR, _topic_levels(put))
+    clusters = put.index.clusters(put.qmgr)
+    return [x for x in topics if x[c.QMGR] == put.qmgr or x[c.CLUSTER] in clusters]
+
+
+def _topic_levels(put: PlannedPut) -> list[str]:
+    """The topic string of a publication and its ancestors."""
+    string = topic_string(put.plan)
+    return [] if string is None else [*accumulate(string.split("/"), "{}/{}".format)]
+
+
+def sender_channels(put: PlannedPut) -> list[str]:
+    """Return the sender and server channels that serve the transmission queue of a plan."""
+    xmitq = put.plan[c.XMITQ]
+    channels = put.index.lookup(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])
+    return [x[c.CHANNEL] for x in channels if x[c.XMITQ] == xmitq]
+
+
+OBJECT_CHECKS: Final[tuple[Check, ...]] = (
+    _incomplete_queues,
+    _intra_group_queuing,
+    _local_queue,
+    _unmodelled,
+)
+"""The checks that still matter for a message whose route is already chosen."""
+_CHECKS: Final[tuple[Check, ...]] = (
+    _sender_repositories,
+    _host_repositories,
+    _channel_status,
+    _suspended,
+    _not_candidates,
+    _other_case,
+    _blocked_wildcards,
+    _all_put_disabled,
+    *OBJECT_CHECKS,
+)

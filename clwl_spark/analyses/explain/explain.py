@@ -1,0 +1,555 @@
+"""Explain one put: its candidates, its routes and their shares."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from enum import StrEnum
+from typing import Any, Final
+
+from pyspark.sql import functions as F
+from pyspark.sql.types import LongType, StringType, StructField, StructType
+
+from clwl_spark.analyses.explain.caveats import authority_note, caveats_of, stays_note
+from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.fixes import FixCheck, simulate_fixes
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import NEWEST, RECENTLY_USED, Semantics
+from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reach, Via
+from clwl_spark.paths.causes import Cause, causes_of
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Links, entry_points, network_of, with_later_hops
+from clwl_spark.paths.put_plans import UNKNOWN_NAMES as UNKNOWN_NAMES  # noqa: PLC0414
+from clwl_spark.paths.put_plans import PlannedPut, PutPlan, candidate_order, planned
+from clwl_spark.paths.queues import (
+    InstanceReaders,
+    reader_notes,
+    reader_warnings,
+    readers_of,
+    unread_share,
+)
+from clwl_spark.paths.verdicts import Assessment, assess
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.rules.marking import Rule, keep_most_recently_used
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.history_resets import neighbours
+from clwl_spark.snapshots.snapshot import Memo, Snapshot, among
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import (
+    EVERYBODY,
+    TopologyFrames,
+    clusters_held,
+    observers_of,
+    partly_shown,
+    repositories_asked,
+)
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.history import states_of
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOT_RESETS,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
+from clwl_spark.tables import columns as c
+
+# MERGED request:
+# One request explained: every candidate with its verdict, the routes and their shares.
+#
+# Source: SEMANTICS 1 to 5 and 7, P33, R4; CONTRACT, "JSON of a few commands".
+
+
+_LAST_HISTORY: Final = "the history after the last routed batch"
+_MOST_SENDERS: Final = 500
+_VIEWED: Final = ("cluster_channels", "queues", "topics")
+_SENT_BY: Final = (StructField(c.QMGR, StringType()), StructField(c.CLWLMRUC, LongType()))
+
+
+@dataclass(frozen=True, slots=True)
+class ExplainRequest:
+    """Who puts to what.
+
+    Attributes:
+        qmgr: queue manager where the message is put.
+        object_name: queue name, or topic string.
+        object_qmgr: object queue manager; blank = none named.
+        object_type: QUEUE or TOPIC.
+        snapshot_id: which snapshot, whatever its status; default the last valid one.
+        via: LOCAL = put by an application, CLUSTER = received over a cluster channel.
+        scope: of a publication: ALL, or QMGR = it stays on the queue manager.
+        bind: option of the open; it says when the choice is made, not what it chooses from.
+        semantics: which order of the rules, and how names are looked up.
+        exit_function: the cluster workload exit.
+        empty_history: show rule 15 as of a history without choices, not as of that after the last
+            routed batch.
+        length: of the message in bytes; 0 = MAXMSGL is not checked.
+    """
+
+    qmgr: str
+    object_name: str
+    object_qmgr: str = ""
+    object_type: str = ObjectType.QUEUE.value
+    snapshot_id: str | None = None
+    via: str = Via.LOCAL.value
+    scope: str = Reach.ALL.value
+    bind: str = Bind.AS_Q_DEF.value
+    semantics: Semantics = NEWEST
+    exit_function: Rule | None = None
+    empty_history: bool = False
+    length: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """The answer to a request.
+
+    Attributes:
+        request: what was asked.
+        plan: the columns of `tables.ROUTE_PLANS`.
+        candidates: the columns of `tables.ROUTE_CANDIDATES` and `why`, in route order.
+        routes: in route order, copies of a publication one after the other; a local route has
+            the channel and cluster of its CLUSRCVR and no transmission queue.
+        flow: how the messages end, after all hops.
+        warnings: what makes the answer less useful than it looks.
+        notes: what it rests on: a view, a first open, a history, a scope.
+        view: by table, whose view of others' objects counts: that of the queue manager that puts,
+            or everybody's, `*`.
+        causes: why the put fails, or why some of its routes do.
+        misses_in_cluster: the put fails on a name that the full repositories could have supplied.
+        readers: the queue instances that the routes lead to, and whether anything reads them.
+        fix_check: the simulated result of the suggested MQSC, if there is any.
+    """
+
+    request: ExplainRequest
+    plan: Row
+    candidates: Sequence[Row]
+    routes: Sequence[Row]
+    flow: Flow
+    warnings: Sequence[str] = ()
+    notes: Sequence[str] = ()
+    view: Mapping[str, str] = field(default_factory=dict)
+    causes: Sequence[Cause] = ()
+    misses_in_cluster: bool = False
+    readers: Sequence[InstanceReaders] = ()
+    fix_check: FixCheck | None = None
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict on the whole path."""
+        return assess(self.flow)
+
+    @property
+    def unread_share(self) -> float | None:
+        """The share that goes to instances without a reader; None if no IPPROCS is known."""
+        return unread_share(self.readers)
+
+    def to_json(self) -> dict[str, Any]:
+        """The document of `clwl explain --json`."""
+        return {
+            **self.assessment.to_json(),
+            **self.flow.to_json(),
+            "plan": self.plan,
+            "candidates": list(self.candidates),
+            "routes": list(self.routes),
+            "view": dict(self.view),
+            "notes": list(self.notes),
+            "warnings": list(self.warnings),
+            "causes": [asdict(x) for x in self.causes],
+            "fix_check": self.fix_check.to_json() if self.fix_check else None,
+            "readers": [asdict(x) for x in self.readers],
+            "unread_share": self.unread_share,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class SenderDetails:
+    """What an explanation tells of the queue manager that puts, beyond the plan.
+
+    Attributes:
+        reset_epoch: resets of its history that routing knows of, up to the snapshot.
+        is_defined: the snapshot has rows of its own definitions.
+        asks: the full repositories that it asks for what its own view lacks; itself if it is one.
+        view: as in `Explanation`.
+        authority: which profiles decide whether the put may be made; '' = not known.
+        partly: tables of which its view counts though it is not whole.
+        stays: why the publication stays on it; '' = it does not, or a queue is put to.
+    """
+
+    reset_epoch: int
+    is_defined: bool
+    asks: Sequence[str] = ()
+    view: Mapping[str, str] = field(default_factory=dict)
+    authority: str = ""
+    partly: Sequence[str] = ()
+    stays: str = ""
+
+
+def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
+    """Explain where a request's messages go.
+
+    Args:
+        lake: with topology; routing need not have run.
+        request: the request.
+
+    Raises:
+        MissingSnapshotError: no such snapshot, or no valid one.
+        MissingLakeError: the lake has no snapshots at all.
+        UsageError: an unknown word in the request.
+    """
+    check_words(words_of(request))
+    catalog = snapshot_catalog(lake)
+    network = network_of(lake, catalog.chosen(request.snapshot_id))
+    ladder = RuleSet(request.semantics, request.exit_function)
+    return explain_on(Paths(network, ladder), catalog, request)
+
+
+def explain_on(paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest) -> Explanation:
+    """Explain a request with the snapshot, rules and plans of a path engine."""
+    snapshot = paths.network.snapshot
+    put = put_of(request, snapshot.snapshot_id)
+    if _is_forwarded(put):
+        answer = planned([put], snapshot.topology_for([put]), paths.ladder)[put]
+    else:
+        answer = paths.plans_of([put])[put]
+    return explained(request, answer, _sender_details(paths, catalog, put, answer), paths)
+
+
+def _sender_details(
+    paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
+) -> SenderDetails:
+    """Look up the sender. The snapshot keeps the results of queries for later explanations."""
+    snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
+    recent = snapshot.memo.get("senders", lambda: Memo(_MOST_SENDERS))
+    topology = snapshot.topology_for([put])
+
+    def of_qmgr() -> tuple[int, dict[str, str], tuple[str, ...]]:
+        has_view = (
+            snapshot.names(x, c.QMGR, lambda col: among(col(c.OBSERVER), [qmgr])) - {qmgr}
+            for x in _VIEWED
+        )
+        view = dict.fromkeys(_VIEWED, EVERYBODY)
+        if any(has_view):
+            view = observers_of(qmgr, snapshot_id, topology)
+        epoch = reset_epoch(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
+        return epoch, view, partly_shown(qmgr, snapshot_id, topology, view)
+
+    epoch, view, partly = recent.get(qmgr, of_qmgr)
+    clusters = frozenset(x[c.INSTANCE_CLUSTER] for x in plan.candidates)
+    return SenderDetails(
+        epoch,
+        qmgr in snapshot.qmgrs(),
+        recent.get((qmgr, plan.plan[c.FIRST_OPEN], clusters), lambda: asked_by(plan, topology)),
+        {**view},
+        authority_note(snapshot, put, plan),
+        partly,
+        stays_note(put, plan, topology, paths.ladder.semantics.edition),
+    )
+
+
+def _is_forwarded(put: Request) -> bool:
+    """Whether the path engine reads the object queue manager as a publication's origin."""
+    return put.object_type == ObjectType.TOPIC and bool(put.object_qmgr)
+
+
+def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
+    """What the request comes to, with rule 15 as its queue manager's history has it.
+
+    Routes and their shares in the long run stay as they are.
+
+    Source: SEMANTICS R4.
+    """
+    remote = Counter(
+        x[c.CHOICE] for x in answer.candidates if x[c.ELIMINATED_BY] is None and not x[c.IS_LOCAL]
+    )
+    limit = answer.clwlmruc
+    if limit is None or max(remote.values(), default=0) <= limit:
+        return answer
+    history = lake.read_or_empty(BALANCE_HISTORY.name, c.QMGR, [request.qmgr])
+    if request.empty_history:
+        history = frame_from_rows(lake.spark, [], BALANCE_HISTORY.schema)
+    rows = [{**x, c.QMGR: request.qmgr, c.CLWLMRUC: limit} for x in answer.candidates]
+    types = StructType([*ROUTE_CANDIDATES.schema, *_SENT_BY])
+    shown = keep_most_recently_used(frame_from_rows(lake.spark, rows, types), history)
+    candidates = [row.asDict() for row in shown.select(*ROUTE_CANDIDATES.names).collect()]
+    return replace(answer, candidates=sorted(candidates, key=candidate_order))
+
+
+def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
+    """The full repositories that tell of what a plan found by a first open; [] = it had none.
+
+    A full repository of the clusters that it is found in asks nobody: it is its own.
+    """
+    plan, found_in = answer.plan, {x[c.INSTANCE_CLUSTER] for x in answer.candidates}
+    if not plan[c.FIRST_OPEN]:
+        return []
+    if found_in and found_in <= clusters_held(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology):
+        return [plan[c.QMGR]]
+    return repositories_asked(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology)
+
+
+def explained(
+    request: ExplainRequest, answer: PutPlan, sender: SenderDetails, paths: Paths
+) -> Explanation:
+    """The explanation of a request that is planned.
+
+    Args:
+        request: the request.
+        answer: what it comes to.
+        sender: of the request; `is_defined` counts only where the plan's reason is not 0, `asks`
+            only where the plan has a first open.
+        paths: of the request's snapshot.
+    """
+    index, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
+    flow = paths.flow(Put.of(key, str(request.bind), request.length))
+    answer = as_history_stands(paths.network.snapshot, request, answer)
+    plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
+    whys = reasons_why(answer.candidates, request.qmgr, request.via, request.semantics.algorithm)
+    put = PlannedPut(index, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
+    notes, warnings = caveats_of([put])
+    warnings += _later_failures(flow)
+    readers = readers_of(put)
+    warnings += reader_warnings(readers)
+    notes += reader_notes(index, readers)
+    return Explanation(
+        request=request,
+        plan={name: plan[name] for name in ROUTE_PLANS.names},
+        candidates=[
+            {**{name: row[name] for name in ROUTE_CANDIDATES.names}, "why": why}
+            for row, why in zip(answer.candidates, whys, strict=True)
+        ],
+        routes=[{**x} for x in answer.routes],  # Callers may modify them; the plan is cached.
+        flow=flow,
+        warnings=[*_warnings(request.qmgr, plan, sender), *warnings],
+        notes=[*_notes(request, answer, sender), *notes],
+        view=sender.view,
+        causes=causes_of(put),
+        misses_in_cluster=sender.is_defined and put.misses_in_cluster,
+        readers=readers,
+        fix_check=simulate_fixes(paths, [flow]),
+    )
+
+
+_WORDS: Final[Mapping[str, type[StrEnum]]] = {
+    "object_type": ObjectType,
+    "via": Via,
+    "bind": Bind,
+    "scope": Reach,
+}
+"""What each word of a put may be."""
+
+
+def words_of(request: ExplainRequest) -> dict[str, str]:
+    """The words of a request, by their names."""
+    return {name: getattr(request, name) for name in _WORDS}
+
+
+def check_words(given: Mapping[str, str]) -> None:
+    """Refuse unknown words of a put.
+
+    Args:
+        given: by their names: object_type, via, bind, scope.
+
+    Raises:
+        UsageError: one is unknown.
+    """
+    for name, word in given.items():
+        known = [x.value for x in _WORDS[name]]
+        if word not in known:
+            raise UsageError(f"invalid {name} '{word}': use one of {', '.join(known)}")
+
+
+def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
+    """What stands for a request in a snapshot."""
+    is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
+    return Request(
+        snapshot_id,
+        request.qmgr,
+        str(request.object_type),
+        request.object_name,
+        request.object_qmgr,
+        str(request.via),
+        Reach.QMGR.value if is_kept else None,
+    )
+
+
+def reset_epoch(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
+    """Resets of the queue manager's history that routing knows of, within valid snapshots."""
+    pairs = neighbours(snapshot_ids)
+    resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
+        (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
+    )
+    known = {(row[0], row[1]) for row in resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()}
+    return len(known.intersection(pairs))
+
+
+def _warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
+    """What makes the answer less useful than it looks."""
+    if plan[c.REASON] == 0 or sender.is_defined:
+        return []
+    words = (
+        f"snapshot {plan[c.SNAPSHOT_ID]} has no definitions of queue manager {qmgr}. Check the "
+        "name (names are case-sensitive), or ingest its definitions"
+    )
+    return [words]
+
+
+def _later_failures(flow: Flow) -> list[str]:
+    """Describe the harm on other queue managers, which the first hop's routes do not show."""
+    later = (x for x, _ in flow.ranked() if x.is_harm and x.qmgr != flow.put.qmgr)
+    return [f"messages are {x.phrase}: {x.detail}" for x in later]
+
+
+def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
+    """What comes of a first open; what is in other clusters makes no name known (P35)."""
+    if plan[c.REASON] in UNKNOWN_NAMES:
+        return f"the lookup fails, because it is only in clusters that {request.qmgr} is not in"
+    if sender.asks:
+        return f"it would learn this from {' and '.join(sender.asks)}"
+    return "no full repository can answer, so this result uses other queue managers' definitions"
+
+
+def _first_open(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
+    """Why a name counts that the sender's own view lacks."""
+    if [*sender.asks] == [request.qmgr]:
+        return (
+            f"{request.qmgr} is a full repository, but its DISPLAY output was filtered or covers "
+            f"only one object, so the definitions of {name} are used"
+        )
+    return (
+        f"{request.qmgr} has not yet looked up {name} or a queue manager that hosts it; "
+        f"{_first_open_result(request, plan, sender)}"
+    )
+
+
+def _notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
+    """What the answer rests on."""
+    plan, notes = answer.plan, []
+    if plan[c.FIRST_OPEN]:
+        name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
+        notes.append(f"first open: {_first_open(request, name, plan, sender)}")
+    if sender.stays:
+        notes.append(sender.stays)
+    if any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in answer.candidates):
+        history = "an empty history" if request.empty_history else _LAST_HISTORY
+        notes.append(
+            f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
+        )
+    own = [x.replace("_", " ") for x, observer in sender.view.items() if observer == request.qmgr]
+    shown = f"remote {' and '.join(own)} come from {request.qmgr}'s own DISPLAY output"
+    if sender.partly:
+        shown += f", which is incomplete for {' and '.join(sender.partly).replace('_', ' ')}"
+    defined = f"{request.qmgr} is assumed to know every object defined in its clusters"
+    notes.append(f"cluster view: {shown if own else defined}")
+    if sender.authority:
+        notes.append(sender.authority)
+    return notes
+
+
+# MERGED plan_cache:
+# Fast explanations in a long-lived process, from snapshots and plans that are kept in memory.
+#
+# Planning thousands of puts takes little longer than planning one. So the first question about a
+# small snapshot also plans all of its entry points. Any other put is planned when it is asked
+# about.
+
+
+MOST_KNOWN: Final = 200_000
+"""Entry points are listed only if the queue managers times the rows are at most this."""
+
+MOST_AHEAD: Final = 5_000
+"""More entry points than this would delay the first answer by several seconds."""
+
+MOST_PLANS: Final = 100_000
+"""A path engine with more plans is replaced, which bounds its memory."""
+
+_GUESSED_AT_ONCE: Final = 1_000
+_MOST_SNAPSHOTS: Final = 4
+_READ: Final = (*(x.name for x in (SNAPSHOTS, SNAPSHOT_CHANGES, SNAPSHOT_RESETS)), *CONTENT)
+
+
+@dataclass(frozen=True, slots=True)
+class LakeVersion:
+    """A lake's list of snapshots, and its recently used snapshots, at one version of its tables."""
+
+    catalog: SnapshotCatalog
+    snapshots: Memo = field(default_factory=lambda: Memo(_MOST_SNAPSHOTS))
+
+    def snapshot(self, lake: TableSource, name: str | None) -> Snapshot:
+        """Return the snapshot of that name, or the latest valid one."""
+        snapshot_id = self.catalog.chosen(name)
+        return self.snapshots.get(snapshot_id, lambda: Snapshot.of(lake, snapshot_id))
+
+
+@dataclass(frozen=True, slots=True)
+class PlanCache:
+    """What has been read and planned of one lake. Several threads can use it at once."""
+
+    _latest: Memo = field(default_factory=lambda: Memo(1))
+
+    def current(self, lake: TableSource) -> LakeVersion | None:
+        """Return the cache for the lake as it is now; None if only Spark can read its versions."""
+        versions = states_of(lake, _READ)
+        if versions is None:
+            return None
+        return self._latest.get(versions, lambda: LakeVersion(snapshot_catalog(lake)))
+
+
+def explain_by(plan_cache: PlanCache, lake: TableSource, request: ExplainRequest) -> Explanation:
+    """Explain a request as `explain` does, using and filling the cache.
+
+    A request with a workload exit is never cached, because an exit may answer differently each
+    time.
+
+    Raises:
+        MissingSnapshotError: no such snapshot, or no valid one.
+        MissingLakeError: the lake has no snapshots at all.
+        UsageError: an option of the request is invalid.
+    """
+    check_words(words_of(request))
+    version = None if request.exit_function else plan_cache.current(lake)
+    if version is None:
+        return explain(lake, request)
+    snapshot = version.snapshot(lake, request.snapshot_id)
+    return explain_on(kept_paths(snapshot, request.semantics), version.catalog, request)
+
+
+def kept_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None = None) -> Paths:
+    """Return a path engine that the snapshot keeps for later calls with the same links."""
+    latest = snapshot.memo.get(("paths", semantics), lambda: Memo(1))
+
+    def start() -> Paths:
+        paths = Paths(network_of(snapshot, snapshot.snapshot_id, links), RuleSet(semantics))
+
+        def ahead(requests: Collection[Request]) -> Mapping[Request, PutPlan]:
+            return snapshot.memo.get(("ahead", semantics), lambda: _plan_ahead(paths, requests))
+
+        return Paths(paths.network, paths.ladder, ahead)
+
+    key = (states_of(snapshot, [XMITQ_LINKS.name]), frozenset((links or {}).items()))
+    kept = latest.get(key, start)
+    if len(kept.plans) > MOST_PLANS:
+        latest.clear()
+    return kept
+
+
+def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request, PutPlan]:
+    """Plan the first requests and, in a small snapshot, its entry points and their later hops."""
+    network, snapshot = paths.network, paths.network.snapshot
+    # An edited snapshot is asked about only a few puts, so planning ahead would not pay.
+    if snapshot.edits():
+        return {}
+    rows = sum(snapshot.select(x).num_rows for x in ("cluster_channels", "queues"))
+    puts = entry_points(network) if len(snapshot.qmgrs()) * rows <= MOST_KNOWN else []
+    if not 0 < len(puts) <= MOST_AHEAD:
+        return {}
+    first = [*requests, *(x.request(snapshot.snapshot_id) for x in puts)]
+    parts = (first[at : at + _GUESSED_AT_ONCE] for at in range(0, len(first), _GUESSED_AT_ONCE))
+    paths.plans_of([x for part in parts for x in with_later_hops(network, part)])
+    return paths.plans

@@ -1,0 +1,84 @@
+"""Simulate the MQSC in suggested fixes, so that an answer can say whether it is enough."""
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from clwl_spark.errors import ClwlError
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.verdicts import Assessment, Verdict, assess
+
+_NAME: Final = r"[\w./%]*[\w/%]"
+_COMMAND: Final = re.compile(
+    rf"\b((?:ALTER|DEFINE|START|RESUME)(?: QMGR)?(?: [A-Z]+\((?:'[^']*'|[^()'<])*\))+)"
+    rf" on ({_NAME}(?:(?:, | and ){_NAME})*)"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class FixCheck:
+    """Suggested commands, as `what-if --change` takes them, and the verdict once they have run."""
+
+    commands: Sequence[str]
+    assessment: Assessment
+
+    @classmethod
+    def failed(cls, commands: Sequence[str], error: ClwlError) -> "FixCheck":
+        """Return the check of commands that could not be simulated."""
+        text = f"the result is unknown, because clwl could not apply it: {error}"
+        return cls(commands, Assessment(Verdict.UNKNOWN, text))
+
+    @property
+    def text(self) -> str:
+        """The result in one sentence."""
+        result = "is not enough" if self.assessment.verdict == Verdict.HARM else "was simulated"
+        return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}"
+
+    def to_json(self) -> dict[str, Any]:
+        """The key `fix_check`."""
+        return {"commands": [*self.commands], **self.assessment.to_json()}
+
+
+def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
+    """Apply the commands that the harmed flows suggest, and return the worst verdict after them.
+
+    The result is None if no fix has a complete command.
+    """
+    fixes = [(flow.put, x.fix) for flow in flows for x in flow.problems if x.is_harm]
+    suggested = [(put, x) for put, fix in fixes for x in commands_in(paths.network, fix)]
+    if not (commands := sorted({x for _, x in suggested})):
+        return None
+    try:
+        after = after_commands(paths, commands)
+    except ClwlError as error:
+        return FixCheck.failed(commands, error)
+    return FixCheck(commands, worst_of(after.flows(x for x, _ in suggested).values()))
+
+
+def commands_in(network: Network, fix: str) -> list[str]:
+    """Return the complete commands in the text of a fix, as `what-if --change` takes them."""
+    return [
+        f"{command} ON '{qmgr}'"
+        for command, qmgrs in _COMMAND.findall(fix)
+        for qmgr in re.split(", | and ", qmgrs)
+        if qmgr in network.defined
+    ]
+
+
+def after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
+    """Return the paths once the commands have run."""
+    # Most answers suggest no fix, and importing the MQSC parser would slow them down.
+    from clwl_spark.paths.changes.apply import changed_by_words  # noqa: PLC0415
+    from clwl_spark.paths.changes.parser import understood  # noqa: PLC0415
+
+    network, changes = paths.network, [*map(understood, commands)]
+    changed = changed_by_words(network.snapshot, network.snapshot_id, changes).changed
+    return Paths(replace(network, snapshot=changed), paths.ladder)
+
+
+def worst_of(flows: Iterable[Flow]) -> Assessment:
+    """Return the worst verdict on any of the flows."""
+    return min(map(assess, flows), key=lambda x: [*Verdict].index(x.verdict))

@@ -1,0 +1,1 @@
+"""Find out why an object's messages changed route."""

@@ -1,0 +1,389 @@
+"""Count an object's messages around a time, and find the changes on their paths."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.incident.model import IncidentPut, WaitingMessages
+from clwl_spark.analyses.reallocate.events import UP, ChannelEvent, senders_frame, who_waits_at
+from clwl_spark.analyses.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED
+from clwl_spark.mq.vocabulary import (
+    DEFAULT_STATUS,
+    STATUS_TIERS,
+    Bind,
+    ChannelType,
+    Edition,
+    PlanKind,
+    Via,
+)
+from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.put_plans import PutPlan, topic_string
+from clwl_spark.planning.topic_strings import PATTERN, matching
+from clwl_spark.snapshots.diff import KEY, TABLE
+from clwl_spark.snapshots.views import TopologyFrames
+from clwl_spark.spark.frames import distinct_rows, frame_from_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, OUTCOMES, QUEUES, ROUTE_PLANS, SUBSCRIPTIONS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import FIRST_PLAN_ID
+
+# MERGED message_counts:
+# The messages of an object around a moment, counted, and what of them waits.
+
+
+Asked = tuple[str, str, str, str, str]
+"""Queue manager, object type, object name, object queue manager and via of a put."""
+
+ASKED: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
+_IS_AFTER: Final = "is_after"
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """The time that is looked at, in microseconds: as long before the moment as after it."""
+
+    since: int
+    until: int
+
+    @property
+    def start(self) -> int:
+        """Where the time before begins."""
+        return self.since - (self.until - self.since)
+
+
+@dataclass(frozen=True, slots=True)
+class WayCount:
+    """Messages that took one way."""
+
+    asked: Asked
+    dest_qmgr: str
+    channel: str
+    reason: int
+    bound: bool
+    is_after: bool
+    messages: int
+
+
+@dataclass(frozen=True, slots=True)
+class WhichPuts:
+    """The messages that are looked at.
+
+    Attributes:
+        object_name: as it is put to, or as an alias leads to it.
+        qmgr: only those put there; None = anywhere.
+        object_type: QUEUE or TOPIC, only those put to such objects; None = to any.
+        aliases: other names that can lead to the object on a later hop.
+    """
+
+    object_name: str
+    qmgr: str | None = None
+    object_type: str | None = None
+    aliases: frozenset[str] = frozenset()
+
+
+def with_aliases(lake: Lake, puts: WhichPuts) -> WhichPuts:
+    """Add the alias and remote queues that lead to the object in any snapshot."""
+    target = F.coalesce(F.nullif(c.TARGET, F.lit("")), c.RNAME).alias(c.TARGET)
+    queues = lake.stored(QUEUES.name).select(c.QUEUE, target).where(F.col(c.TARGET) != "")
+    links, names = distinct_rows(queues, c.QUEUE, c.TARGET), {puts.object_name}
+    while more := {name for name, to in links if to in names} - names:
+        names |= more
+    return replace(puts, aliases=frozenset(names - {puts.object_name}))
+
+
+def places(lake: Lake, requests: Mapping[Asked, int], span: Span) -> dict[Put, float]:
+    """Divide each request's messages by the bind options in use, with their greatest lengths."""
+    bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
+    is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
+    rows = (
+        lake.read_or_empty(MESSAGES.name)
+        .where(F.unix_micros(c.PUT_TIME).between(span.start, span.until))
+        .where(F.col(c.OBJECT_NAME).isin(sorted({x[2] for x in requests})))
+        .where(bind.isin([x.value for x in Bind]))
+        .withColumn(c.BIND, F.when(is_free, Bind.NOT_FIXED.value).otherwise(bind))
+        .groupBy(c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND)
+        .agg(F.max(c.MSG_LENGTH), F.count(F.lit(1)))
+    )
+    options = defaultdict(list)
+    for qmgr, name, object_qmgr, *option in rows.collect():
+        options[qmgr, name, object_qmgr or ""].append(option)
+    found: dict[Put, float] = defaultdict(float)
+    for asked, messages in requests.items():
+        own = options.get((asked[0], *asked[2:4]), [[Bind.AS_Q_DEF.value, 0, 1]])
+        for word, length, count in own:
+            put = Put.of(Request("", *asked), word, length or 0)
+            found[put] += messages * count / sum(x[2] for x in own)
+    return dict(sorted(found.items()))
+
+
+def in_period(lake: Lake, requests: Collection[Asked], span: Span) -> Column:
+    """Return the condition by which `count_dispositions` selects the period's messages."""
+    names = sorted({x[2] for x in requests})
+    plans = lake.in_memory(ROUTE_PLANS.name, c.OBJECT_NAME, names, names=(c.PLAN_ID, *ASKED))
+    ids = [x[c.PLAN_ID] for x in plans.to_pylist() if tuple(x[y] for y in ASKED) in requests]
+    is_then = F.unix_micros(c.PUT_TIME).between(span.since, span.until)
+    return is_then & F.col(FIRST_PLAN_ID).isin(ids) if ids else F.lit(False)
+
+
+def last_put(lake: Lake, puts: WhichPuts) -> int | None:
+    """When the object's last message was put anywhere, in microseconds; None = there is none."""
+    outcomes = _outcomes_of(lake, puts)
+    last: int | None = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
+    return last
+
+
+def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
+    """The object's messages by their ways, before and after the moment.
+
+    Args:
+        lake: routed, or not yet.
+        puts: which.
+        span: the time.
+    """
+    put_at = F.unix_micros(c.PUT_TIME)
+    rows = _outcomes_of(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
+    if puts.qmgr is not None:
+        rows = rows.where(F.col(c.QMGR) == puts.qmgr)
+    keys = [*ASKED, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
+    grouped = rows.groupBy(*keys, (put_at >= span.since).alias(_IS_AFTER)).count()
+    return [
+        WayCount(
+            tuple(row[x] for x in ASKED),
+            row[c.DEST_QMGR] or "",
+            row[c.CHANNEL] or "",
+            row[c.REASON],
+            bool(row[c.BOUND]),
+            row[_IS_AFTER],
+            row["count"],
+        )
+        for row in grouped.collect()
+    ]
+
+
+def _outcomes_of(lake: Lake, puts: WhichPuts) -> DataFrame:
+    """The object's outcomes; plans say how they came, and what the alias of a failed put led to."""
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
+    is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
+    telling = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
+    return (
+        lake.read_or_empty(OUTCOMES.name)
+        .join(F.broadcast(telling), c.PLAN_ID, "left")
+        .fillna({c.VIA: Via.LOCAL.value})
+        .withColumn(c.DEST_OBJECT, F.coalesce(c.DEST_OBJECT, c.RESOLVED_OBJECT))
+        .where(_is_of(puts))
+    )
+
+
+def _is_of(puts: WhichPuts) -> Any:  # noqa: ANN401
+    name = F.lit(puts.object_name)
+    is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
+    is_named |= F.col(c.OBJECT_NAME) == name
+    if puts.object_type is None:
+        return is_named
+    return is_named & (F.col(c.OBJECT_TYPE) == puts.object_type)
+
+
+def down_channels(
+    lake: Lake, snapshot_id: str, senders: Iterable[tuple[str, str]]
+) -> dict[tuple[str, str], tuple[str, int]]:
+    """Status and backlog of those cluster-sender channels that are down, or have a backlog.
+
+    Of several with one name the best status, and the sum of the backlogs (SEMANTICS P40).
+
+    Args:
+        lake: with topology.
+        snapshot_id: which says so.
+        senders: queue managers, and their channels' names.
+    """
+    wanted = set(senders)
+    qmgrs = sorted({qmgr for qmgr, _ in wanted})
+    rows = (
+        lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id])
+        .where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
+        .where(F.col(c.QMGR).isin(qmgrs))
+        .select(c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
+    )
+    by_sender: dict[tuple[str, str], list[tuple[str, int | None]]] = {}
+    for row in rows.collect():
+        key = (row[c.QMGR], row[c.CHANNEL])
+        by_sender.setdefault(key, []).append((row[c.STATUS] or DEFAULT_STATUS, row[c.BACKLOG]))
+    all_ = {key: _together(x) for key, x in by_sender.items() if key in wanted}
+    return {key: x for key, x in all_.items() if STATUS_TIERS[x[0]] != UP or x[1]}
+
+
+def _together(channels: Sequence[tuple[str, int | None]]) -> tuple[str, int]:
+    """Status and backlog of channels of one name; of equally good ones the first by name."""
+    best = min((x for x, _ in channels), key=lambda x: (STATUS_TIERS[x], x))
+    return best, sum(x or 0 for _, x in channels)
+
+
+def waiting(
+    lake: Lake,
+    down: Mapping[tuple[str, str], tuple[str, int]],
+    puts: WhichPuts,
+    until: int,
+    edition: Edition,
+) -> list[WaitingMessages]:
+    """What waits for channels that are down at a moment, the most first.
+
+    Source: SEMANTICS 8 ("Who waits").
+    """
+    events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
+    who_waits = zip(down, who_waits_at(lake, events, edition), strict=True)
+    waits = {sender: x for sender, x in who_waits if x.is_known}
+    if not waits:
+        return []
+    channels = senders_frame(lake.spark, waits)
+    left = unsent(waiting_outcomes(lake, channels, until), waits, until)
+    rows = (
+        left.where(F.col(PUT_AT) <= until)
+        .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
+        .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_of(puts)).alias("own"))
+    )
+    backlogs = [
+        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
+        for qmgr, channel, xmitq, messages, own in rows.collect()
+    ]
+    return sorted(backlogs, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))
+
+
+# MERGED on_the_way:
+# Which changes of the topology are changes on the ways of an incident's puts.
+
+
+Change = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class WayObjects:
+    """What the ways of puts lead over.
+
+    Attributes:
+        qmgrs: those that put, and those that messages go to.
+        channels: of the ways.
+        queues: names that are put to, that aliases lead to, and of instances.
+        topics: topic objects that publications meet.
+        subscriptions: (queue manager, name) of those whose topic string matches a publication's.
+    """
+
+    qmgrs: frozenset[str]
+    channels: frozenset[str]
+    queues: frozenset[str]
+    topics: frozenset[str]
+    subscriptions: frozenset[tuple[str, str]]
+
+    def concerns(self, change: Change) -> bool:
+        """Whether a change, as `clwl diff` has it, is one of these."""
+        table, key = change[TABLE], change[KEY]
+        own = key.get(c.QMGR) in self.qmgrs
+        if table.endswith(("_channels", "channel_status")):
+            return own and key[c.CHANNEL] in self.channels
+        if table == "queues":
+            return own and key[c.QUEUE] in self.queues
+        if table == "topics":
+            # Whose definition it is does not matter: any of them sets CLROUTE.
+            return key[c.TOPIC] in self.topics
+        if table == "subscriptions":
+            return (key[c.QMGR], key[c.SUB_NAME]) in self.subscriptions
+        return table == "queue_managers" and own
+
+
+def on_the_way(
+    topology: TopologyFrames,
+    object_name: str,
+    puts: Sequence[IncidentPut],
+    flows: Comparison,
+    changes: Sequence[Change],
+) -> WayObjects:
+    """What puts lead over, in either snapshot.
+
+    Args:
+        topology: of the snapshots before and after.
+        object_name: that is asked about.
+        puts: with their ways.
+        flows: of the puts, in both snapshots.
+        changes: of the topology; subscriptions are looked at only where some are among them.
+    """
+    steps = [z for x in flows.changes for y in (x.before, x.after) for z in y.steps]
+    plans = [x.hop for x in steps]
+    links = [y.crossing.link for x in steps for y in x.transfers if y.crossing]
+    ways = {(y.dest_qmgr, y.channel) for x in puts for y in x.ways}
+    ways |= {(x.dest, x.channel) for x in links}
+    strings = {y for x in plans if (y := topic_string(x.plan)) is not None}
+    is_asked = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
+    return WayObjects(
+        qmgrs=frozenset({x.place.qmgr for x in plans} | {x for x, _ in ways}),
+        channels=frozenset(x for _, x in ways),
+        queues=frozenset({object_name, *(x.xmitq for x in links)}.union(*map(_queues, plans))),
+        topics=frozenset(
+            x.plan[c.RESOLVED_OBJECT] for x in plans if x.plan[c.KIND] == PlanKind.TOPIC.value
+        ),
+        subscriptions=_subscriptions(topology, strings) if is_asked else frozenset(),
+    )
+
+
+def _queues(planned: Hop) -> Iterator[str]:
+    """The names that a put's resolution passes, the queue manager's among them, and instances'."""
+    for place in planned.plan[c.RESOLUTION_PATH] or ():
+        yield from place.split("@")
+    yield from (x[c.DEST_OBJECT] for x in planned.candidates)
+
+
+def _subscriptions(
+    topology: TopologyFrames, strings: Collection[str]
+) -> frozenset[tuple[str, str]]:
+    """Subscriptions that match one of the topic strings."""
+    if not strings:
+        return frozenset()
+    subs = topology.subscriptions
+    patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
+    rows = [(x,) for x in sorted(strings)]
+    published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
+    matches = matching(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
+    return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in matches.distinct().collect())
+
+
+# MERGED put_disabled:
+# Objects that rule 5 took away, as a command names them.
+
+
+def disabled_types(
+    topology: TopologyFrames, snapshot_id: str, planned: Sequence[PutPlan]
+) -> dict[tuple[str, str], str]:
+    """The types of queues that rule 5 takes away, by queue manager and name."""
+    gone = [(x, y) for x in planned for y in x.candidates if y[c.ELIMINATED_BY] == PUT_ENABLED]
+    disabled = {(y[c.DEST_QMGR], _name(x, y)) for x, y in gone if y[c.KIND] != PlanKind.TOPIC.value}
+    if not disabled:
+        return {}
+    qmgrs, queues = zip(*disabled, strict=True)
+    is_named = F.col(c.QMGR).isin(*qmgrs) & F.col(c.QUEUE).isin(*queues)
+    rows = topology.queues.where((F.col(c.SNAPSHOT_ID) == snapshot_id) & is_named)
+    types = rows.select(c.QMGR, c.QUEUE, c.QTYPE).distinct().collect()
+    return {(x[c.QMGR], x[c.QUEUE]): x[c.QTYPE] for x in types}
+
+
+def enable_command(
+    side: PutPlan, row: Mapping[str, Any] | None, types: Mapping[tuple[str, str], str]
+) -> str:
+    """Return the command that enables puts to a candidate, or "" if its type is unknown."""
+    if row is None:
+        return ""
+    name = _name(side, row)
+    if row[c.KIND] == PlanKind.TOPIC.value:
+        return commands.alter("TOPIC", name, PUB=True)
+    qtype = types.get((row[c.DEST_QMGR], name))
+    return commands.alter(qtype, name, PUT=True) if qtype else ""
+
+
+def _name(side: PutPlan, row: Mapping[str, Any]) -> str:
+    """The object of a candidate: of a queue manager alias the alias, not the queue behind it."""
+    is_qmgr_alias = row[c.KIND] == PlanKind.QMGR.value and row[c.IS_ALIAS]
+    return str(side.plan[c.RESOLVED_QMGR] if is_qmgr_alias else row[c.DEST_OBJECT])

@@ -1,0 +1,556 @@
+"""Explain an incident, and advise what to do."""
+
+import shlex
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from clwl_spark.analyses.explain.wording import reasons_why, verdict_text
+from clwl_spark.analyses.fixes import FixCheck, after_commands, commands_in, worst_of
+from clwl_spark.analyses.incident.evidence import (
+    Asked,
+    Span,
+    WayCount,
+    WhichPuts,
+    counts,
+    disabled_types,
+    down_channels,
+    enable_command,
+    in_period,
+    last_put,
+    on_the_way,
+    places,
+    waiting,
+    with_aliases,
+)
+from clwl_spark.analyses.incident.model import (
+    BoundMessages,
+    Incident,
+    IncidentPut,
+    IncidentWay,
+    WaitingMessages,
+)
+from clwl_spark.errors import ClwlError, InputError, UsageError
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED
+from clwl_spark.mq.commands import display
+from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via
+from clwl_spark.paths.compare import Comparison, impacts
+from clwl_spark.paths.compare import compare as compare_flows
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import walk
+from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan, listed
+from clwl_spark.paths.queues import (
+    ReaderState,
+    applications_near,
+    instances_text,
+    reader_warnings,
+    readers_of,
+)
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.snapshot import Snapshot, consistent_topology
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.time_options import Moment, micros_before, micros_if
+
+# MERGED flows:
+# The whole paths of an incident's puts: the verdict, and whether the advice would work.
+
+
+def passes(paths: Paths, put: Put, name: str) -> bool:
+    """Return whether the routes of an explored put lead to an object, even if messages wait."""
+    steps = paths.steps
+    reached, _ = walk(put, lambda x: steps[x].hop.onward, MOST_HOPS)
+    return any(name in (x.object_name, steps[x].hop.plan[c.RESOLVED_OBJECT]) for x in reached)
+
+
+def assessment(
+    network: Network,
+    comparison: Comparison,
+    routed: DispositionCounts,
+    waiting: Sequence[WaitingMessages],
+) -> Assessment:
+    """Return the verdict. An incident asks about health, so harm that is not new counts too.
+
+    Args:
+        network: at the end of the period.
+        comparison: the flows before the period and at its end.
+        routed: the messages of the period, which bindings can keep on a route that is lost.
+        waiting: the backlogs at its end.
+    """
+    now, past = comparison.assessment, routed.assessment
+    if now.verdict == Verdict.HARM:
+        return now
+    if harm := next(_other_harm(comparison, past, waiting), None):
+        return Assessment(Verdict.HARM, harm)
+    if now.verdict == Verdict.UNKNOWN:
+        return now
+    flows = [x.after for x in comparison.changes]
+    blind = {x for flow in flows for x in flow.assumed} | {
+        x
+        for x in {flow.put.qmgr for flow in flows}
+        if not network.has_status(x) and not network.snapshot.lookup(QUEUE_STATUS, c.QMGR, [x])
+    }
+    if blind:
+        return Assessment(
+            Verdict.UNKNOWN,
+            f"the definitions show no harm, but no channel status of {listed(blind)} was captured. "
+            f"Ingest the output of {display('CHSTATUS', '*', 'ALL')}.",
+        )
+    return past if routed.totals else worst_of(flows)
+
+
+def _other_harm(
+    comparison: Comparison, past: Assessment, waiting: Sequence[WaitingMessages]
+) -> Iterator[str]:
+    for x in comparison.old_problems:
+        put = x.changes[0].put
+        yield (
+            f"messages from {put.qmgr} to {put.target} are {x.ending.phrase}: {x.ending.detail}. "
+            "They did not arrive before this period either."
+        )
+    if past.verdict == Verdict.HARM:
+        yield f"in this period, {past.summary}"
+    for y in (x for x in waiting if x.is_down and x.of_object):
+        yield f"{y.of_object:,} messages wait on {y.qmgr} for {y.channel}, which is {y.status}."
+
+
+def path_fixes(comparison: Comparison, puts: Sequence[IncidentPut]) -> list[str]:
+    """Return the fixes of the harmful endings that no remedy of a lost route covers."""
+    remedies = [y.remedy for x in puts for y in x.ways if y.is_lost]
+    endings = (x.ending for x in impacts(comparison.changes, lambda x: x.after.problems))
+    return [
+        x.fix
+        for x in endings
+        if x.is_harm and x.fix
+        if not any(y.startswith(f"on {x.owner}: ") and x.object in y for y in remedies)
+    ]
+
+
+def simulate_advice(
+    paths: Paths, comparison: Comparison, puts: Sequence[IncidentPut], fixes: Collection[str]
+) -> tuple[FixCheck | None, list[str]]:
+    """Return the verdict after the advised MQSC, and a warning for each route that stays lost."""
+    network = paths.network
+    lost = [(x, y) for x in puts for y in x.ways if y.is_lost and _commands_of(network, y)]
+    advised = {y for x in fixes for y in commands_in(network, x)}
+    if not (commands := sorted(advised.union(*(_commands_of(network, x) for _, x in lost)))):
+        return None, []
+    try:
+        after = after_commands(paths, commands)
+    except ClwlError as error:
+        return FixCheck.failed(commands, error), []
+    flows = after.flows(x.put for x in comparison.changes)
+    warnings = []
+    for put, way in lost:
+        names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
+        (plan,) = after.plans_of([Request(network.snapshot_id, *names)]).values()
+        routes = {(x[c.DEST_QMGR], "" if x[c.IS_LOCAL] else x[c.CHANNEL]) for x in plan.routes}
+        if (way.dest_qmgr, way.channel) not in routes:
+            warnings.append(
+                f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
+                f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
+            )
+    return FixCheck(commands, worst_of(flows.values())), [*dict.fromkeys(warnings)]
+
+
+def _commands_of(network: Network, way: IncidentWay) -> list[str]:
+    where, _, command = way.remedy.partition(": ")
+    return commands_in(network, f"{command} {where}")
+
+
+# MERGED wording:
+# What to do about an incident, in an administrator's words. Pure Python, no Spark.
+
+
+_SUSPENDED: Final = 7
+_STATUS: Final = range(8, 12)
+_MOST: Final = 5
+_MOST_REMEDIES: Final = 20
+_GONE: Final = "the destination or its channel is no longer visible in the cluster"
+_NEW: Final = "the destination or its channel was not visible in the cluster before"
+
+
+def remedy(row: Mapping[str, Any] | None, way: tuple[str, str], qmgr: str, enable: str) -> str:
+    """What makes a route of a way that is none now.
+
+    Args:
+        row: its candidate, which a rule took away; None = there is none any more.
+        way: queue manager and channel that it leads over; without a channel it is local.
+        qmgr: where is put.
+        enable: the command that enables puts to the candidate; blank if it is unknown.
+    """
+    to, channel = way
+    if row is None:
+        return ""
+    rule = row[c.ELIMINATED_BY]
+    if rule == PUT_ENABLED and enable:
+        return f"on {to}: {enable}"
+    if rule == _SUSPENDED:
+        return f"on {to}: {commands.resume(row[c.CHANNEL_CLUSTER])}"
+    if rule in _STATUS and channel:
+        if row[c.STATUS] == "STOPPED":
+            return f"on {qmgr}: {commands.start_channel(channel)}"
+        return (
+            f"on {qmgr}: {commands.display('CHSTATUS', channel)}, and check that {to} and its "
+            "listener are running"
+        )
+    return ""
+
+
+def not_a_candidate(
+    plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
+) -> str:
+    """Why a way is not among the candidates of a put.
+
+    Args:
+        plan: of the put where it is none (`route_plans`).
+        other: of the same put in the other snapshot, where it may be one.
+        qmgr: where is put.
+        is_now: it is none any more; else it was none before.
+    """
+    resolved = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR)
+    now, then = _GONE, _NEW
+    if plan[c.REASON] != 0:
+        return now if is_now else then
+    if plan[c.KIND] == PlanKind.LOCAL:
+        now, then = f"messages now stay on {qmgr}", f"messages used to stay on {qmgr}"
+    elif plan[c.KIND] == PlanKind.XMITQ:
+        on = f"transmission queue {plan[c.XMITQ]}"
+        now, then = f"messages now go directly to {on}", f"messages used to go directly to {on}"
+    elif [plan[x] for x in resolved] != [other[x] for x in resolved]:
+        to = " at ".join(filter(None, (plan[x] for x in resolved)))
+        now, then = f"the name now resolves to {to}", f"the name used to resolve to {to}"
+    return now if is_now else then
+
+
+def advice(
+    root: str,
+    puts: Sequence[IncidentPut],
+    bound: Sequence[BoundMessages],
+    waiting: Sequence[WaitingMessages],
+    until: int,
+    option: str = "--lake",
+) -> list[str]:
+    """What to do, in order, each once; a command names the lake by `option` and `root`."""
+    lost = [way for put in puts for way in put.ways if way.is_lost]
+    steps = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
+    if more := steps[_MOST_REMEDIES:]:
+        steps[_MOST_REMEDIES:] = [f"and {len(more):,} more: --json lists the fix for each route"]
+    if any(way.is_lost and not way.remedy for put in puts for way in put.ways):
+        steps.append(
+            "review the changes: a route was lost to a changed definition, not to a channel status"
+        )
+    if unread := instances_text(ReaderState.NO_READER, (y for x in puts for y in x.readers)):
+        steps.append(
+            f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
+            "PUT(DISABLED)"
+        )
+    at = moment_text(moment_at(until))
+    for x in [y for y in waiting if y.is_down][:_MOST]:
+        words = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
+        command = shlex.join(["clwl", "reallocate", *words, "--at", at])
+        steps.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")
+    steps += [
+        f"close and reopen {y.object_name} in the applications on {y.qmgr}: "
+        f"{y.messages:,} messages were bound to {y.dest_qmgr} via {y.channel}"
+        for y in bound[:_MOST]
+    ]
+    return list(dict.fromkeys(steps))
+
+
+# MERGED find:
+# An object's messages before and after a moment: what moved them, what waits, what to do.
+#
+# Expected shares come of the two snapshots' plans, counts of what was routed. Both are told, since
+# what was bound goes on by its old way.
+#
+# Source: SEMANTICS 1 (S1), 4, 5, 6 and 8.
+
+
+_Key = tuple[str, str]
+FindCauses = Callable[[Paths, Mapping[Put, float], Sequence[WaitingMessages]], Sequence[Any]]
+_MOST_FIXES = 10
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentQuestion:
+    """What an incident is about.
+
+    Attributes:
+        puts: to which object.
+        since: from when on, in microseconds.
+        until: up to when; None = now, or the object's last message.
+    """
+
+    puts: WhichPuts
+    since: int
+    until: int | None = None
+
+
+def question_of(
+    lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None
+) -> IncidentQuestion:
+    """What is asked; a time of day is the last one before `until` or the object's last message.
+
+    Raises:
+        UsageError: a moment that is none.
+    """
+    puts = with_aliases(lake, puts)
+    end = micros_if("--until", until)
+    last = last_put(lake, puts) if end is None else end
+    begin = micros_before("--since", since, micros(datetime.now(UTC)) if last is None else last)
+    return IncidentQuestion(puts, begin, end)
+
+
+def incident(
+    lake: Lake, question: IncidentQuestion, ladder: RuleSet, find_causes: FindCauses | None = None
+) -> Incident:
+    """Study it.
+
+    Args:
+        lake: with topology; with outcomes, messages are counted as well.
+        question: which object, since when.
+        ladder: the lake's rules.
+        find_causes: diagnoses the flows of some traffic.
+
+    Raises:
+        UsageError: the time is empty.
+        MissingSnapshotError: no valid snapshot is in force before the moment.
+        InputError: nothing was put to the object, and no queue manager is named.
+    """
+    catalog = snapshot_catalog(lake)
+    span = Span(question.since, _until(lake, question))
+    if span.until <= span.since:
+        raise UsageError("--until must be later than --since")
+    before, between = _snapshots(catalog, span)
+    after = between[-1] if between else before
+    object_name = question.puts.object_name
+    paths_of = paths_by_snapshot(lake, ladder)
+    old, new = paths_of(before), paths_of(after)
+    put_counts = _of_object(counts(lake, question.puts, span), question.puts, old, new)
+    by_request = _counts_by_request(put_counts, question.puts)
+    topology = consistent_topology(lake, sorted({before, after}))
+    since = {x: sum(y.messages for y in seen if y.is_after) for x, seen in by_request.items()}
+    traffic = places(lake, {x: y or 1 for x, y in since.items()}, span)
+    flows = compare_flows(old.flows(traffic), new.flows(traffic), traffic, all_matter=True)
+    sides = {x: (_plan(old, x), _plan(new, x)) for x in by_request}
+    types = disabled_types(topology, after, [x for _, x in sides.values()])
+    puts = [
+        _with_readers(_put(x, sides[x], seen, types, ladder), sides[x][1], new.network.snapshot)
+        for x, seen in by_request.items()
+    ]
+    lost = {
+        (x.qmgr, x.object_name, y.dest_qmgr, y.channel) for x in puts for y in x.ways if y.is_lost
+    }
+    senders = {(x.qmgr, y.channel) for x in puts for y in x.ways if y.channel}
+    down = down_channels(lake, after, senders)
+    stuck = waiting(lake, down, question.puts, span.until, ladder.semantics.edition)
+    changes = compare(lake, before, after).changes if between else ()
+    ways = on_the_way(topology, object_name, puts, flows, changes)
+    near = [x for x in changes if ways.concerns(x)]
+    bound = _bound(put_counts, lost)
+    routed = count_dispositions(lake, ladder, in_period(lake, by_request, span), paths_of)
+    fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MOST_FIXES]
+    fix_check, still_lost = simulate_advice(new, flows, puts, fixes)
+    return Incident(
+        object_name=object_name,
+        since=_text(span.since),
+        until=_text(span.until),
+        before=before,
+        after=after,
+        between=between,
+        puts=puts,
+        changes=near,
+        other_changes=len(changes) - len(near),
+        bound=bound,
+        waiting=stuck,
+        advice=[*fixes, *advice(lake.root, puts, bound, stuck, span.until, lake.option)],
+        warnings=[*_reader_warnings(puts, new.network.snapshot), *still_lost],
+        assessment=assessment(new.network, flows, routed, stuck),
+        comparison=flows,
+        dispositions=routed,
+        causes=find_causes(new, traffic, stuck) if find_causes else (),
+        fix_check=fix_check,
+    )
+
+
+def _with_readers(put: IncidentPut, now: PutPlan, index: Snapshot) -> IncidentPut:
+    return replace(put, readers=readers_of(PlannedPut(index, now.plan, now.candidates, now.routes)))
+
+
+def _reader_warnings(puts: Sequence[IncidentPut], index: Snapshot) -> list[str]:
+    """Warn of puts that nothing reads, and of applications that may be the reason."""
+    unread = [y for x in puts for y in reader_warnings(x.readers, f"the puts on {x.qmgr}")]
+    findings = applications_near(index, [y for x in puts for y in x.readers])
+    return [*dict.fromkeys(unread), *(f"application {x.applname}: {x.detail}" for x in findings)]
+
+
+def _text(at: int) -> str:
+    return moment_text(moment_at(at))
+
+
+def _until(lake: Lake, question: IncidentQuestion) -> int:
+    """The end of the time: of lakes with yesterday's messages the last of them."""
+    if question.until is not None:
+        return question.until
+    now = micros(datetime.now(UTC))
+    last = last_put(lake, question.puts)
+    return now if last is None or last <= question.since else last
+
+
+def _snapshots(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
+    """The snapshot in force before the moment, and those that came since."""
+    first = moment_at(catalog.pins[0].valid_from) if catalog.pins else None
+    name, valid_from = next(iter(catalog.history(first).items()))
+    if span.since <= micros(valid_from):
+        raise MissingSnapshotError(
+            f"no snapshot covers the time before {_text(span.since)}, so there is no earlier "
+            f"configuration to compare with: the first valid snapshot in {catalog.root}, {name}, "
+            f"takes effect at {moment_text(valid_from)}. Specify a later --since"
+        )
+    before = list(catalog.history(moment_at(span.since - 1)))[-1]
+    between = [x.snapshot_id for x in catalog.pins if span.since <= x.valid_from <= span.until]
+    catalog.note_skipped(span.since, span.until)
+    return before, between
+
+
+def _counts_by_request(
+    put_counts: Sequence[WayCount], puts: WhichPuts
+) -> dict[Asked, list[WayCount]]:
+    """The puts with their counts, the most frequent first."""
+    seen: dict[Asked, list[WayCount]] = {}
+    for x in put_counts:
+        seen.setdefault(x.asked, []).append(x)
+    if seen:
+        return dict(sorted(seen.items(), key=lambda x: (-sum(y.messages for y in x[1]), x[0])))
+    if puts.qmgr is None:
+        raise InputError(
+            f"no message to {puts.object_name} was routed around the time of the incident. Run "
+            "`clwl load` and `clwl route` first, or use --from QM to compare that queue "
+            "manager's routes without messages"
+        )
+    object_type = puts.object_type or ObjectType.QUEUE.value
+    return {(puts.qmgr, object_type, puts.object_name, "", Via.LOCAL.value): []}
+
+
+def _of_object(found: list[WayCount], puts: WhichPuts, old: Paths, new: Paths) -> list[WayCount]:
+    """Leave out the puts to an alias's name that do not lead to the object in either snapshot."""
+    asked = {Put.of(Request("", *x.asked)): x.asked for x in found} if puts.aliases else {}
+    old.explore(asked)
+    new.explore(asked)
+
+    def meets(put: Put, names: Iterable[str]) -> bool:
+        return any(passes(x, put, name) for x in (old, new) for name in names)
+
+    others = {
+        y for x, y in asked.items() if meets(x, puts.aliases) and not meets(x, [puts.object_name])
+    }
+    return [x for x in found if x.asked not in others]
+
+
+def _plan(paths: Paths, asked: Asked) -> PutPlan:
+    request = Request(paths.network.snapshot_id, *asked)
+    return paths.plans_of([request])[request]
+
+
+def _put(
+    request: Asked,
+    sides: tuple[PutPlan, PutPlan],
+    put_counts: Sequence[WayCount],
+    types: Mapping[tuple[str, str], str],
+    ladder: RuleSet,
+) -> IncidentPut:
+    before, after = (_shares(x, request[0]) for x in sides)
+    plans = [x.plan for x in sides]
+    new = not_a_candidate(plans[0], plans[1], request[0], is_now=False)
+    gone = not_a_candidate(plans[1], plans[0], request[0], is_now=True)
+    verdicts = [_verdicts(x, request[0], ladder) for x in sides]
+    rules = _rules(sides[1])
+    seen: Counter[tuple[_Key, bool]] = Counter()
+    for x in put_counts:
+        seen[(x.dest_qmgr, x.channel), x.is_after] += x.messages
+    ways = []
+    for key in {*before, *after, *(key for key, _ in seen)}:
+        # By no channel: the rules alone tell of it. Who is no destination is told of by nobody.
+        was, now = (new, gone) if key[1] else ("", "")
+        row = rules.get(key)
+        ways.append(
+            IncidentWay(
+                *key,
+                expected_before=before.get(key, 0.0),
+                expected_after=after.get(key, 0.0),
+                messages_before=seen[key, False],
+                messages_after=seen[key, True],
+                verdict_before=verdicts[0].get(key, was) if key[0] and key not in before else "",
+                verdict_after=verdicts[1].get(key, now) if key[0] and key not in after else "",
+                remedy=""
+                if key in after
+                else remedy(row, key, request[0], enable_command(sides[1], row, types)),
+            )
+        )
+    ways.sort(key=_order)
+    return IncidentPut(*request[:-1], plans[0][c.REASON], plans[1][c.REASON], ways, via=request[-1])
+
+
+def _order(way: IncidentWay) -> tuple[bool, float, float, str, str]:
+    """What is lost first, then by share."""
+    return not way.is_lost, -way.expected_before, -way.expected_after, way.dest_qmgr, way.channel
+
+
+def _shares(side: PutPlan, qmgr: str) -> dict[_Key, float]:
+    """The share of each way; where nothing is chosen, all go one way by no channel."""
+    plan = side.plan
+    if plan[c.REASON] != 0:
+        return {("", ""): 1.0}
+    if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+        to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
+        return {(to, ""): 1.0} if to else {}
+    shares: dict[_Key, float] = {}
+    for x in side.routes:
+        key = _key(x)
+        shares[key] = shares.get(key, 0.0) + x[EXPECTED_SHARE]
+    return shares
+
+
+def _key(row: Mapping[str, Any]) -> _Key:
+    return row[c.DEST_QMGR] or "", "" if row[c.IS_LOCAL] else row[c.CHANNEL] or ""
+
+
+def _verdicts(side: PutPlan, qmgr: str, ladder: RuleSet) -> dict[_Key, str]:
+    """Why candidates are no routes; of several with one destination and channel the last to go."""
+    whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], ladder.algorithm)
+    return {
+        _key(x): verdict_text(x, why)
+        for x, why in zip(side.candidates, whys, strict=True)
+        if x[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
+    }
+
+
+def _rules(side: PutPlan) -> dict[_Key, Mapping[str, Any]]:
+    return {_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
+
+
+def _bound(
+    put_counts: Sequence[WayCount], lost: Collection[tuple[str, str, str, str]]
+) -> list[BoundMessages]:
+    totals: dict[tuple[str, str, str, str], int] = {}
+    for x in put_counts:
+        key = (x.asked[0], x.asked[2], x.dest_qmgr, x.channel)
+        if x.bound and x.is_after and key in lost:
+            totals[key] = totals.get(key, 0) + x.messages
+    return [
+        BoundMessages(*key, totals[key]) for key in sorted(totals, key=lambda x: (-totals[x], x))
+    ]

@@ -1,0 +1,1 @@
+"""Reallocation: when a channel stops, its waiting messages are routed again."""

@@ -1,0 +1,199 @@
+"""Route a lake's messages on other snapshots, in temporary lakes."""
+
+import tempfile
+import uuid
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import reduce
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.shares.expected import copies_set_aside
+from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import is_uri
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.algorithm.rules import NEWEST
+from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
+from clwl_spark.pipeline.run import route
+from clwl_spark.pipeline.snapshots.write import Snapshot, snapshot_row, write_topology
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plan_maker import PlanMaker
+from clwl_spark.rows import Row
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.spark.conf import setting
+from clwl_spark.spark.files import refuse_lasting
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    MESSAGES,
+    OUTCOMES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOTS,
+    TOPOLOGY_TABLES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import EPOCH
+
+# MERGED replay:
+# Route a lake's messages on given snapshots, from an empty history, in temporary lakes.
+
+
+class Side(NamedTuple):
+    """A snapshot's name and tables, and the queue managers whose messages are left out."""
+
+    name: str
+    tables: Mapping[str, DataFrame]
+    left_out: frozenset[str] = frozenset()
+
+
+@contextmanager
+def replayed(
+    lake: Lake,
+    sides: Sequence[Side],
+    options: RouteOptions,
+    *,
+    puts: Collection[Put] = (),
+    prefers_temp_folder: bool = False,
+    progress: OnProgress = ignore_progress,
+) -> Iterator[list[tuple[Lake, int]]]:
+    """Yield each side's temporary lake and the number of messages routed in it, then delete them.
+
+    A side's snapshot applies to every message, whenever it was put. If the lake has rejected
+    duplicates, so do the sides. The lake itself does not change.
+
+    Args:
+        lake: where the messages are.
+        sides: the snapshots.
+        options: how to route.
+        puts: those of the messages, if they are known, so that all sides can be planned at once.
+        prefers_temp_folder: avoid the checkpoint folder where possible, as it may be read-only.
+        progress: called with (stage, done, total).
+
+    Raises:
+        EngineError: Spark has no folder in which it can both write and delete.
+        UsageError: the checkpoint folder cannot be written.
+    """
+    if not copies_set_aside(lake).isEmpty():
+        options = replace(options, duplicates=Duplicates.REJECT)
+    with _working_folder(lake, prefers_temp_folder=prefers_temp_folder) as folder:
+        progress("sides", 0, len(sides))
+        common = Lake(lake.spark, f"{folder}/common")
+        _write(common, sides)
+        if lake.is_embedded and puts:
+            _plan(common, sides, puts, options)
+        shared = (*CONTENT, ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
+        locations = {MESSAGES.name: lake, **dict.fromkeys(shared, common)}
+        routed = []
+        for number, side in enumerate(sides, 1):
+            own = Lake(
+                lake.spark, f"{folder}/{number}", locations=locations, left_out=side.left_out
+            )
+            own.create([SNAPSHOTS])
+            own.append(SNAPSHOTS.name, common.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [side.name]))
+            summary = route(own, options)
+            routed.append((own, summary.messages - summary.rejected))
+            progress("sides", number, len(sides))
+        yield routed
+
+
+@contextmanager
+def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
+    # The executors of a cluster do not see this machine's folders.
+    if prefers_temp_folder and (
+        lake.is_embedded
+        or (lake.uses_delta_rs and setting(lake.spark, "spark.master", "").startswith("local"))
+    ):
+        with tempfile.TemporaryDirectory(prefix="clwl-replay-") as folder:
+            yield folder
+        return
+    place = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
+    refuse_lasting(lake.spark, place)
+    try:
+        if lake.uses_delta_rs and not is_uri(place):
+            Path(place).mkdir(parents=True)
+    except OSError as error:
+        raise UsageError(
+            f"what-if cannot write to its working directory {Path(place).parent} "
+            f"({error.strerror}). Choose a writable one with --set checkpoints=DIR"
+        ) from error
+    try:
+        yield place
+    finally:
+        lake.remove_folder(place)
+
+
+def _write(common: Lake, sides: Sequence[Side]) -> None:
+    """Check and write all sides together, each as a snapshot of its name."""
+    named = [
+        {
+            SNAPSHOTS.name: snapshot_row(common, Snapshot(name, EPOCH, "replay")),
+            **{x: frame.withColumn(c.SNAPSHOT_ID, F.lit(name)) for x, frame in tables.items()},
+        }
+        for name, tables, _ in sides
+    ]
+    unions = {x: reduce(lambda a, b: a.unionByName(b), (y[x] for y in named)) for x in named[0]}
+    write_topology(common, unions)
+
+
+def _plan(
+    common: Lake, sides: Sequence[Side], puts: Collection[Put], options: RouteOptions
+) -> None:
+    """Plan all sides in one pass, which costs little more than one. Routing finds these plans."""
+    ladder = RuleSet(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
+    requests = {x.request(y.name) for y in sides for x in puts if x.qmgr not in y.left_out}
+    common.create([ROUTE_PLANS, ROUTE_CANDIDATES])
+    maker = PlanMaker(common, (), ladder)
+    with releasing():
+        maker.make_in_parts({spark_hash(x): x for x in requests})
+
+
+# MERGED replay:
+# Route a lake's messages on one snapshot in a temporary lake, to see the shares of real traffic.
+#
+# No formula gives them: objects share their channels' counters, so the order of the puts matters,
+# and so do bindings.
+
+
+EXPECTED: Final = "expected"
+ROUTE: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, c.DEST_QMGR, c.CHANNEL)
+
+
+@dataclass(frozen=True, slots=True)
+class Replay:
+    """The messages, their first hops by `ROUTE` with the count `EXPECTED`, and their ends."""
+
+    messages: float
+    routes: list[Row]
+    dispositions: DispositionCounts
+
+
+def replay(lake: Lake, paths: Paths, options: RouteOptions, qmgr: str | None = None) -> Replay:
+    """Route the messages of all senders, or of one, from an empty history. The lake is unchanged.
+
+    Raises:
+        EngineError: Spark has no folder in which it can both write and delete.
+    """
+    lake.expect(MESSAGES.name)
+    snapshot = paths.network.snapshot
+    options = replace(options, wanted=paths.ladder.semantics.wanted)
+    others = paths.network.defined - {qmgr} if qmgr else frozenset[str]()
+    is_wanted = F.col(c.QMGR) == qmgr if qmgr else F.lit(True)
+    tables = {x: snapshot.read_or_empty(x) for x in TOPOLOGY_TABLES}
+    sides = [Side(snapshot.snapshot_id, tables, others)]
+    with replayed(lake, sides, options, prefers_temp_folder=True) as ((side, messages),):
+        routes = side.read_or_empty(OUTCOMES.name).where(is_wanted).groupBy(*ROUTE)
+        rows = to_arrow(routes.agg(F.count(F.lit(1)).cast("double").alias(EXPECTED))).to_pylist()
+        ends = count_dispositions(side, paths.ladder, is_wanted, lambda _: paths)
+    return Replay(float(messages), rows, ends)

@@ -1,0 +1,1 @@
+"""What each queue manager's cluster repository knows, and since when."""

@@ -1,0 +1,1 @@
+"""Review a change to MQ definitions before it is deployed."""

@@ -1,0 +1,327 @@
+"""The objects in which two snapshots differ, each with the command that is responsible."""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final
+
+import pyarrow.compute as pc
+
+from clwl_spark.analyses.review.statements import Key, Statement
+from clwl_spark.checks.findings import Cause, evidence_in
+from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
+from clwl_spark.mq.read.base import is_initial
+from clwl_spark.mq.read.records import AuthorityKey
+from clwl_spark.mq.read.security import is_about
+from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
+from clwl_spark.paths.changes.scope import changed_rows
+from clwl_spark.paths.network import Network
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.definitions import value_text
+from clwl_spark.snapshots.snapshot import Snapshot, among
+from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.tables import TABLES
+from clwl_spark.tables import columns as c
+
+Values = dict[str, str | bool]
+"""Keyword -> value in MQSC syntax, or a Boolean for a flag. Defaults are left out."""
+
+AUTHREC: Final = "AUTHREC"
+_STATUSES: Final = {
+    "channel_status": ("chstatus", c.CHANNEL),
+    "message_channel_status": ("chstatus", c.CHANNEL),
+    "queue_status": ("qstatus", c.QUEUE),
+}
+_TABLES: Final = {
+    "definitions": ("", c.OBJECT),
+    **{x: (y.kind, y.name) for x, y in OBJECT_TABLES.items()},
+    **_STATUSES,
+}
+"""Table -> the kind of its objects, and the column of their names."""
+_STORED_APART: Final = frozenset({"", "SUSPEND", "QMTYPE", "XQMSGSA"})
+
+
+@dataclass(slots=True)
+class State:
+    """An object on one side of a change.
+
+    Attributes:
+        subtype: the type of a queue or channel.
+        values: its attributes.
+        defaults: the defaults of the attributes that clwl interprets.
+        clusters: those that it is shared in; of a queue manager, those that it is a repository of.
+        initial: other attributes that it states with MQ's initial value.
+        source: the file and line that it was read from.
+        stated: the keywords that the files show.
+        is_whole: those that they omit have their initial values.
+    """
+
+    subtype: str = ""
+    values: Values = field(default_factory=dict)
+    defaults: Values = field(default_factory=dict)
+    clusters: set[str] = field(default_factory=set)
+    initial: Values = field(default_factory=dict)
+    source: str = ""
+    stated: set[str] = field(default_factory=set)
+    is_whole: bool = False
+
+    def get(self, keyword: str) -> str:
+        """Return an attribute's value without quotes; blank if it is not known."""
+        return cook(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
+
+    def text(self, keyword: str) -> str:
+        """Return an attribute as a command states it."""
+        value = (self.initial | self.defaults | self.values).get(keyword, "<default>")
+        return commands.stored_parameter(keyword, value)
+
+
+@dataclass(eq=False)
+class Edit:
+    """An object that differs. `old` or `new` is None where it does not exist."""
+
+    qmgr: str
+    kind: str
+    name: str
+    old: State | None
+    new: State | None
+    statements: Sequence[Statement] = ()
+    is_scripted: bool = False
+
+    @property
+    def sides(self) -> list[State]:
+        """The object on the sides where it exists."""
+        return [x for x in (self.old, self.new) if x]
+
+    @property
+    def is_status(self) -> bool:
+        """Whether it is the status of a channel or queue, and not a definition."""
+        return self.kind.endswith("status")
+
+    @property
+    def is_altered(self) -> bool:
+        """Whether both sides have the object, with the same type."""
+        return bool(self.old and self.new and self.old.subtype == self.new.subtype)
+
+    @cached_property
+    def keywords(self) -> list[str]:
+        """The attributes that differ."""
+        old, new = ((x or State()).values for x in (self.old, self.new))
+        differing = (x for x in old.keys() | new.keys() if old.get(x) != new.get(x))
+        return sorted(
+            x for x in differing if cook_list(str(old.get(x, ""))) != cook_list(str(new.get(x, "")))
+        )
+
+    @cached_property
+    def interpreted(self) -> list[str]:
+        """The differing attributes that flows can depend on."""
+        return [x for x in self.keywords if any(x in y.defaults for y in self.sides)]
+
+    @cached_property
+    def cause(self) -> Cause:
+        """The script's command, or else the difference as a command, at the line that changed."""
+        wanted = {*(self.interpreted or self.keywords)}
+
+        def relevance(x: Statement) -> tuple[bool, bool]:
+            is_alter = x.command is not None and x.command.verb == "ALTER"
+            return not is_alter or bool(wanted & x.keywords), not x.is_removed
+
+        if self.statements:
+            found = max(reversed(self.statements), key=relevance).cause
+            if self.is_scripted:
+                return found
+        else:
+            file, line, _ = evidence_in({c.SOURCE: self.sides[-1].source}, "")[0]
+            found = Cause(self.qmgr, "", file, line, self.new is None)
+        return found._replace(command=self._described(), difference=self._in_words())
+
+    @property
+    def _label(self) -> str:
+        word = self.sides[-1].subtype if self.kind == "queue" else self.kind.upper()
+        return commands.parameter(word, self.name) if self.name else word
+
+    def _in_words(self) -> str:
+        old, new = self.old, self.new
+        if self.kind == "suspension":
+            clusters = ", ".join(sorted(new.clusters)) if new else "no cluster"
+            return f"the queue manager is now suspended from {clusters}"
+        if self.kind == CHLAUTH or (self.kind == "qmgr" and not self.is_altered):
+            return self._described()
+        if new is None:
+            return f"{self._label} is no longer {'listed' if self.is_status else 'defined'}"
+        if old and self.is_altered:
+            now, was = (" ".join(map(x.text, self.keywords)) for x in (new, old))
+            return f"{self._label} has {now} instead of {was}"
+        values = " ".join(new.text(x) for x in self.interpreted if x in new.values)
+        return f"{self._label} is new" + (f", with {values}" if values else "")
+
+    def _described(self) -> str:
+        old, new, label = self.old, self.new, self._label
+        if self.kind == "suspension":
+            was, now = ((x or State()).clusters for x in (old, new))
+            suspended = map(commands.suspend, sorted(now - was))
+            return "; ".join([*suspended, *map(commands.resume, sorted(was - now))])
+        if self.kind == CHLAUTH:
+            values = (x for x in self.keywords if x not in ("CHLAUTH", *RULE_CONDITIONS))
+            state = " ".join(map(new.text, values)) if new else "is removed"
+            return f"CHLAUTH rule {self.name} {state}".strip()
+        if self.kind == "qmgr" and not (old and new):
+            return "the queue manager is new" if new else "the queue manager is no longer defined"
+        if new is None:
+            return f"{label} is no longer listed" if self.is_status else f"DELETE {label}"
+        verb = "" if self.is_status else "ALTER" if self.is_altered else "DEFINE"
+        chltype = f"CHLTYPE({new.subtype})" if self.kind == "channel" else ""
+        shown = (
+            self.keywords if self.is_altered else [x for x in self.interpreted if x in new.values]
+        )
+        text = " ".join(filter(None, (verb, label, chltype, *map(new.text, shown))))
+        return f"{text}, was {' '.join(map(old.text, shown))}" if old and self.is_altered else text
+
+
+@dataclass(eq=False)
+class AuthorityEdit(Edit):
+    """An authority record that differs. Its name is the profile, or else the queue manager."""
+
+    record: AuthorityKey = field(default=AuthorityKey("", "", "", ""))
+
+    @cached_property
+    def cause(self) -> Cause:
+        """The last command about the record, or else the difference."""
+        if self.statements:
+            return self.statements[-1].cause
+        who = commands.parameter(self.record.entity_type, self.record.entity)
+        was, now = (x.get("AUTHLIST") if x else "NONE" for x in (self.old, self.new))
+        text = f"{who} has {now} for {self.name}, was {was}"
+        return Cause(self.qmgr, text, difference=text)
+
+
+def edits_between(
+    before: Snapshot,
+    after: Snapshot,
+    statements: Sequence[Statement] = (),
+    *,
+    is_scripted: bool = False,
+) -> list[Edit]:
+    """Return the objects that differ, with those of the changed commands that are about each."""
+    rows = [(x.table, x.versions[0]) for x in changed_rows(before, after, _TABLES)]
+    qmgrs = {x[c.QMGR] for _, x in rows}
+    names = {x[_TABLES[table][1]] for table, x in rows} | qmgrs
+    old, new = (_states(x, qmgrs, names) for x in (before, after))
+    about: dict[Key, list[Statement]] = defaultdict(list)
+    for x in statements:
+        if x.operates_channel:
+            about["", "chstatus", x.key[2]] += [x] if is_scripted else []
+        elif x.command:
+            about[x.key].append(x)
+        elif x.rule:
+            for key in old.keys() | new.keys():
+                about[key] += (
+                    [x] if key[:2] == (x.qmgr, CHLAUTH) and is_about(x.rule, key[2]) else []
+                )
+    edits = []
+    for key in sorted(old.keys() | new.keys()):
+        edit = Edit(*key, old.get(key), new.get(key), is_scripted=is_scripted)
+        if edit.keywords or not edit.is_altered:
+            namelists = (x.get(y) for x in edit.sides for y in ("CLUSNL", "REPOSNL"))
+            # Stopping a receiver also changes the status on its senders.
+            related = (key, ("", *key[1:]), *((edit.qmgr, "namelist", x) for x in namelists))
+            found = next((about[x] for x in related if about.get(x)), [])
+            edit.statements = [x for x in found if x.qmgr == edit.qmgr] or found
+            edits.append(edit)
+    return [*edits, *_authority_edits(before, after, statements, is_scripted=is_scripted)]
+
+
+def _authority_edits(
+    before: Snapshot, after: Snapshot, statements: Sequence[Statement], *, is_scripted: bool
+) -> Iterator[AuthorityEdit]:
+    about: dict[tuple[str, AuthorityKey], list[Statement]] = defaultdict(list)
+    for statement in statements:
+        for change in statement.authorities:
+            about[statement.qmgr, change.key].append(statement)
+    for row in changed_rows(before, after, ["authorities"]):
+        qmgr, key = row.versions[0][c.QMGR], record_key(row.versions[0])
+        old, new = (
+            x and State(values={"AUTHLIST": x[c.AUTHORITIES] or "NONE"})
+            for x in (row.before, row.after)
+        )
+        name, own = qmgr if key.objtype == "QMGR" else key.profile, about[qmgr, key]
+        yield AuthorityEdit(qmgr, AUTHREC, name, old or None, new or None, own, is_scripted, key)
+
+
+def record_key(row: Row) -> AuthorityKey:
+    """Return the key of a row of `authorities`."""
+    return AuthorityKey(*(row[x] for x in AuthorityKey._fields))
+
+
+def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
+    states: dict[Key, State] = defaultdict(State)
+    for table, (kind, column) in _TABLES.items() if qmgrs else ():
+        own_rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs))
+        if table != "cluster_channels":  # Any of them can show a repository or a suspension.
+            own_rows = own_rows.filter(among(pc.field(column), names))
+        rows = own_rows.to_pylist()
+        first: dict[str, dict[str, str]] = defaultdict(dict)
+        # A definition goes before the owner's own view, and that before the views of others.
+        for row in sorted(
+            rows, key=lambda x: (x.get(c.OBSERVER) != EVERYBODY, x.get(c.OBSERVER) != x[c.QMGR])
+        ):
+            qmgr, name, observer = row[c.QMGR], row[column], row.get(c.OBSERVER, "")
+            if first[qmgr].setdefault(name, observer) != observer:
+                continue
+            if name in names:
+                own = kind or row[c.KIND]
+                _add(states[qmgr, own, "" if own == "qmgr" else name], table, row)
+            if row.get(c.QMTYPE) == QmType.REPOS:
+                _share(states[qmgr, "qmgr", ""], "REPOS", row[c.CLUSTER])
+            if row.get(c.SUSPENDED):
+                _share(states[qmgr, "suspension", ""], "CLUSTER", row[c.CLUSTER])
+    return {**states}
+
+
+def state_of(network: Network, key: Key) -> State | None:
+    """Return one object's definition, or None if there is no such object."""
+    qmgr, kind, name = key
+    tables = ((x, y) for x, y in _TABLES.items() if y[0] in ("", kind))
+    state, is_found = State(), False
+    for table, (_, column) in tables:
+        rows = network.rows(TABLES[table], qmgr, column, name or qmgr)
+        for row in (x for x in rows if x.get(c.KIND, kind) == kind):
+            _add(state, table, row)
+            is_found = True
+    if kind == "qmgr":
+        for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
+            _share(state, "REPOS", row[c.CLUSTER])
+    return state if is_found or state.clusters else None
+
+
+def _add(state: State, table: str, row: Row) -> None:
+    state.source = row[c.SOURCE] or state.source
+    if table == "definitions":
+        state.subtype, state.is_whole = row[c.SUBTYPE] or "", bool(row[c.WHOLE])
+        for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
+            is_unset = is_initial(row[c.KIND], state.subtype, keyword, value)
+            values = state.initial if is_unset else state.values
+            values[keyword] = "***" if value is None else value
+            state.stated.add(keyword)
+        return
+    if table in OBJECT_TABLES:
+        state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
+        _share(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
+    for column, attribute in ATTRIBUTES[table].items():
+        if attribute.keyword not in _STORED_APART:
+            state.defaults[attribute.keyword] = value_text(attribute, attribute.null_equals)
+            if row[column] is not None:
+                state.stated.add(attribute.keyword)
+            if row[column] not in (None, attribute.null_equals):
+                state.values[attribute.keyword] = value_text(attribute, row[column])
+
+
+def _share(state: State, keyword: str, cluster: str | None) -> None:
+    state.defaults[keyword] = "' '"
+    state.stated.add(keyword)
+    if cluster:
+        state.clusters.add(cluster)
+        state.values[keyword] = ",".join(map(spelled, sorted(state.clusters)))

@@ -1,0 +1,413 @@
+"""Describe how flows differ, grouped by the commands that are responsible."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.review.blame import Blame, alternatives
+from clwl_spark.analyses.review.result import Acceptance, Kind, concern, opened_name
+from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.checks.findings import Cause, Finding, affected_flows
+from clwl_spark.mq import commands
+from clwl_spark.mq.read.security import is_about
+from clwl_spark.mq.vocabulary import CHLAUTH, QmType, Reason
+from clwl_spark.paths.access import has_all_rules
+from clwl_spark.paths.changes.effect import Effect, lost_sources
+from clwl_spark.paths.changes.outages import single_points_of_failure
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import ANY_QUEUE, Ending, Put
+from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.put_plans import UNKNOWN_NAMES, listed
+from clwl_spark.paths.queues import Subscription
+from clwl_spark.paths.verdicts import Verdict, percent
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import Disposition
+
+# MERGED flows:
+# Describe how flows differ, grouped by the commands that are responsible.
+
+
+_TOLERANCE: Final = 1e-9
+_MOST_SHARES: Final = 4
+_DISABLED: Final = (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED)
+
+
+class _Difference(NamedTuple):
+    kind: Kind
+    verdict: Verdict
+    change: FlowChange
+    share: float
+    ending: Ending | None = None
+    points: str = ""
+    causes: Sequence[Cause] = ()
+    accept: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class FlowReview:
+    """Turns the compared flows of a change into concerns.
+
+    `recorded_senders` are the queue managers on which the traffic has puts.
+    """
+
+    effect: Effect
+    blame: Blame
+    acceptance: Acceptance
+    recorded_senders: frozenset[str] = frozenset()
+    finds_single_points: bool = True
+
+    def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
+        """Yield one concern for each kind of difference and set of causes."""
+        found = [y for x in changes if x.is_touched for y in self._differences(x)]
+        failing = {x.change.put for x in found if x.verdict != Verdict.OK or x.kind == Kind.STOPPED}
+        if self.finds_single_points:
+            found += self._single_points(x for x in changes if x.put not in failing)
+        groups: dict[tuple[Kind, Verdict, bool], dict[tuple[Cause, ...], list[_Difference]]]
+        groups = defaultdict(lambda: defaultdict(list))
+        for x in found:
+            accepted, accept = self._acceptance(x) if x.verdict != Verdict.OK else (False, [])
+            causes = self.blame.causes(x.change, x.ending)
+            origins = tuple(sorted({y.origin for y in causes}))
+            groups[x.kind, x.verdict, accepted][origins].append(
+                x._replace(causes=causes, accept=accept)
+            )
+        for (*_, accepted), by_causes in groups.items():
+            for group in _merged(by_causes).values():
+                yield _concern(self.effect, group, accepted=accepted)
+
+    def _acceptance(self, one: _Difference) -> tuple[bool, list[str]]:
+        """Return whether a difference is accepted, and the narrowest patterns that would do it."""
+        change, ending, covers = one.change, one.ending, self.acceptance.covers
+        put, name, defined = change.put, opened_name(change.put), self.effect.changed.defined
+        is_removed = all(_is_missing(put, x) for x in change.after.endings)
+        is_covered = covers(put, is_removed=is_removed)
+        if put.qmgr not in defined or not ending:
+            return is_covered, [f"*@{put.qmgr}"]
+        if one.kind == Kind.CHANNEL:
+            names = (ending.object, ending.channel)
+            return any(covers(Put(ending.owner, x)) for x in names), [ending.object]
+        if one.kind == Kind.DIVERTED:
+            pattern = f"{name}={ending.queue}" if ending.queue else name
+            return covers(put, moved_to=ending.queue), [pattern]
+        if lost := _lost_subscriptions(change, ending):
+            # A subscription is accepted by its own name, or with its retired queue manager.
+            own = [Put(x.qmgr, x.sub_name if x.qmgr in defined else x.qmgr) for x in lost]
+            kept = partial(self.effect.changed.row, SUBSCRIPTIONS, column=c.SUB_NAME)
+            is_named = all(covers(x, is_removed=not kept(x.qmgr, value=x.object_name)) for x in own)
+            return is_covered or is_named, [x.object_name for x in own]
+        if not (ending.is_harm and self.blame.is_redirected(change.after, ending)):
+            return is_covered, [name]
+        # Nobody means a new route to fail, except at an object that is switched off for now.
+        is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
+        is_named = is_off and covers(Put(ending.owner, ending.object))
+        return is_covered and is_named, [name, ending.object] if is_off else []
+
+    def _differences(self, change: FlowChange) -> list[_Difference]:
+        harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
+        is_delay = bool(harm) and self._is_unused_route(change, harm)
+        # A new name for a partner's queue can never be followed, but it takes nothing away.
+        leaving = {x: y for x, y in change.unknowns.items() if x.cause == "NOT_INGESTED"}
+        unknowns = {
+            x: y for x, y in change.unknowns.items() if not (change.is_new and x in leaving)
+        }
+        parts = [
+            (Kind.STOPPED, Verdict.OK if is_delay else Verdict.HARM, harm),
+            (Kind.UNCONFIRMED, Verdict.UNKNOWN, unknowns),
+            (Kind.UNCONFIRMED, Verdict.OK, leaving if change.is_new else {}),
+            (Kind.NO_READER, Verdict.OK, change.newly_unread),
+            (Kind.REPAIRED, Verdict.OK, change.repaired),
+        ]
+        found = [
+            _Difference(Kind.CHANNEL if _is_of_channel(kind, x) else kind, verdict, change, y, x)
+            for kind, verdict, part in parts
+            for x, y in part.items()
+        ]
+        found += self._diversions(change)
+        moved = sum(abs(new - old) for old, new in _shifts(change).values())
+        if moved and not change.is_new and all(x.kind == Kind.NO_READER for x in found):
+            found.append(_Difference(Kind.SHIFTED, Verdict.OK, change, min(moved / 2, 1.0)))
+        return found
+
+    def _is_unused_route(self, change: FlowChange, harm: Iterable[Ending]) -> bool:
+        """Return whether a stopped cluster channel holds up only puts that nobody seems to make.
+
+        Any stopped channel holds up the messages that name its queue manager. Traffic often lacks
+        replies, which do so, and a queue manager that makes puts can be waiting for them.
+        """
+        senders, snapshot = self.recorded_senders, self.effect.changed.snapshot
+        if not senders or change.put.object_name != ANY_QUEUE or change.messages:
+            return False
+        return senders.isdisjoint(x.qmgr for x in change.before.eventual) and all(
+            x.cause == "CHANNEL_DOWN" and snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x.object])
+            for x in harm
+        )
+
+    def _is_inherited(self, change: FlowChange, ending: Ending) -> bool:
+        """Return whether a new flow is disabled from the start, or only meets an old fault."""
+        if not change.is_new:
+            return False
+        network = self.effect.before.network
+        is_disabled = ending.reason in _DISABLED or ending.cause == "GET_DISABLED"
+        if is_disabled and not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object]):
+            return ending.qmgr == change.put.qmgr
+        places = [x.place for x in change.after.path_to(ending)]
+        met = [(x.qmgr, y) for x in places for y in (x.object_name, x.object_qmgr) if y]
+        met += [(ending.owner, ending.object), (ending.owner, opened_name(change.put))]
+        return ending.owner != change.put.qmgr and not any(self.blame.is_edited(*x) for x in met)
+
+    def _diversions(self, change: FlowChange) -> Iterator[_Difference]:
+        """Yield the new destinations that are more than another instance of the same queue."""
+        put, shifts = change.put, _shifts(change)
+        lost = {queue for (_, queue), (old, new) in shifts.items() if new < old}
+        # Messages that used to leave the snapshot and now stay in it are diverted too.
+        left = (
+            x for x in change.before.eventual if x.is_unknown and x not in change.after.eventual
+        )
+        lost |= {x.queue for x in left if x.queue and x.qmgr not in self.effect.changed.defined}
+        earlier = _arrivals(change.before)
+        passed = {x.place.qmgr for x in change.before.hops}
+        for ending, share in change.after.eventual.items() if lost else ():
+            if not ending.has_arrived or (ending.qmgr, ending.queue) in earlier:
+                continue
+            is_instance = ending.queue in lost and _is_balanced(change.after, ending)
+            if is_instance and ending.qmgr not in passed:
+                continue
+            # Every new host of a cluster queue keeps its own puts, but few hosts make any.
+            is_usual = is_instance and ending.qmgr == put.qmgr and not change.messages
+            verdict = Verdict.OK if is_usual else Verdict.HARM
+            yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
+
+    def _single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
+        narrowed = {
+            x.put: x
+            for x in changes
+            if x.before is not x.after
+            and not (x.before.problems or x.after.problems)
+            and _routes(x.before) - _routes(x.after)
+        }
+        now = single_points_of_failure(self.effect.after, [*narrowed]) if narrowed else {}
+        exposed = [x for x, points in now.items() if points]
+        earlier = single_points_of_failure(self.effect.before, exposed) if exposed else {}
+        for put in exposed:
+            old = earlier.get(put, ())
+            # A flow that only moves from one single host to another is no more exposed.
+            if len(now[put]) > len(old):
+                names = {x.name for x in now[put] if x not in old}
+                points = listed(names & self.effect.changed.defined) or f"channel {listed(names)}"
+                yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
+
+
+def _is_of_channel(kind: Kind, ending: Ending) -> bool:
+    """Return whether the channel may work all the same, so that its name accepts the finding."""
+    is_unsure = ending.is_unknown or ending.cause == "PORT"
+    return kind != Kind.REPAIRED and bool(ending.channel) and is_unsure
+
+
+def _is_missing(put: Put, ending: Ending) -> bool:
+    is_unknown_name = ending.reason in UNKNOWN_NAMES and ending.object == opened_name(put)
+    return ending.qmgr == put.qmgr and (is_unknown_name or ending.cause == "NOT_INGESTED")
+
+
+def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription]:
+    """Return the subscriptions whose copies an ending misses."""
+    if ending.disposition != Disposition.NO_SUBSCRIBER:
+        return []
+    old, new = (
+        {(x.qmgr, x.sub_name): x for y in flow.steps for z in y.transfers if (x := z.subscription)}
+        for flow in (change.before, change.after)
+    )
+    lost = [old[x] for x in sorted(old.keys() - new.keys())]
+    # An alias or a remote queue can lie between a subscription and the queue that got its copies.
+    ends = {(x.qmgr, x.queue) for x in change.before.endings}
+    return [
+        x
+        for x in lost
+        if (x.qmgr, x.dest) == (ending.qmgr, ending.queue) or (x.qmgr, x.dest) not in ends
+    ]
+
+
+def sender_rank(effect: Effect, put: Put) -> tuple[bool, ...]:
+    """Sort the puts that an application is likely to make first, to use them as examples."""
+    return put.object_name == ANY_QUEUE, *_role(effect.before.network, put.qmgr)
+
+
+@per_network
+def _role(network: Network, qmgr: str) -> tuple[bool, bool]:
+    """Return whether a queue manager is a full repository, and whether it lacks client channels."""
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+    channels = network.definitions(qmgr, "channel").items()
+    return (
+        any(x[c.QMTYPE] == QmType.REPOS for x in receivers),
+        not any(y[c.SUBTYPE] == "SVRCONN" and not x.startswith("SYSTEM.") for x, y in channels),
+    )
+
+
+def _is_balanced(flow: Flow, ending: Ending) -> bool:
+    """Return whether a cluster chose the destination, as opposed to a definition that names it."""
+    return any(
+        x[c.DEST_QMGR] == ending.qmgr and x[c.CLUSTER] and hop.plan[c.RESOLVED_QMGR] != ending.qmgr
+        for hop in flow.hops
+        for x in hop.routes
+    )
+
+
+def _routes(flow: Flow) -> set[object]:
+    return {(x.hop.place.qmgr, y) for x in flow.steps for y in alternatives(x)}
+
+
+def _arrivals(flow: Flow) -> dict[tuple[str, str], float]:
+    shares: dict[tuple[str, str], float] = defaultdict(float)
+    for ending, share in (*flow.eventual.items(), *flow.streamed.items()):
+        if ending.has_arrived:
+            shares[ending.qmgr, ending.queue] += share
+    return shares
+
+
+def _shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
+    old, new = _arrivals(change.before), _arrivals(change.after)
+    return {x: (old[x], new[x]) for x in sorted({*old, *new}) if abs(old[x] - new[x]) > _TOLERANCE}
+
+
+def _merged(
+    groups: Mapping[tuple[Cause, ...], list[_Difference]],
+) -> dict[tuple[Cause, ...], list[_Difference]]:
+    """Add each group to one with more flows whose causes include its own."""
+    merged: dict[tuple[Cause, ...], list[_Difference]] = {}
+    containing: dict[Cause, list[tuple[Cause, ...]]] = defaultdict(list)
+    for causes in sorted(groups, key=lambda x: (-len(groups[x]), -len(x), x)):
+        wider = (x for y in causes[:1] for x in containing[y] if {*causes} <= {*x})
+        home = next(wider, causes)
+        merged.setdefault(home, []).extend(groups[causes])
+        for cause in causes if home == causes else ():
+            containing[cause].append(causes)
+    return merged
+
+
+def _concern(effect: Effect, group: Sequence[_Difference], *, accepted: bool) -> Finding:
+    def interest(x: _Difference) -> tuple[object, ...]:
+        """Prefer traffic, then an application's put, then the sender furthest from the change."""
+        hops = max(len(y.steps) for y in (x.change.before, x.change.after))
+        return (
+            -x.change.messages * x.share,
+            sender_rank(effect, x.change.put),
+            -hops,
+            x.change.put,
+        )
+
+    ordered = sorted(group, key=interest)
+    first = ordered[0]
+    share = sum(x.share for x in ordered if x.change is first.change and _is_alike(x, first))
+    ending = first.ending if first.kind != Kind.REPAIRED else None
+    # The usual advice for an unknown name does not suit one that was just removed.
+    has_fix = ending and first.kind != Kind.DIVERTED and not _is_missing(first.change.put, ending)
+    return concern(
+        first.kind,
+        first.verdict,
+        _text(first._replace(share=share)),
+        sorted({y for x in group for y in x.causes}),
+        affected_flows((x.change.put, x.share, x.change.messages) for x in ordered),
+        about=(ending.owner, ending.object) if ending else ("", ""),
+        path=path_text(first.change.after, ending) if ending else (),
+        fix=ending.fix if ending and has_fix else "",
+        confirm=ending.fix if ending and ending.is_unknown else "",
+        accepted=accepted,
+        accept=(y for x in ordered for y in x.accept) if all(x.accept for x in group) else (),
+    )
+
+
+def _is_alike(one: _Difference, other: _Difference) -> bool:
+    return len({x.ending and (x.ending.disposition, x.ending.reason) for x in (one, other)}) == 1
+
+
+def path_text(flow: Flow, ending: Ending) -> list[str]:
+    """Return each hop on the way to an ending, as the queue manager and the name put to there."""
+    return [f"{x.place.qmgr} ({opened_name(x.place)})" for x in flow.path_to(ending)]
+
+
+def _destination(ending: Ending) -> str:
+    return Put("", ending.queue or "a subscriber's queue", ending.qmgr).target
+
+
+def _text(one: _Difference) -> str:
+    change, ending, put = one.change, one.ending, one.change.put
+    messages = f"messages from {put.qmgr} to {put.target}"
+    if one.kind == Kind.SINGLE_POINT:
+        return f"{messages} now depend on {one.points}"
+    if ending is None:
+        shifts = sorted(_shifts(change).items(), key=lambda x: -abs(x[1][1] - x[1][0]))
+        shown = [
+            f"{x} from {percent(a)} to {percent(b)}" for (x, _), (a, b) in shifts[:_MOST_SHARES]
+        ]
+        return f"the share of {messages} changes on {', '.join(shown)}" + (
+            ", ..." if shifts[_MOST_SHARES:] else ""
+        )
+    if ending.is_unknown:
+        return f"cannot confirm that {messages} arrive: {ending.detail}"
+    if ending in change.after.streamed or change.after.is_publication:
+        messages = f"copies of the {messages}"
+    elif one.share < 1 - _TOLERANCE:
+        messages = f"{percent(one.share)} of the {messages}"
+    if one.kind == Kind.DIVERTED:
+        earlier = listed(_destination(x) for x in change.before.eventual if not x.is_harm)
+        own = ", the sender itself," if ending.qmgr == put.qmgr else ""
+        return f"{messages} now end on {_destination(ending)}{own} instead of {earlier}"
+    if one.kind == Kind.REPAIRED:
+        return f"{messages} now arrive; they were {ending.phrase}"
+    return f"{messages} are {ending.phrase}: {ending.detail}"
+
+
+# MERGED sources:
+# Report what a change takes from clients, partners and other senders that no flow shows.
+
+
+def source_concerns(
+    effect: Effect,
+    flows: Iterable[FlowChange],
+    statements: Iterable[Statement],
+    blame: Blame,
+    acceptance: Acceptance,
+) -> Iterator[Finding]:
+    """Yield a finding for each obstacle, unless a flow meets the same one."""
+    yield from _unseen_removals(effect.before.network, statements, acceptance)
+    lost = lost_sources(effect.after.network)
+    changed = (x for x in flows if x.is_changed) if lost else ()
+    met = {(y.cause, y.owner, y.object) for x in changed for y in x.after.problems}
+    for x in (x for x in lost if (x.cause, x.owner, x.object) not in met):
+        edits = blame.of_obstacle(x)
+        is_removed = any(y.name == x.object and not y.new for y in edits)
+        yield concern(
+            Kind.CHANNEL,
+            Verdict.UNKNOWN,
+            x.text,
+            [y.cause for y in edits],
+            about=(x.owner, x.object),
+            fix=x.fix,
+            confirm=x.confirm,
+            accepted=acceptance.covers(Put(x.owner, x.object), is_removed=is_removed),
+        )
+
+
+def _unseen_removals(
+    network: Network, statements: Iterable[Statement], acceptance: Acceptance
+) -> Iterator[Finding]:
+    """Doubt the removal of a mapping rule that the files lack, which may let a channel in."""
+    for x in statements:
+        if not x.rule or x.is_removed or not x.rule.action.startswith("REMOVE"):
+            continue
+        is_known = any(is_about(x.rule, name) for name in network.definitions(x.qmgr, CHLAUTH))
+        if not (is_known or x.rule.type.startswith("BLOCK") or has_all_rules(network, x.qmgr)):
+            profile, shown = x.key[2], commands.display("CHLAUTH", "*", "ALL")
+            yield concern(
+                Kind.CHANNEL,
+                Verdict.UNKNOWN,
+                f"the removed CHLAUTH rule for {profile} on {x.qmgr} is not in the files",
+                [x.cause],
+                about=(x.qmgr, profile),
+                fix=f"add the output of {shown} from {x.qmgr}",
+                confirm=f"{shown} on {x.qmgr}",
+                accepted=acceptance.covers(Put(x.qmgr, profile), is_removed=True),
+            )

@@ -1,0 +1,527 @@
+"""Find the MQSC in a repository, and build the snapshots of two versions."""
+
+import hashlib
+import os
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
+from functools import partial
+from itertools import combinations
+from operator import call
+from pathlib import Path, PurePath
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.analyses.review.statements import (
+    UNNAMED,
+    Key,
+    Statement,
+    is_mqsc_file,
+    rejected_line,
+    statements_in,
+    unreadable,
+)
+from clwl_spark.checks.findings import Finding
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.deployments import is_documentation
+from clwl_spark.mq.read.keywords import MQ_SYNTAX
+from clwl_spark.mq.read.owners import PLACEHOLDER, Evidence, Owner, Owners, defined_in
+from clwl_spark.mq.read.records import Reject, TextState
+from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.paths.changes.apply import tables_with_views, with_current_views
+from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, read_files
+from clwl_spark.snapshots.project import (
+    Entry,
+    Project,
+    absolute,
+    environments_of,
+    project_of,
+    refusal,
+)
+from clwl_spark.snapshots.qmgr_rows import EVERYBODY, TABLES_DISPLAYED, owners_of
+from clwl_spark.snapshots.qmgr_update import Neighbours
+from clwl_spark.snapshots.reading import Tables, read_snapshot
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.spark.machine import map_in_processes
+from clwl_spark.tables import columns as c
+from clwl_spark.text.limits import DUMP_BYTES
+
+# MERGED repository:
+# Read a repository as it is: find its MQSC, whose it is, and the environments to compare.
+
+
+_OF_MQ: Final = re.compile(rf"\b(?:{MQ_SYNTAX.statement}|AMQ\d{{4}})")
+_STATEMENT: Final = re.compile(rf"\b{MQ_SYNTAX.statement}(?:(?<=\()|[ \t]+(?:\w+ ?\(|[+${{]))")
+"""A command with an argument, unlike a task that is called "stop qmgr if running"."""
+_AUTOMATION: Final = re.compile(r"(?i)\.(?:bash|bat|cmd|expect|ksh|ps1|sh|tf|ya?ml)$")
+"""These files test for message codes, so a code does not show that they are MQ's output."""
+_TOOL_FOLDER: Final = re.compile(
+    r"(?i)node_modules|\.(?:\..*|bzr|git|hg|jj|svn|idea|gradle|m2|terraform|[nt]ox|direnv|v?env"
+    r"|.*(?:backup|cache|checkpoint|history|snapshot|trash|worktree).*|bak|old|pc|te?mp)"
+)
+_TOOL_MARKERS: Final = frozenset({".git", "CACHEDIR.TAG", "_delta_log", "conda-meta", "pyvenv.cfg"})
+_PROGRAMS: Final = re.compile(
+    r"(?i)(?:\.(?:c|cpp|cs|go|gradle|groovy|h|java|[jt]sx?|kt|py|rb|rs|scala)|jenkinsfile)$"
+)
+_MEDIA: Final = re.compile(
+    r"(?i)\.(?:bar|class|css|dll|docx|drawio|ear|exe|gif|ico|ipynb|jar|jpe?g|lock|map|mp4|pdf|png"
+    r"|pptx|so|svg|war|xlsx)$"
+)
+_COMMAND_LINE: Final = re.compile(
+    r"(?m)^.{0,200}?\b(?:DEFINE|ALTER|DELETE|SET) +(?:[A-Z]+ ?\(|QMGR\b|AUTHREC\b).{0,400}"
+)
+
+
+@dataclass
+class Tree:
+    """All files on one side of a change, by the names that the report uses.
+
+    Attributes:
+        root: the file or folder, as the report names it.
+        actual: where it is, which is a temporary folder for a git revision.
+        texts: the content of each file that has to do with MQ.
+        others: the content of the unrelated files; only a hash and any MQSC for programs and media.
+        skipped: why each backup, rollback script or excluded file is left out.
+        parsed: each file's reading, by its content and its observer.
+    """
+
+    root: Path
+    actual: Path
+    sources: Sources = field(default_factory=lambda: Sources((), ""))
+    texts: dict[str, str] = field(default_factory=dict)
+    others: dict[str, str] = field(default_factory=dict)
+    skipped: dict[str, str] = field(default_factory=dict)
+    parsed: dict[tuple[str, str | None], FileReading] = field(default_factory=dict)
+    readings: Sequence[FileReading] = ()
+
+    def read(self, sources: Sources, earlier: "Tree | None" = None) -> None:
+        """Read the files. Work done for `earlier` is not repeated."""
+        unopened = [x for x in sources.files if x != self.actual and is_program_or_media(x.name)]
+        for file in (*unopened, *(Path(x.file) for x in sources.skipped)):
+            self.others[self.shown(file)] = _outline(file)
+        for file in self.actual.rglob(".env*") if self.actual.is_dir() else ():
+            if file.is_file() and not file.is_symlink():
+                self.others[self.shown(file)] = _bytes(file).decode(errors="replace")
+        self.skipped = {self.shown(x.file): x.why for x in sources.skipped}
+        self.sources = replace(sources, files=tuple(sorted({*sources.files} - {*unopened})))
+        parsed = earlier.parsed if earlier else _parsed_on_all_cores(self.sources)
+
+        def parse(text: str, path: str, observer: str | None) -> FileReading:
+            name, key = self.shown(path), (text, observer_of(observer, path))
+            known = parsed.get(key)
+            is_reusable = known and not (known.error or known.ini)
+            reading = (
+                _moved(known, name) if known and is_reusable else read_states(text, name, key[1])
+            )
+            if path != str(self.actual) and is_foreign(text, reading):
+                self.others[name] = text
+                return FileReading(name, (), ())
+            self.texts[name], self.parsed[key] = text, reading
+            return reading
+
+        self.readings = read_files(replace(self.sources, parse=parse), ignore_progress)
+
+    def shown(self, path: str | Path) -> str:
+        """Return the report's name for a file below `actual`."""
+        if self.actual == self.root:
+            return str(path)
+        return str(Path(str(path).replace(str(self.actual), str(self.root), 1)))
+
+    def relative(self, name: str) -> str:
+        """Return the part of a file's name that both versions share."""
+        prefix = "" if self.root == Path() else str(self.root)
+        return name.removeprefix(prefix).lstrip("/\\")
+
+    def entry(self, name: str) -> Entry:
+        """Return the project file's settings for a file."""
+        path = str(self.actual / self.relative(name))
+        return project_of(self.sources.projects, path).entry(path)
+
+    @property
+    def unreadable(self) -> list[Reject]:
+        """The links and devices, which could have definitions."""
+        return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
+
+
+class Part(NamedTuple):
+    """The files of one environment on one side of a change."""
+
+    tree: Tree
+    owners: Owners
+
+    @property
+    def contents(self) -> list[tuple[str, str, tuple[str, ...]]]:
+        """The name, text and queue managers of each file that has to do with MQ."""
+        own = (x for x in self.owners.readings if x.source in self.tree.texts)
+        return [
+            (self.tree.relative(x.source), x.script or self.tree.texts[x.source], x.qmgrs)
+            for x in own
+        ]
+
+
+def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
+    """Split one or two versions into environments, and return those that differ, or else one.
+
+    A single version gives all of its environments. Files outside any environment are in each.
+
+    Raises:
+        IngestError: some files cannot be placed. The error has a project file for them.
+    """
+    files = [(x, y) for x in trees for y in x.readings if y.source in x.texts or y.deployment]
+    places = environments_of(x.relative(y.source) for x, y in files)
+    places |= {x.relative(y.source): z for x, y in files if (z := x.entry(y.source).environment)}
+    found = {x: _parts(trees, places, x) for x in sorted({*places.values()}) or [""]}
+    changed = {x: y for x, y in found.items() if not y[1:] or y[0].contents != y[1].contents}
+    reviewed = changed or dict([max(found.items(), key=lambda x: len(x[1][-1].contents))])
+    problems = {x: [*_problems(parts, places)] for x, parts in found.items()}
+    if problem := next((why for x in reviewed for _, _, why in problems[x]), ""):
+        raise _refusal(problem, trees[-1], [y for x in problems.values() for y in x])
+    return reviewed
+
+
+def _parts(trees: Sequence[Tree], places: Mapping[str, str], name: str) -> list[Part]:
+    """Name the queue managers so that both versions agree, unless their deployments differ."""
+
+    def named(tree: Tree, other: Part | None) -> Part:
+        # An environment's own files can override the shared ones, so they come last.
+        own = [
+            x
+            for place in dict.fromkeys(("", name))
+            for x in tree.readings
+            if places.get(tree.relative(x.source), "") == place
+        ]
+        known = _known_from(other, tree, own) if other else {}
+        owners = Owners(own).infer(tree.sources.observer, tree.sources.members, known)
+        return Part(tree, owners.guess(other.owners if other else None))
+
+    old = named(trees[0], None)
+    if not trees[1:]:
+        return [old]
+    new = named(trees[1], old)
+    is_open = any(x.is_guess for x in old.owners.inferred.values()) or old.owners.nameless
+    return [named(trees[0], new) if is_open else old, new]
+
+
+def _known_from(other: Part, tree: Tree, readings: Sequence[FileReading]) -> dict[str, Owner]:
+    """A change may remove or misspell the very channel that showed whose file it is."""
+    known: dict[str, Owner] = {}
+    for x in (x for x in other.owners.readings if x.qmgrs):
+        owner = other.owners.inferred.get(x.source, Owner(x.qmgrs, Evidence.OTHER_VERSION))
+        if owner.evidence in (Evidence.MOUNT, Evidence.RESOURCE):
+            owner = replace(owner, evidence=Evidence.OTHER_VERSION)
+        is_whole = not (owner.hidden or x.qmgrs[1:])
+        if is_whole and owner.evidence != Evidence.PLACEHOLDER:
+            known[other.tree.relative(x.source)] = owner
+    names = {y.upper(): y for x in other.owners.readings for y in x.qmgrs}
+    found = {}
+    for x in readings:
+        if name := names.get(PurePath(x.source).stem.upper()):
+            found[x.source] = Owner((name,), Evidence.FILE_NAME)
+        if same := known.get(tree.relative(x.source)):
+            found[x.source] = same
+    return found
+
+
+def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tuple[Part, str, str]]:
+    """Yield the files that need an entry in the project file, each with the reason."""
+    for part in reversed(parts):
+        tree, owners = part
+        yield from ((part, x.source, x.error) for x in owners.readings if x.error)
+        earlier = {*parts[0].tree.texts.values()}
+        for x in (x for x in owners.readings if x.is_named and not x.states):
+            text = tree.texts.get(x.source, "")
+            if text not in earlier and read_states(text, x.source, "%").states:
+                why = "a variable stands for its queue manager. Specify it with --observer"
+                yield part, x.source, f"{x.source}: {why}"
+        for one, two in _alternatives(part, places):
+            why = (
+                f"{one.source} and {two.source} define the same objects on {one.qmgrs[0]}, so they "
+                "seem to be for different environments. Review one folder at a time"
+            )
+            yield from ((part, x.source, why) for x in (one, two))
+
+
+def _alternatives(part: Part, places: Mapping[str, str]) -> Iterator[tuple[FileReading, ...]]:
+    """Yield the pairs of scripts in different folders that are unlikely to both run."""
+    tree, owners = part
+    by_qmgr: dict[str, list[FileReading]] = {}
+    for x in (x for x in owners.readings if x.script and len(x.qmgrs) == 1):
+        if not (tree.entry(x.source).qmgrs or tree.entry(x.source).environment):
+            by_qmgr.setdefault(x.qmgrs[0], []).append(x)
+    for pair in (y for x in by_qmgr.values() for y in combinations(x, 2)):
+        one, two = (PurePath(tree.relative(x.source)) for x in pair)
+        is_apart = one.parent != two.parent and places.get(str(one)) == places.get(str(two))
+        is_doubtful = one.name == two.name or all(x.source in owners.inferred for x in pair)
+        if is_apart and is_doubtful and defined_in(pair[0]).keys() & defined_in(pair[1]).keys():
+            yield pair
+
+
+def _refusal(problem: str, latest: Tree, problems: Sequence[tuple[Part, str, str]]) -> Exception:
+    """Propose entries for the files of both versions, under their names in the later one."""
+    groups = []
+    for part in {id(x): x for x, _, _ in problems}.values():
+
+        def renamed(name: str, tree: Tree = part.tree) -> str:
+            return str(latest.root / tree.relative(name))
+
+        files = {y for x, y, _ in problems if x is part} | {*part.owners.nameless}
+        readings = [
+            replace(x, source=renamed(x.source), script=part.tree.texts.get(x.source, ""))
+            for x in part.owners.readings
+        ]
+        groups.append((Owners(readings), {*map(renamed, files)}))
+    root = absolute(latest.root if latest.root.is_dir() else latest.root.parent)
+    is_current = latest.actual == latest.root and latest.sources.projects
+    return refusal(problem, groups, latest.sources.projects[0] if is_current else Project(root))
+
+
+def is_program_or_media(name: str) -> bool:
+    """Return whether a file's name shows that it is not a script or a dump."""
+    return bool(_PROGRAMS.search(name) or _MEDIA.search(name))
+
+
+def is_foreign(text: str, reading: FileReading) -> bool:
+    """Return whether a file in a folder has nothing to do with the queue managers' definitions."""
+    if is_documentation(reading.source) or not text.strip():
+        return True
+    is_read = reading.states or reading.ini or reading.error
+    evidence = _STATEMENT if _AUTOMATION.search(reading.source) else _OF_MQ
+    return not (is_read or is_mqsc_file(reading.source) or evidence.search(text))
+
+
+def hidden_mqsc(root: Path) -> list[Path]:
+    """Return the files with MQSC in hidden folders such as .github, but not in those of tools."""
+    found: list[Path] = []
+    for folder, folders, names in os.walk(root):
+        folders[:] = [x for x in folders if not _TOOL_FOLDER.fullmatch(x)]
+        parts = Path(folder).relative_to(root).parts
+        if parts and not _TOOL_MARKERS.isdisjoint(os.listdir(folder)):  # noqa: PTH208
+            folders.clear()
+        elif any(x.startswith(".") for x in parts):
+            found += (Path(folder, x) for x in names if not (x[0] == "." or _MEDIA.search(x)))
+    return [
+        x
+        for x in sorted(found)
+        if x.is_file() and not x.is_symlink() and x.stat().st_size <= DUMP_BYTES
+        if is_mqsc_file(x.name) or _STATEMENT.search(_bytes(x).decode(errors="replace"))
+    ]
+
+
+def _bytes(file: Path) -> bytes:
+    with suppress(OSError):
+        return file.read_bytes()
+    return b""
+
+
+def _outline(file: Path) -> str:
+    data = _bytes(file)
+    text = data.decode(errors="replace") if _PROGRAMS.search(file.name) else ""
+    return "\n".join([hashlib.sha256(data).hexdigest(), *_COMMAND_LINE.findall(text)])
+
+
+def _parsed_on_all_cores(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
+    """Parse many files ahead, as `Tree.parsed` holds them. Few files are not worth it."""
+    if not sources.are_many:
+        return {}
+    files: list[tuple[str, str, str | None]] = []
+
+    def collect(text: str, path: str, observer: str | None) -> FileReading:
+        if is_mqsc_file(path) or _OF_MQ.search(text):
+            files.append((text, path, observer_of(observer, path)))
+        return FileReading(path, (), ())
+
+    read_files(replace(sources, parse=collect), ignore_progress)
+    if len(files) <= FEW_FILES and sum(len(x[0]) for x in files) <= FEW_BYTES:
+        return {}
+    # A function of this module would make every worker import Spark and the path engine.
+    readings = map_in_processes(call, [partial(read_states, *x) for x in files])
+    return {(x[0], x[2]): y for x, y in zip(files, readings, strict=True)}
+
+
+def _moved(reading: FileReading, name: str) -> FileReading:
+    def renamed(rejects: Sequence[Reject]) -> list[Reject]:
+        return [replace(x, file=name) for x in rejects]
+
+    states = tuple(replace(x, source=name, rejects=renamed(x.rejects)) for x in reading.states)
+    return replace(reading, source=name, states=states, rejects=tuple(renamed(reading.rejects)))
+
+
+# MERGED versions:
+# Build the snapshots of two versions, and find the commands in which they differ.
+
+
+_SIMILAR: Final = 0.8
+
+
+@dataclass
+class Version:
+    """The definitions of one environment on one side of a change.
+
+    Attributes:
+        part: its files, after each has been given its queue managers.
+        snapshot_id: the name of its snapshot.
+        tables: the snapshot.
+        rejects: the records that could not be used.
+    """
+
+    part: Part
+    snapshot_id: str
+    tables: Tables = field(default_factory=dict)
+    rejects: Sequence[Reject] = ()
+
+    @property
+    def readings(self) -> Sequence[FileReading]:
+        """What each file says."""
+        return self.part.owners.readings
+
+    def build(self, earlier: "Version | None" = None) -> None:
+        """Build the snapshot. Work done for `earlier` is not repeated."""
+        kept = self._unchanged_qmgrs(earlier) if earlier else set()
+        base = _rows_of(earlier.tables, kept) if earlier and kept else None
+        rest = [
+            replace(x, states=tuple(y for y in x.states if y.qmgr not in kept))
+            for x in self.readings
+        ]
+        content = read_snapshot(rest, self.snapshot_id, base, merging=True)
+        self.tables, self.rejects = content.tables, [*content.rejects, *self.part.tree.unreadable]
+
+    def _unchanged_qmgrs(self, earlier: "Version") -> set[str]:
+        """Return the queue managers whose rows must be the same as in the earlier version."""
+        old, new = earlier.states(), self.states()
+        same = _same_qmgrs(old, new)
+        others = [[y for x in side if x not in same for y in side[x]] for side in (old, new)]
+        # Cluster views, receivers and cluster topics also decide other queue managers' rows.
+        observers = (earlier.tables[x][c.OBSERVER] for x in TABLES_DISPLAYED if earlier.tables)
+        has_views = any(pc.any(pc.not_equal(x, EVERYBODY)).as_py() for x in observers)
+        has_views |= any("CLUSQMGR" in y.attributes for x in others[1] for y in x.views)
+        is_isolated = Neighbours.of({}, others[0]) == Neighbours.of({}, others[1])
+        return same if is_isolated and not has_views else set()
+
+    def states(self) -> dict[str, list[TextState]]:
+        """Return what each file says, by queue manager."""
+        found: dict[str, list[TextState]] = {}
+        for state in (y for x in self.readings for y in x.states):
+            found.setdefault(state.qmgr, []).append(state)
+        return found
+
+    def statements(self, other: "Version") -> list[Statement]:
+        """Return the commands of the files that the other version does not have as they are."""
+        same = {(text, own) for (_, text), own in other.scripts().items()}
+        found: list[Statement] = []
+        for (file, text), own in self.scripts().items():
+            for x in () if (text, own) in same else statements_in(text, file)[0]:
+                names = [x.qmgr if x.qmgr in own else ""]
+                if x.qmgr == UNNAMED:
+                    names = [*own] or ["" if x.is_stored else UNNAMED]
+                found += (replace(x, qmgr=name) for name in names)
+        return found
+
+    def definitions(self, keys: Collection[Key]) -> dict[Key, Statement]:
+        """Return the last DEFINE command of each of some objects."""
+        qmgrs = {x[0] for x in keys}
+        found: dict[Key, Statement] = {}
+        for (file, text), names in self.scripts().items():
+            own = qmgrs.intersection(names)
+            for x in statements_in(text, file)[0] if own else ():
+                named = (replace(x, qmgr=y) for y in own if x.qmgr in (y, UNNAMED))
+                found |= {y.key: y for y in named if y.words[0] == "DEFINE" and y.key in keys}
+        return found
+
+    def scripts(self) -> dict[tuple[str, str], tuple[str, ...]]:
+        """Return the queue managers that run each text, by file and text."""
+        found: dict[tuple[str, str], tuple[str, ...]] = {}
+        texts = self.part.tree.texts
+        for x in (x for x in self.readings if x.source in texts):
+            key = (x.source, x.script or texts[x.source])
+            found[key] = (*found.get(key, ()), *x.qmgrs)
+        return found
+
+
+def _same_qmgrs(old: Mapping[str, list[TextState]], new: Mapping[str, list[TextState]]) -> set[str]:
+    return {x for x in new if _contents(new[x]) == _contents(old.get(x, ()))}
+
+
+def _contents(states: Sequence[TextState]) -> list[object]:
+    return [(replace(x, source="", rejects=[]), [y.text for y in x.rejects]) for x in states]
+
+
+def _rows_of(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
+    names = pa.array(sorted(qmgrs))
+    return {x: rows.filter(pc.is_in(owners_of(rows), names)) for x, rows in tables.items()}
+
+
+def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
+    """Apply `with_current_views` to the definitions as the files state them, without any view."""
+    if not tables_with_views(after):
+        return after
+    sides = [
+        {x: [replace(y, views=[]) for y in own] for x, own in side.states().items()}
+        for side in versions
+    ]
+    same = _same_qmgrs(*sides)
+    states = (tuple(y for x in side if x not in same for y in side[x]) for side in sides)
+    old, new = (read_snapshot([FileReading("", x, ())]).tables for x in states)
+    return with_current_views(before, after, (old, new))
+
+
+def new_qmgrs(before: Version, after: Version) -> set[str]:
+    """Return the queue managers that only new files describe, and that no earlier file mentions."""
+    old, new = before.part.tree, after.part.tree
+    was, now = before.states().keys(), after.states().keys()
+    if was - now:  # It may only have been renamed.
+        return set()
+    texts = old.texts | old.others
+    files = {*map(old.relative, texts)}
+    names = now - was - before.part.owners.declared_names() - after.part.owners.guessed_names()
+    names -= {y for x in after.readings if new.relative(x.source) in files for y in x.qmgrs}
+    earlier = [texts.get(x.source, "") for x in before.readings]
+    return {
+        x
+        for x in names - {PLACEHOLDER}
+        if not any(re.search(rf"(?<!\w){re.escape(x)}(?!\w)", y) for y in earlier if x in y)
+    }
+
+
+def changed_statements(before: Version, after: Version) -> list[Statement]:
+    """Return the commands that only one version has, the removed ones first."""
+    old, new = before.statements(after), after.statements(before)
+    return [*(replace(x, is_removed=True) for x in _lacking(old, new)), *_lacking(new, old)]
+
+
+def _lacking(statements: Sequence[Statement], others: Sequence[Statement]) -> Iterator[Statement]:
+    spare = Counter((x.qmgr, *x.text.split()) for x in others)
+    for x in statements:
+        key = (x.qmgr, *x.text.split())
+        spare[key] -= 1
+        if spare[key] < 0:
+            yield x
+
+
+def unreadable_changes(
+    old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[Statement]
+) -> list[Finding]:
+    """Report the changed lines that could not be read, given each version's rejected records."""
+    reasons = {(x.file, x.line, side is old): x.reason for side in (old, new) for x in side}
+    added = [x.text for x in changed if not x.is_removed]
+    found = {}
+    for x in changed:
+        place = (x.file, x.line, x.is_removed)
+        reason = reasons.get(place) or x.problem
+        # A command that MQ rejects had no effect. A corrected line is judged by its new form.
+        if reason and not (
+            x.is_removed and (x.rejection or get_close_matches(x.text, added, 1, _SIMILAR))
+        ):
+            found[place] = unreadable(x, reason)
+    spare = Counter(x.text for x in old)
+    # An unchanged line can have the same text as a new one.
+    for reject in sorted(new, key=lambda x: (x.file, x.line, False) in found):
+        spare[reject.text] -= 1
+        if spare[reject.text] < 0:
+            concern = unreadable(rejected_line(reject), reject.reason)
+            found.setdefault((reject.file, reject.line, False), concern)
+    return [*found.values()]

@@ -1,0 +1,286 @@
+"""The result of a review: findings, accepted flows and the verdict."""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Final
+
+from clwl_spark.checks.findings import AffectedFlow, Cause, Finding, Impact, rank, worst_verdict
+from clwl_spark.errors import InputError
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.model import ANY_QUEUE, Put
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import Row
+from clwl_spark.small_files import read_small_text
+
+# MERGED result:
+# The result of a review: its findings, and the verdict that follows from them.
+
+
+class Kind(StrEnum):
+    """What a finding of a review is about."""
+
+    STOPPED = "stopped"
+    DIVERTED = "diverted"
+    CHANNEL = "channel"
+    UNCONFIRMED = "unconfirmed"
+    UNREADABLE = "unreadable"
+    NO_READER = "no_reader"
+    SHIFTED = "shifted"
+    SINGLE_POINT = "single_point"
+    ASSERTION = "assertion"
+    REPAIRED = "repaired"
+    REJECTED = "rejected"
+    RESET = "reset"
+    ORDER = "order"
+    NOT_CHECKED = "not_checked"
+    GATE = "gate"
+
+
+_RESERVATIONS: Final = {
+    Kind.STOPPED: "messages that name a queue manager, of which none are recorded, would wait",
+    Kind.DIVERTED: "a new cluster instance keeps its own queue manager's messages",
+    Kind.UNCONFIRMED: "a new flow leaves these files",
+    Kind.NO_READER: "some go to a queue that nothing reads",
+    Kind.SINGLE_POINT: "there is a new single point of failure",
+    Kind.REJECTED: "MQ may reject a command",
+    Kind.RESET: "attributes are reset",
+    Kind.ORDER: "the order of the scripts matters",
+    Kind.NOT_CHECKED: "part of the change was not checked",
+}
+"""What the sentence of an `ok` must mention."""
+
+
+_IMPACTS: Final = {Verdict.HARM: Impact.HARM, Verdict.UNKNOWN: Impact.SUSPECTED}
+_INFORMATION: Final = {
+    Kind.NO_READER: Impact.UNREAD,
+    Kind.DIVERTED: Impact.DIVERTED,
+    Kind.SHIFTED: Impact.DIVERTED,
+    Kind.REPAIRED: Impact.RECOVERED,
+}
+
+
+def concern(  # noqa: PLR0913  (the fields of a finding)
+    kind: Kind,
+    verdict: Verdict,
+    text: str,
+    causes: Iterable[Cause] = (),
+    flows: Iterable[AffectedFlow] = (),
+    *,
+    about: tuple[str, str] = ("", ""),
+    path: Iterable[str] = (),
+    fix: str = "",
+    confirm: str = "",
+    safe_order: Iterable[Cause] = (),
+    accepted: bool = False,
+    accept: Iterable[str] | None = None,
+) -> Finding:
+    """Build a finding about a change.
+
+    `text` is a clause, and `about` is (qmgr, object). By default, the object's name accepts it.
+    """
+    patterns = filter(None, about[1:] if accept is None else accept)
+    return Finding(
+        kind,
+        *about,
+        text,
+        fix,
+        _IMPACTS.get(verdict) or _INFORMATION.get(kind, Impact.RISK),
+        established=verdict != Verdict.UNKNOWN,
+        confirm=confirm,
+        flows=tuple(flows),
+        causes=tuple(causes),
+        path=tuple(path),
+        safe_order=tuple(safe_order),
+        accepted=accepted,
+        accept=tuple(dict.fromkeys(patterns)) if verdict != Verdict.OK else (),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class BackOut:
+    """The MQSC that undoes a change.
+
+    Attributes:
+        scripts: the text for runmqsc, by queue manager.
+        limits: a sentence for each thing that it does not undo.
+        verified: applying it to the changed definitions gave the original ones.
+    """
+
+    scripts: Mapping[str, str]
+    limits: Sequence[str]
+    verified: bool
+
+    def to_json(self) -> Row:
+        """Return the value of `back_out`."""
+        return {"scripts": {**self.scripts}, "limits": [*self.limits], "verified": self.verified}
+
+
+@dataclass(frozen=True)
+class Review:
+    """What a change does.
+
+    Attributes:
+        concerns: its findings, the most important first.
+        changes: the definitions that differ.
+        flows: each flow that was compared, before and after.
+        old_problems: the number of faults that exist both before and after.
+        is_exhaustive: they were counted in all flows, not only those that the change can affect.
+        notes: what was assumed, and what a review never checks.
+        back_out: None unless it was requested.
+        allow_unknown: the verdict `unknown` does not fail the review.
+    """
+
+    concerns: Sequence[Finding]
+    changes: Sequence[Cause]
+    flows: Sequence[FlowChange] = field(repr=False)
+    old_problems: int
+    is_exhaustive: bool
+    notes: Sequence[str]
+    back_out: BackOut | None = None
+    allow_unknown: bool = False
+
+    @property
+    def worst(self) -> Finding | None:
+        """The finding that the verdict states, unless the verdict is `ok`."""
+        verdict = worst_verdict(self.concerns)
+        return next((x for x in self.concerns if x.verdict == verdict != Verdict.OK), None)
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict and its sentence."""
+        if worst := self.worst:
+            problems = [x for x in self.concerns if x.verdict != Verdict.OK]
+            more = f" (1 of {len(problems):,} problems)" if problems[1:] else ""
+            return Assessment(worst.verdict, f"{worst.summary}{more}.")
+        text = "no messages stop arriving"
+        if any(x.accepted for x in self.concerns):
+            text = "apart from what is accepted, no messages stop arriving"
+        elif not self.changes and not self.concerns:
+            text = "no definition changes, and no messages stop arriving"
+        kinds = {x.kind for x in self.concerns if not x.accepted}
+        but = ", and ".join(y for x, y in _RESERVATIONS.items() if x in kinds)
+        return Assessment(Verdict.OK, f"{text}, but {but}." if but else f"{text}.")
+
+    def fails(self, verdict: Verdict) -> bool:
+        """Return whether a verdict fails the review."""
+        return verdict == Verdict.HARM or (verdict == Verdict.UNKNOWN and not self.allow_unknown)
+
+    @property
+    def failed(self) -> bool:
+        """Whether `clwl review` exits with code 1."""
+        return self.fails(self.assessment.verdict)
+
+    def to_json(self) -> Row:
+        """Return the document of `clwl review --json`."""
+        return {
+            "verdict": self.assessment.verdict.value,
+            "verdict_text": self.assessment.summary,
+            "failed": self.failed,
+            "findings": [x.to_change_json() for x in self.concerns],
+            "changes": [x._asdict() for x in self.changes],
+            "flows_compared": len(self.flows),
+            "flows_changed": sum(x.is_changed for x in self.flows),
+            "old_problems": self.old_problems,
+            "old_problems_in": "all flows" if self.is_exhaustive else "compared flows",
+            "notes": [*self.notes],
+            "back_out": self.back_out and self.back_out.to_json(),
+        }
+
+
+# MERGED combined:
+# Combine the reviews of several environments into one.
+
+
+def combined(reviews: Mapping[str, Review]) -> Review:
+    """Return one review, given those of the environments by name. A lone one has the name ''."""
+    first, *others = reviews.values()
+    if "" in reviews:
+        return first
+    places: dict[Finding, list[str]] = {}
+    for name, review in reviews.items():
+        for x in review.concerns:
+            places.setdefault(x, []).append(name)
+    concerns = (replace(x, summary=f"in {listed(y)}, {x.summary}") for x, y in places.items())
+    note = f"Each environment is reviewed separately. This review covers {listed(reviews)}."
+    return replace(
+        first,
+        concerns=sorted(concerns, key=rank),
+        changes=[*dict.fromkeys(y for x in reviews.values() for y in x.changes)],
+        flows=[y for x in reviews.values() for y in x.flows],
+        old_problems=sum(x.old_problems for x in reviews.values()),
+        is_exhaustive=all(x.is_exhaustive for x in reviews.values()),
+        notes=[note, *dict.fromkeys(y for x in reviews.values() for y in x.notes)],
+        back_out=_back_out(reviews) if others and first.back_out else first.back_out,
+    )
+
+
+def _back_out(reviews: Mapping[str, Review]) -> BackOut:
+    parts = {name: x.back_out for name, x in reviews.items() if x.back_out}
+    return BackOut(
+        {f"{name}-{qmgr}": text for name, x in parts.items() for qmgr, text in x.scripts.items()},
+        [*dict.fromkeys(y for x in parts.values() for y in x.limits)],
+        all(x.verified for x in parts.values()),
+    )
+
+
+# MERGED acceptance:
+# The flows that a change is meant to stop or divert.
+
+
+ACCEPT_FILE: Final = ".clwl-accept"
+
+_PATTERN_LINE: Final = re.compile(r"(\*[@./]\S*|[^*].*)?[^\W_].*")
+"""A line that names something. As in MQSC, a leading asterisk begins a comment, unless @ . or /
+follows it. Rules and boxes have no letter or digit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Acceptance:
+    """Patterns of the form NAME[@SENDER][=QUEUE], in which * matches any characters.
+
+    A pattern with =QUEUE accepts only that the puts now end on that queue.
+
+    Attributes:
+        patterns: those given for this change.
+        inherited: those left in the file by earlier changes. They accept only that a name no
+            longer exists, or that a gate already failed, so that a forgotten line does not hide
+            a later fault.
+    """
+
+    patterns: Sequence[str] = ()
+    inherited: Sequence[str] = ()
+
+    def covers(self, put: Put, *, is_removed: bool = False, moved_to: str = "") -> bool:
+        """Return whether the change to a put is intended."""
+        name = opened_name(put)
+        for x in (*self.patterns, *(self.inherited if is_removed else ())):
+            text = f"{name}@{put.qmgr}" if "@" in x else name
+            is_move = bool(moved_to) and "=" in x and _matches(f"{text}={moved_to}", x)
+            if x == name or _matches(text, x) or is_move:
+                return True
+        return False
+
+
+def _matches(text: str, pattern: str) -> bool:
+    # Topic strings can contain the characters that are fnmatch's other wildcards.
+    return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
+
+
+def opened_name(put: Put) -> str:
+    """Return the queue, topic string, queue manager or queue manager alias that a put names."""
+    return put.object_qmgr if put.object_name == ANY_QUEUE else put.object_name
+
+
+def patterns_in(file: Path) -> list[str]:
+    """Read one pattern from each line. A # at the start or after a blank also begins a comment."""
+    try:
+        lines = read_small_text(file).splitlines()
+    except OSError as error:
+        raise InputError(f"cannot read the accepted names in {file}: {error.strerror}") from error
+    stripped = (re.sub(r"(^|\s)#.*", "", x).strip() for x in lines)
+    return [x for x in stripped if _PATTERN_LINE.fullmatch(x)]

@@ -1,0 +1,601 @@
+"""Run change scripts as runmqsc would, and build their back-out scripts."""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from pathlib import PurePath
+from typing import Final
+
+from clwl_spark.analyses.review.edits import Edit, edits_between, state_of
+from clwl_spark.analyses.review.result import BackOut, Kind, concern
+from clwl_spark.analyses.review.statements import (
+    UNNAMED,
+    Key,
+    Statement,
+    rejected,
+    rejected_line,
+    statements_in,
+    unreadable,
+)
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.errors import InputError, did_you_mean
+from clwl_spark.mq import commands, syntax
+from clwl_spark.mq.attributes import Risk, command_declaration
+from clwl_spark.mq.passwords import MASK
+from clwl_spark.mq.read.base import initial_value
+from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
+from clwl_spark.mq.read.records import DisplayObject, Reject, RuleChange, Script
+from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.sections import Section
+from clwl_spark.mq.read.security import is_about, rule_name
+from clwl_spark.mq.read.state import gather
+from clwl_spark.mq.read.strict import ParsedCommand, conflicts
+from clwl_spark.mq.read.texts import FileReading, observer_of
+from clwl_spark.mq.vocabulary import CHLAUTH
+from clwl_spark.paths.changes.apply import apply_readings
+from clwl_spark.paths.changes.scope import changed_rows
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.definitions import DEFINING_TABLES, ChangeScript, change_scripts
+from clwl_spark.snapshots.project import Entry
+from clwl_spark.snapshots.snapshot import Snapshot, among
+from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.tables import QUEUE_STATUS, TOPICS
+from clwl_spark.tables import columns as c
+
+# MERGED rejections:
+# Decide which commands of a script MQ would reject, given the objects that exist by then.
+
+
+EXISTS: Final = "it already exists, and the command has no REPLACE"
+MISSING: Final = "it does not exist"
+SAME_RULE: Final = "the rule already exists, and the command has no ACTION(REPLACE)"
+
+_TYPE_FIRST: Final = re.compile(r"[^)]*\)[\s,]*CHLTYPE\b", re.IGNORECASE)
+_OF_ZOS: Final = frozenset({"CMDSCOPE", "DEFCDISP", "IGQ", "QSGDISP", "QSGNAME", "SQQMNAME"})
+_SOME_CLUSTER: Final = "CLUSTER or CLUSNL"
+"""The key of a cluster if the files do not show which of the two attributes names it."""
+_INITIAL: Final = {"USAGE": "NORMAL", "CLROUTE": "DIRECT", "SUBSCOPE": "ALL", "WSCHEMA": "TOPIC"}
+
+
+@dataclass(frozen=True, slots=True)
+class _Object:
+    """An object's type, which can be blank, and the attributes that are known, without quotes."""
+
+    subtype: str
+    values: Mapping[str, str]
+
+
+@dataclass
+class Interpreter:
+    """Tracks the objects of all queue managers while commands run in order.
+
+    Attributes:
+        network: the definitions before the first command.
+        warnings: about commands that MQ rejects only on some platforms or while objects are in use.
+    """
+
+    network: Network
+    warnings: list[Finding] = field(default_factory=list)
+    _changed: dict[Key, _Object | None] = field(default_factory=dict)
+    _rules: dict[str, set[str]] = field(default_factory=dict)
+    _emptied: set[Key] = field(default_factory=set)
+
+    def run(self, statement: Statement) -> str:
+        """Return why MQ would reject a command. If it would not, record the command's effect."""
+        command, key = statement.parsed, statement.key
+        if statement.rejection or statement.problem or command is None:
+            return statement.rejection
+        if statement.rule:
+            return self._set_rule(statement.qmgr, statement.rule)
+        if not statement.is_stored or key[1] == "suspension":
+            return self._empty(key) if statement.action.startswith(("CLEAR Q", "MOVE Q")) else ""
+        old = self._object(key)
+        if why := self._conflict(statement, command, old):
+            return why
+        new = None if command.verb == "DELETE" else self._after(key, command, old)
+        if new and (why := next(self._broken_rules(key, command, old, new), "")):
+            return why
+        self._warn_of_platform(statement, command, old)
+        self._warn_if_in_use(statement, command, old)
+        if old or command.verb != "ALTER" or command.kind == "qmgr":
+            self._changed[key] = new
+        return ""
+
+    def impossible(self, statement: Statement, earlier: Network) -> str:
+        """Return why MQ would reject one of the commands that the network was built from."""
+        command, key = statement.parsed, statement.key
+        is_defining = statement.is_stored and statement.words[0] in ("DEFINE", "ALTER")
+        if statement.rejection or not (command and is_defining and (new := self._object(key))):
+            return statement.rejection
+        # A changed DEFINE can be meant for a queue manager that is built from scratch.
+        old = _stored(earlier, key) if command.verb == "ALTER" else None
+        return next(self._broken_rules(key, command, old, new), "")
+
+    def _empty(self, key: Key) -> str:
+        if (queue := self._object(key)) and queue.subtype not in ("", "QLOCAL"):
+            return f"it is a {queue.subtype}, not a QLOCAL"
+        self._emptied.add(key)
+        return ""
+
+    def _object(self, key: Key) -> _Object | None:
+        return self._changed[key] if key in self._changed else _stored(self.network, key)
+
+    def _conflict(self, statement: Statement, command: ParsedCommand, old: _Object | None) -> str:
+        qmgr, kind, name = key = statement.key
+        subtype = _stored_type(command)
+        if old and old.subtype and subtype and old.subtype != subtype:
+            return f"it is a {old.subtype}, not a {subtype}"
+        if kind == "qmgr" or name.startswith("SYSTEM."):
+            return ""
+        if command.verb == "DEFINE":
+            return self._define_conflict(key, command, old)
+        if old is None:
+            network = self.network
+            is_complete = network.has_all_queues if kind == "queue" else network.is_scripted
+            if is_complete(qmgr) or key in self._changed:
+                return MISSING
+            if command.verb == "DELETE":
+                why = f"the definitions of {qmgr} are incomplete, and lack {name}"
+                self.warnings.append(unreadable(statement, why))
+        return ""
+
+    def _define_conflict(self, key: Key, command: ParsedCommand, old: _Object | None) -> str:
+        values, subtype = command.values, _stored_type(command)
+        model = self._object((*key[:2], values["LIKE"])) if values.get("LIKE") else None
+        if model and model.subtype not in ("", subtype):
+            return f"LIKE names a {model.subtype}, not a {subtype}"
+        if old is None:
+            has_topic = values.keys() & {"LIKE", "TOPICSTR", "TOPICOBJ"}
+            return "it names no topic" if key[1] in ("sub", "topic") and not has_topic else ""
+        is_same = _is_group(old.values) == _is_group(values)
+        return EXISTS if is_same and "REPLACE" not in values else ""
+
+    def _after(self, key: Key, command: ParsedCommand, old: _Object | None) -> _Object:
+        subtype, values = _stored_type(command), command.values
+        if command.verb == "ALTER":
+            kept = {**old.values} if old else {}
+            if values.keys() & {"CLUSTER", "CLUSNL"}:
+                kept.pop(_SOME_CLUSTER, None)
+            return _Object(subtype, kept | values)
+        like = values.get("LIKE") or DEFAULT_OBJECTS.get((key[1], subtype), "")
+        model = self._object((*key[:2], like))
+        initial = {} if "LIKE" in values else _initial(key[1], subtype)
+        return _Object(subtype, initial | {**(model.values if model else {}), **values})
+
+    def _broken_rules(
+        self, key: Key, command: ParsedCommand, old: _Object | None, new: _Object
+    ) -> Iterator[str]:
+        def broken(x: _Object) -> Iterator[str]:
+            either = {"CLUSTER": x.values[_SOME_CLUSTER]} if _SOME_CLUSTER in x.values else {}
+            return conflicts(key[2], {**x.values, **either})
+
+        # A conflict that the definitions already have is not the fault of this command.
+        yield from (x for x in broken(new) if not old or x not in [*broken(old)])
+        for keyword in _changed_keywords(command, old, new) if old else ():
+            rule = syntax.parameters("DEFINE", key[1]).get(keyword)
+            if rule and rule.is_fixed and keyword != "QSGDISP":
+                yield f"{keyword} cannot be changed; DELETE the object and DEFINE it again"
+            if keyword == "CLROUTE" and all(x and x.values.get("CLUSTER") for x in (old, new)):
+                yield "CLROUTE cannot be changed while the topic is in a cluster"
+        stream = command.values.get("STREAMQ")
+        if stream and not (old and old.values.get("STREAMQ") == stream):
+            target = new if stream == key[2] else self._object((*key[:2], stream))
+            if target and target.subtype == "QMODEL":
+                yield f"MQ does not support streaming to a model queue, such as {stream}"
+            if target and target.values.get("STREAMQ"):
+                yield f"MQ does not support streaming to {stream}, which has a STREAMQ itself"
+        is_new_topic = (command.verb, key[1]) == ("DEFINE", "topic") and not old
+        if is_new_topic and (other := self._topic_with(key, new.values.get("TOPICSTR", ""))):
+            yield f"topic {other} already has this topic string"
+
+    def _topic_with(self, key: Key, string: str) -> str:
+        rows = self.network.rows(TOPICS, key[0], c.TOPICSTR, string)
+        names = {x[c.TOPIC] for x in rows if x[c.OBSERVER] == EVERYBODY}
+        names |= {x[2] for x in self._changed if x[:2] == key[:2]}
+        for name in sorted(names - {key[2]}) if string else ():
+            other = self._object((*key[:2], name))
+            if other and other.values.get("TOPICSTR") == string:
+                return str(name)
+        return ""
+
+    def _set_rule(self, qmgr: str, rule: RuleChange) -> str:
+        """MQ adds to a list of blocked users or addresses, but not to a mapping rule."""
+        if qmgr not in self._rules:
+            self._rules[qmgr] = {*self.network.definitions(qmgr, CHLAUTH)}
+        rules = self._rules[qmgr]
+        if rule.action == "ADD" and rule.type.endswith("MAP") and rule_name(rule) in rules:
+            return SAME_RULE
+        if rule.action.startswith("REMOVE"):
+            self._rules[qmgr] = {x for x in rules if not is_about(rule, x)}
+        else:
+            rules.add(rule_name(rule))
+        return ""
+
+    def _warn_of_platform(self, x: Statement, command: ParsedCommand, old: _Object | None) -> None:
+        if command.kind == "channel" and command.verb != "DELETE" and not _TYPE_FIRST.match(x.text):
+            qmgr = self._object((x.qmgr, "qmgr", ""))
+            if _OF_ZOS.isdisjoint(y for z in (command, old, qmgr) if z for y in z.values):
+                why = "except on z/OS, CHLTYPE must come directly after the channel's name"
+                self.warnings.append(unreadable(x, why))
+
+    def _warn_if_in_use(self, x: Statement, command: ParsedCommand, old: _Object | None) -> None:
+        """Warn of a command that the captured status would block. It may be different by then."""
+        if command.word != "QLOCAL" or not old:
+            return
+        status = self.network.row(QUEUE_STATUS, x.qmgr, c.QUEUE, command.name)
+        is_emptied = "PURGE" in command.values or x.key in self._emptied
+        columns = (c.IPPROCS, c.OPPROCS, *(() if is_emptied else (c.CURDEPTH,)))
+        usages = {y.get("USAGE") for y in (old.values, command.values)} - {None}
+        what = "the DELETE" if command.verb == "DELETE" else "a new USAGE without FORCE"
+        is_blocked = command.verb == "DELETE" or (len(usages) > 1 and "FORCE" not in command.values)
+        shown = " ".join(f"{y.upper()}({status[y]})" for y in columns if status.get(y))
+        if is_blocked and shown:
+            text = f"MQ rejects {what} of {command.name} while it still has {shown}"
+            self.warnings.append(concern(Kind.REJECTED, Verdict.OK, text, [x.cause]))
+
+
+def with_rejections(
+    unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[Statement]
+) -> list[Finding]:
+    """Report the new commands of two versions that MQ rejects, and the other unreadable lines."""
+    later = Interpreter(after)
+    added = (x for x in changed if not x.is_removed)
+    found = [rejected(x, why) for x in added if (why := later.impossible(x, before))]
+    causes = {x.causes[0] for x in found}
+    return [*found, *(x for x in unread if causes.isdisjoint(x.causes))]
+
+
+def _stored(network: Network, key: Key) -> _Object | None:
+    state = state_of(network, key)
+    if state is None:
+        return None
+    values = {x: state.get(x) for x in {*state.values, *state.stated & {*_INITIAL, "TOPICSTR"}}}
+    is_whole = state.is_whole or (key[1] == "qmgr" and network.is_scripted(key[0]))
+    # A row does not show whether its cluster comes from a namelist.
+    for single, listed in syntax.EXCLUSIVE:
+        if values.get(listed):
+            values.pop(single, None)
+        elif single in values and not (is_whole or key[1] == "topic"):
+            cluster = values.pop(single)
+            values |= {_SOME_CLUSTER: cluster} if key[1] == "queue" else {}
+    return _Object(state.subtype, (_initial(key[1], state.subtype) if is_whole else {}) | values)
+
+
+def _stored_type(command: ParsedCommand) -> str:
+    return command.subtype if command.kind in ("queue", "channel") else ""
+
+
+def _is_group(values: Mapping[str, str]) -> bool:
+    """Return whether it is a z/OS group definition, which exists next to its local copies."""
+    return values.get("QSGDISP") == "GROUP"
+
+
+def _initial(kind: str, subtype: str) -> dict[str, str]:
+    """Return the initial values of the attributes that the rules depend on."""
+    own = syntax.parameters("DEFINE", kind, subtype)
+    return {
+        x: _INITIAL.get(x) or initial_value(kind, subtype, x)
+        for x, rule in own.items()
+        if x in _INITIAL or (rule.is_fixed and kind == "sub")
+    }
+
+
+def _changed_keywords(command: ParsedCommand, old: _Object, new: _Object) -> Iterator[str]:
+    """Yield the attributes that a command states with another value than they are known to have."""
+    for keyword in sorted(command.values.keys() & old.values.keys()):
+        was, now = old.values[keyword], new.values[keyword]
+        # A subscription's stored topic string starts with that of its TOPICOBJ.
+        is_suffix = keyword == "TOPICSTR" and old.values.get("TOPICOBJ")
+        if was != now and not (is_suffix and (not now or was.endswith(f"/{now}"))):
+            yield keyword
+
+
+# MERGED scripts:
+# Run change scripts on a snapshot as runmqsc would: it skips a command that fails, and goes on.
+
+
+class UnknownTargetError(InputError):
+    """A script is for an unknown queue manager. The arguments are the file, the name and a hint."""
+
+    def __str__(self) -> str:
+        file, qmgr, hint = self.args
+        return (
+            f"cannot tell where {file} runs, because there is no queue manager {qmgr}. "
+            f"Name the file QMGR.mqsc, or use --observer QMGR; {hint}"
+        )
+
+
+class Scripts(dict[str, str]):
+    """The texts of scripts by file name, with the project file's entries and the skipped files."""
+
+    def __init__(self) -> None:
+        """Start without scripts."""
+        super().__init__()
+        self.entries: dict[str, Entry] = {}
+        self.skipped: dict[str, str] = {}
+
+    def only(self, files: Iterable[str]) -> "Scripts":
+        """Return some of the scripts."""
+        found = Scripts()
+        found.update({x: self[x] for x in files})
+        found.entries, found.skipped = self.entries, self.skipped
+        return found
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptRun:
+    """The snapshot after some scripts, the commands that ran, and the concerns about the others."""
+
+    snapshot: Snapshot
+    statements: Sequence[Statement]
+    concerns: Sequence[Finding]
+
+
+def read_scripts(
+    network: Network, texts: Mapping[str, str], observer: str | None
+) -> tuple[list[Statement], list[Reject]]:
+    """Return the commands of scripts, given by file name, and the lines that cannot be read."""
+    statements: list[Statement] = []
+    rejects: list[Reject] = []
+    for file, text in texts.items():
+        own, refused = statements_in(text, file)
+        stated = () if observer or not isinstance(texts, Scripts) else texts.entries[file].qmgrs
+        named = (replace(x, qmgr=y) if x.qmgr == UNNAMED else x for y in stated for x in own)
+        statements += dict.fromkeys(named) or _with_qmgrs(
+            own, network.defined, observer_of(observer, file)
+        )
+        rejects += refused
+    return statements, rejects
+
+
+def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
+    """Run scripts, given by file name, in order.
+
+    Raises:
+        InputError: the queue manager of a script is unknown.
+    """
+    statements, rejects = read_scripts(network, texts, observer)
+    for file in texts.keys() - {x.file for x in statements}:
+        if any(isinstance(x, DisplayObject) for x in scan(texts[file])):
+            raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
+    _check_qmgrs(statements, network.defined)
+    run = run_statements(network, statements, rejects)
+    used = {x.file for x in statements} | {x.file for x in rejects}
+    empty = [x for x in texts if x not in used and lacks_commands(texts[x], or_comments=not used)]
+    return replace(run, concerns=[*run.concerns, *map(without_commands, empty)])
+
+
+def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
+    """Return whether a script has text, such as an error log, but no command or definition."""
+    events = [*scan(text)] if text.strip() else []
+    has_text = bool(events or (or_comments and text.strip()))
+    return has_text and not any(isinstance(x, Script | DisplayObject) for x in events)
+
+
+def without_commands(file: str) -> Finding:
+    """Report a script in which no command was read."""
+    text, fix = f"no MQSC command was read in {file}", "check that this is the right file"
+    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix)
+
+
+def run_statements(
+    network: Network,
+    statements: Sequence[Statement],
+    rejects: Sequence[Reject] = (),
+    result: Snapshot | None = None,
+) -> ScriptRun:
+    """Run commands in order. `result` is the snapshot after them, if the caller has it."""
+    objects = Interpreter(network)
+    failures = {x: why for x in statements if (why := objects.run(x))}
+    tried = [x for x in statements if x.qmgr and x.action and x not in failures]
+    snapshot, refused = (
+        (result, []) if result and not failures else applied(network.snapshot, tried)
+    )
+    reasons = {(x.file, x.line): x for x in (*rejects, *refused)}
+    ran = [x for x in tried if (x.file, x.line) not in reasons]
+    concerns = [*_rejections(snapshot, failures, ran), *objects.warnings]
+    for x in statements:
+        reject = reasons.pop((x.file, x.line), None)
+        if x not in failures and (why := reject.reason if reject else x.problem):
+            concerns.append(unreadable(x, why))
+    concerns += (unreadable(rejected_line(x), x.reason) for x in reasons.values())
+    return ScriptRun(snapshot, ran, concerns)
+
+
+def applied(snapshot: Snapshot, statements: Iterable[Statement]) -> tuple[Snapshot, list[Reject]]:
+    """Return the snapshot after some commands, and those of them that could not be applied."""
+    readings = []
+    for (file, qmgr), own in groupby(statements, key=lambda x: (x.file, x.qmgr)):
+        events = tuple(
+            Script(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in own
+        )
+        states, rejects = gather([Section(qmgr, "", events)], file)
+        readings.append(FileReading(file, tuple(states), tuple(rejects)))
+    return apply_readings(snapshot, readings) if readings else (snapshot, [])
+
+
+def _with_qmgrs(
+    statements: Sequence[Statement], known: Collection[str], observer: str | None
+) -> list[Statement]:
+    """Name the commands' queue manager after the observer, or else the file or its folder."""
+    if not statements:
+        return []
+    path, by_upper = PurePath(statements[0].file), {x.upper(): x for x in known}
+    words = [x for x in re.split(r"[-_. ]", path.stem) if x.upper() in by_upper]
+    guesses = (path.stem, *(words if len(words) == 1 else ()), path.parent.name)
+    found = (x if x in known else by_upper.get(x.upper()) for x in guesses)
+    name = next(filter(None, found), None)
+    if observer and (observer in known or observer not in (path.stem, path.parent.name)):
+        name = observer
+    # change.mqsc is for the only queue manager, but QM2.mqsc is not for QM1.
+    elif not name and len(known) == 1 and not path.stem.isupper():
+        (name,) = known
+    return [
+        replace(x, qmgr=name or observer or path.stem) if x.qmgr == UNNAMED else x
+        for x in statements
+    ]
+
+
+def _check_qmgrs(statements: Sequence[Statement], known: Collection[str]) -> None:
+    """Accept an unknown queue manager only if its script defines a channel named after it."""
+    new = {
+        x.qmgr
+        for x in statements
+        if x.command
+        and (x.command.verb, x.command.kind) == ("DEFINE", "channel")
+        and x.qmgr in x.command.name
+    }
+    for x in statements:
+        if x.qmgr and x.qmgr not in known and x.qmgr not in new:
+            raise UnknownTargetError(x.file, x.qmgr, did_you_mean(x.qmgr, known))
+
+
+def _rejections(
+    snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
+) -> Iterator[Finding]:
+    """Report rejected commands. They are harmless if the result is what the script asks for."""
+    repeated = {x: y for x, why in failures.items() if (y := _replacing(x, why))}
+    forced, _ = applied(snapshot, repeated.values())
+    differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}
+    defined = {x.key for x in ran if x.command and x.command.verb == "DEFINE"}
+    for x, why in failures.items():
+        is_redundant = why == MISSING and x.action.startswith("DEL") and x.key in defined
+        is_redundant |= why == EXISTS and not differing.get(x.key, set()) & x.keywords
+        if why == SAME_RULE and x.rule:
+            is_redundant = (x.qmgr, CHLAUTH, rule_name(x.rule)) not in differing
+        if why != MISSING or not re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", x.text):
+            yield rejected(x, why, Verdict.OK if is_redundant else Verdict.HARM)
+
+
+def _replacing(statement: Statement, why: str) -> Statement | None:
+    """Return a command that failed because its object exists, in the form that replaces it."""
+    option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
+    return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
+
+
+def resets(edits: Iterable[Edit]) -> Iterator[Finding]:
+    """Report the attributes that change only because a new DEFINE does not repeat them."""
+    for edit in edits:
+        own = [x for x in edit.statements if x.key[1] == edit.kind]
+        defines = [at for at, x in enumerate(own) if x.command and x.command.verb == "DEFINE"]
+        if not (defines and edit.old and edit.is_altered):
+            continue
+        stated = {y.removeprefix("NO") for x in own[defines[-1] :] for y in x.keywords}
+        stated |= {"CLUSTER", "CLUSNL"} if stated & {"CLUSTER", "CLUSNL"} else set()
+        if lost := " ".join(edit.old.text(x) for x in edit.keywords if x not in stated):
+            text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
+            fix = "use ALTER, or repeat these attributes"
+            yield concern(Kind.RESET, Verdict.OK, text, [own[defines[-1]].cause], fix=fix)
+
+
+# MERGED back_out:
+# Build the scripts that undo a change, and verify them by running them on its result.
+
+
+def back_out(
+    before: Snapshot, after: Snapshot, edits: Sequence[Edit], changed: Sequence[Statement]
+) -> BackOut:
+    """Return the back-out of a change, given its edits and its commands.
+
+    It is verified only if MQ's rules allow each of its commands, and it leaves nothing changed.
+    """
+    scripts = _scripts(after, before)
+    undone = {*_restore_channels(scripts, edits), *_restore_listeners(scripts, edits, changed)}
+    limits, network = [], Network(before)
+    for statement in (
+        x for x in changed if x.words[0] not in ("START", "STOP") or x.key not in undone
+    ):
+        for limit in _limits(statement, network, changed):
+            limits.append(limit)
+            if statement.qmgr in scripts:
+                scripts[statement.qmgr].limits.append(limit)
+    # A queue manager that the change adds has no earlier state to restore.
+    known = {x: y for x, y in scripts.items() if x in before.qmgrs()}
+    failures = [
+        *limits,
+        *(f"{x}: {z}" for x, y in known.items() for z in y.limits if z not in limits),
+    ]
+    notes = [f"{x}: {z}" for x, y in scripts.items() for z in (y.notes if x in known else y.limits)]
+    texts = {x: f"* Queue manager name: {x}\n{y.text()}" for x, y in scripts.items() if y.commands}
+    undoing = [y for x, text in texts.items() for y in statements_in(text, f"{x}.mqsc")[0]]
+    run = run_statements(Network(after), undoing)
+    remaining = [x.summary for x in run.concerns if x.verdict != Verdict.OK]
+    notes += (x.summary for x in run.concerns if x.verdict == Verdict.OK)
+    differing = (x for x in edits_between(before, run.snapshot) if not x.is_status)
+    remaining += [
+        f"{x.qmgr} still differs: {x.cause.command}" for x in differing if x.qmgr in before.qmgrs()
+    ]
+    return BackOut(texts, [*remaining, *failures, *notes], not (remaining or failures))
+
+
+def _restore_channels(scripts: dict[str, ChangeScript], edits: Sequence[Edit]) -> Iterator[Key]:
+    """Add the commands that stop and start channels again, and yield those channels."""
+    new = {(x.qmgr, x.kind, x.name) for x in edits if x.old is None}
+    for edit in (x for x in edits if x.kind == "chstatus" and x.statements):
+        last = edit.statements[-1]
+        was, now = (x is not None and x.get("STATUS") == "STOPPED" for x in (edit.old, edit.new))
+        own = scripts.setdefault(last.qmgr, ChangeScript()).commands
+        undo = (commands.stop_channel if was else commands.start_channel)(edit.name)
+        own += [undo] if was != now and undo not in own and last.key not in new else []
+        yield last.key
+
+
+def _restore_listeners(
+    scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[Statement]
+) -> Iterator[Key]:
+    """Do the same for listeners. MQ does not delete one that is running."""
+    new = {(x.qmgr, x.kind, x.name) for x in edits if x.old is None}
+    operations = (x for x in changed if x.words[0] in ("START", "STOP") and not x.is_removed)
+    last = {
+        x.key: x.words[0]
+        for x in operations
+        if x.key[1] == "listener" and x.parsed and x.parsed.name
+    }
+    for key, verb in last.items():
+        own = scripts.setdefault(key[0], ChangeScript()).commands
+        if verb == "START" and key in new:
+            own.insert(0, commands.command("STOP", "LISTENER", key[2]))
+        elif verb == "STOP" and key not in new:
+            own.append(commands.command("START", "LISTENER", key[2]))
+        yield key
+
+
+def _scripts(current: Snapshot, wanted: Snapshot) -> dict[str, ChangeScript]:
+    qmgrs = {x.versions[0][c.QMGR] for x in changed_rows(wanted, current, DEFINING_TABLES)}
+    rows = (
+        {
+            x: side.select(x, lambda col: among(col(c.QMGR), qmgrs)).to_pylist()
+            for x in DEFINING_TABLES
+        }
+        for side in (current, wanted)
+    )
+    return change_scripts(*rows)
+
+
+def _limits(statement: Statement, before: Network, changed: Sequence[Statement]) -> Iterator[str]:
+    where = statement.cause.location
+    if _overwrites_secret(statement, before, changed):
+        yield f"A secret that {where} sets is not restored, because secrets are not stored."
+    if "PURGE" in statement.keywords or statement.action.startswith("CLEAR"):
+        yield f"The messages that {where} discards cannot be restored."
+    elif not (
+        statement.is_stored
+        or statement.action.endswith(("AUTHREC", "CHLAUTH", "SECURITY"))
+        or command_declaration(*statement.words).risk == Risk.HARMLESS
+    ):
+        yield f"{where} is not undone: {statement.cause.command}"
+
+
+def _overwrites_secret(statement: Statement, before: Network, changed: Sequence[Statement]) -> bool:
+    """Return whether a command may replace one secret with another, which snapshots cannot show."""
+    kept = statement.command.kept if statement.command and not statement.is_removed else {}
+    secrets = {x[1:] for x, value in kept.items() if value == MASK}
+    if not secrets or (old := state_of(before, statement.key)) is None:
+        return False
+    earlier = [x.parameters for x in changed if x.is_removed and x.key == statement.key]
+    return any(
+        old.get(x) == MASK and all(y.get(x) != statement.parameters.get(x) for y in earlier)
+        for x in secrets
+    )

@@ -1,0 +1,220 @@
+"""The commands of a file, each with its queue manager and line, and the lines that are not read."""
+
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import PurePath
+from typing import Final
+
+from clwl_spark.analyses.review.result import Kind, concern
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.mq import syntax
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.keywords import ABBREVIATIONS, ENDS, OBJECTS
+from clwl_spark.mq.read.mqsc import Command, attributes_behind, command_words, is_mqs_command, parse
+from clwl_spark.mq.read.records import (
+    AuthorityChange,
+    DisplayObject,
+    OtherLine,
+    PieceRefusedError,
+    Reject,
+    RuleChange,
+    Script,
+    SessionStart,
+)
+from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.sections import read_sections
+from clwl_spark.mq.read.security import (
+    commanded,
+    commanded_rule,
+    is_authority_command,
+    is_rule_command,
+)
+from clwl_spark.mq.read.state import OPERATING
+from clwl_spark.mq.read.strict import ParsedCommand, parsed, rejection
+from clwl_spark.paths.verdicts import Verdict
+
+UNNAMED: Final = "%"
+"""The queue manager of commands whose file does not name one."""
+
+Key = tuple[str, str, str]
+"""Queue manager, kind and name of an object. A queue manager's own name is blank."""
+
+_MQSC_SUFFIXES: Final = (".mqsc", ".mqs", ".tst")
+_WITHOUT_EFFECT: Final = frozenset({"DIS", "DISPLAY", "PING", "PIN", *ENDS})
+_NAME: Final = re.compile(r"\(\s*(?:'([^']*)'|([^\s)]*))")
+_VARIABLE: Final = re.compile(r"\$\{|\$\(|\$[A-Za-z_]|\{\{|\{%")
+_SHOWN: Final = 200
+
+
+@dataclass(frozen=True)
+class Statement:
+    """One command with its continuation lines joined, or a line that should have been one.
+
+    Attributes:
+        qmgr: where it runs; blank if it is not read as a command of any queue manager.
+        text: the command.
+        file: its file.
+        line: its first line.
+        is_cut: it ends within quotes, parentheses or a continuation.
+        is_removed: only the earlier version of the file has it.
+    """
+
+    qmgr: str
+    text: str
+    file: str
+    line: int
+    is_cut: bool = False
+    is_removed: bool = False
+
+    @cached_property
+    def command(self) -> Command | None:
+        """Its parts, if it is a valid command about an object that snapshots store."""
+        with suppress(PieceRefusedError):
+            return parse(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
+        return None
+
+    @property
+    def parsed(self) -> ParsedCommand | None:
+        """Its parts, if it is well-formed, for any verb and type of object."""
+        return parsed(self.text)
+
+    @cached_property
+    def rejection(self) -> str:
+        """Why any queue manager would reject it; blank if no rule says so."""
+        return rejection(self.text) if self.qmgr and not self.is_cut else ""
+
+    @cached_property
+    def action(self) -> str:
+        """Its verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
+        return " ".join(command_words(self.text)).strip()
+
+    @property
+    def words(self) -> tuple[str, str]:
+        """Its verb and its object type, without abbreviations."""
+        verb, _, word = self.action.partition(" ")
+        return ABBREVIATIONS.get(verb, verb), ABBREVIATIONS.get(word, word)
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """Its keywords with their values as written, for any type of object."""
+        word, text = self.action.partition(" ")[2], self.text.split(maxsplit=1)[-1]
+        with suppress(PieceRefusedError):
+            # The object type and its name read like one more attribute.
+            return {x: y for x, y in attributes_behind(f"SET QMGR {text}").items() if x != word}
+        return {"its attributes": self.text}
+
+    @property
+    def authorities(self) -> list[AuthorityChange]:
+        """The records that it changes, if it is a valid SET or DELETE AUTHREC."""
+        with suppress(PieceRefusedError):
+            if is_authority_command(self.text):
+                return commanded(Script(self.line, self.text, self.words[0], cut=self.is_cut))
+        return []
+
+    @cached_property
+    def rule(self) -> RuleChange | None:
+        """Its parts, if it is a valid SET CHLAUTH."""
+        with suppress(PieceRefusedError):
+            if is_rule_command(self.text):
+                return commanded_rule(Script(self.line, self.text, "SET", cut=self.is_cut))
+        return None
+
+    @cached_property
+    def key(self) -> Key:
+        """The object that it is about."""
+        if command := self.command:
+            is_membership = command.verb in ("SUSPEND", "RESUME")
+            return self.qmgr, "suspension" if is_membership else command.kind, command.name
+        word, found = self.words[1], _NAME.search(without_passwords(self.text))
+        name = (found[1] or (found[2] or "").upper()) if found else ""
+        return self.qmgr, OBJECTS.get(word, (word,))[0], name
+
+    @property
+    def is_stored(self) -> bool:
+        """Whether snapshots hold the object that it changes. They omit client channels."""
+        values = self.command.attributes if self.command else {}
+        is_client = values.get("CHLTYPE") == "CLNTCONN" or values.get("CHLTABLE") == "CLNTTBL"
+        return self.command is not None and not is_client
+
+    @property
+    def operates_channel(self) -> bool:
+        """Whether it stops or starts a channel."""
+        return self.action in OPERATING
+
+    @property
+    def keywords(self) -> set[str]:
+        """The attributes and flags that it states."""
+        return {*self.command.attributes, *self.command.others} if self.command else set()
+
+    @property
+    def problem(self) -> str:
+        """Why it cannot be relied on, even if ingest does not reject it; blank if it can."""
+        if not self.action:
+            return "it is not an MQSC command"
+        if not self.qmgr:
+            return "it follows END, or its queue manager is not known"
+        if self.is_cut:
+            return "the command is incomplete"
+        if self.parsed and self.parsed.unknown and not self.rejection:
+            return f"clwl does not know the attribute {', '.join(sorted(self.parsed.unknown))}"
+        if not self.command:
+            is_checked = syntax.parameters(self.words[0], self.words[1].lower())
+            return "it is not a valid MQSC command" if is_checked and not self.parsed else ""
+        stated = (self.command.name, *self.command.attributes.values())
+        values = (y for y in stated if not y.startswith("$SYS"))
+        return "it contains a template variable" if any(map(_VARIABLE.search, values)) else ""
+
+    @property
+    def cause(self) -> Cause:
+        """The command as a report shows it, without secrets."""
+        text = " ".join(without_passwords(self.text).split())
+        text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]} ..."
+        qmgr = "" if self.qmgr == UNNAMED else self.qmgr
+        return Cause(qmgr, text, self.file, self.line, self.is_removed, written=text)
+
+
+def is_mqsc_file(name: str) -> bool:
+    """Return whether a file's name says that all of it is MQSC."""
+    return not {*PurePath(name.lower()).suffixes}.isdisjoint(_MQSC_SUFFIXES)
+
+
+def statements_in(text: str, file: str) -> tuple[list[Statement], list[Reject]]:
+    """Return a file's commands, other than DISPLAY, and the lines that ingest rejects outright."""
+    events = [*scan(text)] if text.strip() else []
+    sections, rejects = read_sections(events, file, UNNAMED)
+    qmgrs = {id(event): x.qmgr for x in sections for event in x.events}
+    # Logs, shell scripts and YAML have other text between their commands.
+    is_log = any(isinstance(x, Script) and x.number for x in events)
+    is_pure = is_mqsc_file(file) and not any(
+        is_log or isinstance(x, DisplayObject) or (isinstance(x, SessionStart) and x.terminator)
+        for x in events
+    )
+    found = []
+    for x in events:
+        if isinstance(x, OtherLine) and is_pure and not x.text.lstrip().startswith("#"):
+            found += [Statement("", x.text, file, x.line)] if x.text.strip("; \t\x1a") else []
+        elif isinstance(x, Script) and x.verb.rstrip(";") not in _WITHOUT_EFFECT:
+            qmgr = qmgrs.get(id(x), "")
+            if (is_pure or is_mqs_command(x.text)) and (qmgr or not is_log):
+                found.append(Statement(qmgr, x.text, file, x.line, x.cut))
+    return found, rejects
+
+
+def unreadable(statement: Statement, reason: str) -> Finding:
+    """Report a changed line whose effect is not known."""
+    text = f"{statement.cause.location} could not be read: {reason}"
+    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
+
+
+def rejected(statement: Statement, reason: str, verdict: Verdict = Verdict.HARM) -> Finding:
+    """Report a command that MQ would not carry out."""
+    name = statement.parsed.name if statement.parsed else ""
+    text = f"MQ would reject {statement.action}{f'({name})' if name else ''} on {statement.qmgr}"
+    return concern(Kind.REJECTED, verdict, f"{text}: {reason}", [statement.cause])
+
+
+def rejected_line(reject: Reject) -> Statement:
+    """Return the statement that stands for a rejected record."""
+    return Statement("", reject.text, reject.file, reject.line)

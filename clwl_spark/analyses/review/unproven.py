@@ -1,0 +1,537 @@
+"""Report the parts of a change that can stop messages, and whose effect no flow shows.
+
+`mq.attributes` declares what each attribute and command can do. A modelled one is trusted only on
+an object that the compared flows use, because other objects serve senders outside the files.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.review.edits import AUTHREC, AuthorityEdit, Edit, State
+from clwl_spark.analyses.review.result import Acceptance, Kind, concern
+from clwl_spark.analyses.review.statements import UNNAMED, Key, Statement
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.mq.algorithm.authority import deciding, fits
+from clwl_spark.mq.attributes import (
+    UNSTATED,
+    Alteration,
+    Declaration,
+    Risk,
+    command_declaration,
+    declaration_of,
+    effective,
+)
+from clwl_spark.mq.read.base import initial_value
+from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
+from clwl_spark.mq.read.records import AuthorityKey
+from clwl_spark.mq.syntax import named
+from clwl_spark.mq.vocabulary import QmType, QueueType, StreamQuality, Usage
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.mqsc import SENDING
+from clwl_spark.paths.changes.scope import scope_through
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.tables import (
+    AUTHORITIES,
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    DEFINITIONS,
+    MESSAGE_CHANNEL_STATUS,
+    MESSAGE_CHANNELS,
+    QUEUE_STATUS,
+    QUEUES,
+    SUBSCRIPTIONS,
+)
+from clwl_spark.tables import columns as c
+
+_SYSTEM: Final = "SYSTEM."
+_TEMPLATES: Final = {name for (_, subtype), name in DEFAULT_OBJECTS.items() if subtype != "QMODEL"}
+"""They only supply the attributes of later DEFINE commands."""
+_ADMINISTRATIVE: Final = frozenset({"ALLADM", "CHG", "CLR", "CRT", "CTRL", "CTRLX", "DLT", "DSP"})
+_NO_ATTRIBUTES: Final = frozenset({"CHLTYPE", "FORCE", "IGNSTATE", "NOREPLACE", "REPLACE"})
+_UNSEEN: Final = declaration_of("queue", "PUT").danger
+_NO_REPOSITORY: Final = "it needs a manually defined CLUSSDR to exchange updates with a repository"
+_DROPPED: Final = "clwl does not apply it, and MQ may reject the whole command"
+_WHO_USES: Final = {
+    "QLOCAL": "DISPLAY QSTATUS({}) TYPE(HANDLE) ALL",
+    "queue": "DISPLAY CONN(*) TYPE(ALL) WHERE(OBJNAME EQ {})",
+    "channel": "DISPLAY CHSTATUS({}) ALL",
+    "qmgr": "DISPLAY QMSTATUS ALL",
+    "topic": "DISPLAY TPSTATUS('#') TYPE(SUB)",
+    "sub": "DISPLAY SBSTATUS({}) ALL",
+    "listener": "DISPLAY LSSTATUS({}) ALL",
+    "namelist": "DISPLAY NAMELIST({}) ALL",
+}
+"""The command that shows what depends on an object, where the declaration names no better one."""
+
+
+class _Doubt(NamedTuple):
+    """An unproven change of one object. `what` is a noun phrase without the queue manager."""
+
+    key: Key
+    what: str
+    danger: str
+    confirm: str
+    causes: Sequence[Cause]
+    is_removal: bool = False
+
+
+@dataclass(frozen=True)
+class UnprovenChanges:
+    """Judges each changed attribute, authority and command by its declaration.
+
+    Attributes:
+        effect: the change.
+        flows: the compared flows.
+        edits: the objects that differ.
+        statements: as in `Change`.
+        is_scripted: as in `Change`.
+        existing: as in `Change`.
+        only_these_flows: report only what can affect `flows`.
+        unused: new queue managers, whose settings take nothing from anyone.
+    """
+
+    effect: Effect
+    flows: Sequence[FlowChange]
+    edits: Sequence[Edit]
+    statements: Sequence[Statement]
+    is_scripted: bool
+    existing: Mapping[Key, Statement]
+    only_these_flows: bool = False
+    unused: frozenset[str] = frozenset()
+
+    def concerns(self, acceptance: Acceptance, reported: Iterable[Finding]) -> Iterator[Finding]:
+        """Yield a finding for each object, unless one in `reported` already fails its command."""
+        blamed = {y for x in reported if x.verdict != Verdict.OK for y in x.causes}
+        removed = self._before.defined - self.effect.changed.defined
+        doubts = (
+            *(y for x in self.edits for y in self._of_object(x)),
+            *self._of_authorities(),
+            *self._of_commands(),
+        )
+        groups: dict[tuple[str, str, str, str, bool], list[_Doubt]] = defaultdict(list)
+        for x in doubts:
+            qmgr, name = x.key[0], x.key[2] or x.key[0]
+            if qmgr not in removed and blamed.isdisjoint(x.causes) and self._is_relevant(x.key):
+                accepted = acceptance.covers(Put(qmgr, name), is_removed=x.is_removal)
+                groups[name, x.what, x.danger, x.confirm, accepted].append(x)
+        for (name, what, danger, confirm, accepted), group in groups.items():
+            qmgrs = {x.key[0] for x in group} - {UNNAMED}
+            where = f" on {listed(qmgrs)}" if qmgrs else ""
+            check = confirm.replace("{}", named(name)) + where
+            yield concern(
+                Kind.NOT_CHECKED,
+                Verdict.UNKNOWN,
+                f"cannot confirm that {what}{where} is safe: {danger}",
+                [*dict.fromkeys(y for x in group for y in x.causes)],
+                fix=f"see what depends on it with {check}",
+                about=(min(qmgrs) if len(qmgrs) == 1 else "", name),
+                confirm=check,
+                accepted=accepted,
+            )
+
+    @property
+    def _before(self) -> Network:
+        return self.effect.before.network
+
+    # ---- objects that snapshots store
+
+    def _of_object(self, edit: Edit) -> Iterator[_Doubt]:
+        old, new, key = edit.old, edit.new, (edit.qmgr, edit.kind, edit.name)
+        if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
+            return
+        if new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
+            old = State(new.subtype)
+        if not old:
+            yield from self._of_new_object(edit, edit.sides[0])
+            return
+        confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
+        is_followed = self.only_these_flows or self._is_followed(edit)
+        if not new or new.subtype != old.subtype:
+            if not is_followed:
+                what = f"deleting {old.subtype or edit.kind} {edit.name}"
+                danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
+                yield _Doubt(key, what, danger, confirm, [edit.cause], is_removal=True)
+            return
+        risky = {
+            keyword: declaration
+            for keyword in edit.keywords
+            if (declaration := self._risk(edit, old, new, keyword, is_followed=is_followed))
+        }
+        yield from _of_attributes(edit, risky, confirm)
+
+    def _is_omitted(self, edit: Edit) -> bool:
+        """Return whether a seemingly new object exists. Most scripts omit MQ's own objects."""
+        key = (edit.qmgr, edit.kind, edit.name)
+        first = next((x.command for x in edit.statements if x.command and x.key == key), None)
+        if not first or not first.replace:
+            return bool(first and first.verb == "ALTER")
+        is_own = edit.name.startswith(_SYSTEM) and edit.qmgr in self._before.defined
+        return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
+
+    def _of_new_object(self, edit: Edit, new: State) -> Iterator[_Doubt]:
+        """Judge a new object by what it takes from the flows that already exist."""
+        if new.subtype == QueueType.QLOCAL:
+            keywords = self._lower_limits(edit.qmgr, edit.name)
+        else:
+            keywords = [
+                x
+                for x in edit.keywords
+                if declaration_of(edit.kind, x).overrides
+                and new.get(x) not in ("YES", "ENABLED", "0")
+                and self._is_subscribed(new.get("TOPICSTR"))
+            ]
+        risky = {x: declaration_of(edit.kind, x) for x in keywords}
+        yield from _of_attributes(edit, risky, _WHO_USES[edit.kind])
+
+    def _is_subscribed(self, topic: str) -> bool:
+        """Return whether an earlier subscription can be above, at or below a topic string."""
+        strings = self._before.snapshot.names(SUBSCRIPTIONS.name, c.TOPICSTR)
+        own, *others = (re.split("[#+*?]", x)[0] for x in (topic, *strings))
+        return any(x.startswith(own) or own.startswith(x) for x in others)
+
+    def _lower_limits(self, qmgr: str, name: str) -> list[str]:
+        """Return the limits of a new queue that are below those on the paths that it joins."""
+
+        def limit(network: Network, queue: tuple[str, str], keyword: str) -> int:
+            value = network.queue(*queue).get(keyword.lower())
+            return int(str(effective(QUEUES.name, keyword.lower(), value)))
+
+        def is_lower(keyword: str, earlier: set[tuple[str, str]]) -> bool:
+            lowest = min(limit(self._before, x, keyword) for x in earlier)
+            if keyword == "MAXDEPTH":  # The queue can share the load, so MQ's default is enough.
+                lowest = min(lowest, limit(self._before, (qmgr, name), keyword))
+            return limit(self._after, (qmgr, name), keyword) < lowest
+
+        paths = self._earlier_queues.get((qmgr, name), ())
+        return [x for x in ("MAXDEPTH", "MAXMSGL") if any(is_lower(x, y) for y in paths)]
+
+    @cached_property
+    def _earlier_queues(self) -> dict[tuple[str, str], list[set[tuple[str, str]]]]:
+        """For each queue that flows begin to use, the queues that each of them used before."""
+        found = defaultdict(list)
+        for x in self._affected:
+            if x.before.is_publication or not x.is_touched:
+                continue
+            if old := _queues_of(self._before, x.before):
+                for queue in _queues_of(self._after, x.after) - old:
+                    found[queue].append(old)
+        return found
+
+    def _risk(
+        self, edit: Edit, old: State, new: State, keyword: str, *, is_followed: bool
+    ) -> Declaration | None:
+        """Return an attribute's declaration, unless its change is checked or takes nothing away."""
+        declaration = declaration_of(edit.kind, keyword)
+        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
+            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
+        )
+        subtype = Usage.XMITQ if is_sent else old.subtype
+        is_modelled = declaration.risk == Risk.MODELLED or subtype in declaration.modelled_on
+        if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
+            return None
+        before = partial(_value, self._before, edit, old)
+        after = partial(_value, self._after, edit, new)
+        was, now = before(keyword), after(keyword)
+        # Two captures can show different attributes of an object that has not changed.
+        if UNSTATED in (was, now) and not any(keyword in x.keywords for x in edit.statements):
+            return None
+
+        def takes_messages(name: str) -> bool:
+            name = name or self._after.snapshot.qmgr(edit.qmgr).get(c.DEADQ) or ""
+            queue = self._after.queue(edit.qmgr, name)
+            is_local = queue.get(c.QTYPE) == QueueType.QLOCAL and queue[c.USAGE] != Usage.XMITQ
+            return bool(is_local and queue[c.PUT_ENABLED]) or (
+                not queue and name == "SYSTEM.DEAD.LETTER.QUEUE"
+            )
+
+        alteration = Alteration(was, now, old.subtype, before, after, takes_messages)
+        return None if declaration.is_safe(alteration) else declaration
+
+    @property
+    def _after(self) -> Network:
+        return self.effect.changed
+
+    def _is_followed(self, edit: Edit) -> bool:
+        """Return whether the flows, or the check of inbound channels, show what uses an object."""
+        state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
+        if edit.kind == "queue":
+            return self._is_queue_followed(edit)
+        if state.subtype == "CLUSSDR" and not edit.new:
+            return all(self._keeps_a_repository(qmgr, x) for x in state.clusters)
+        if state.subtype in SENDING:
+            return self._is_channel_followed(qmgr, name)
+        if edit.kind == "topic":
+            return self._has_subscribers
+        return edit.kind not in ("sub", "namelist") or not name.startswith(_SYSTEM)
+
+    def _is_queue_followed(self, edit: Edit) -> bool:
+        state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
+        if name.startswith(_SYSTEM) or state.subtype == QueueType.QMODEL:
+            return (qmgr, name) in self._used and state.subtype != QueueType.QMODEL
+        if state.get("USAGE") == Usage.XMITQ and not state.get("CLCHNAME"):
+            senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, name)
+            return (qmgr, name) in self._used or (
+                self._before.has_all_channels(qmgr)
+                and all(self._is_channel_followed(qmgr, x[c.CHANNEL]) for x in senders)
+            )
+        # Only another member's flows show the effect of leaving a cluster.
+        left = state.clusters - (edit.new or state).clusters
+        return all(self._members(x) - {qmgr} for x in left)
+
+    def _is_channel_followed(self, qmgr: str, name: str) -> bool:
+        """Return whether a channel's other end is in the files, or it carries nothing anyway."""
+        snapshot = self._before.snapshot
+        ends = {x[c.QMGR] for x in snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [name])}
+        for row in snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [name]):
+            ends |= self._members(row[c.CLUSTER]) if row[c.QMGR] == qmgr else {row[c.QMGR]}
+        statuses = self._before.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
+        is_stopped = {x[c.STATUS] for x in statuses} == {"STOPPED"}
+        return (qmgr, name) in self._used or bool(ends - {qmgr}) or is_stopped
+
+    def _members(self, cluster: str) -> set[str]:
+        rows = self._before.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
+        return {x[c.QMGR] for x in rows if self._before.is_ingested(x[c.QMGR])}
+
+    def _keeps_a_repository(self, qmgr: str, cluster: str) -> bool:
+        """Return whether a queue manager that loses a CLUSSDR still has those that it needs."""
+        rows = self._after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
+        senders = {
+            x[c.CHANNEL] for x in self._after.rows(CLUSTER_SENDERS, qmgr, c.CLUSTER, cluster)
+        }
+        full = {x[c.QMGR] for x in rows if x[c.QMTYPE] == QmType.REPOS}
+        reached = full & {x[c.QMGR] for x in rows if x[c.CHANNEL] in senders}
+        if all(x[c.QMGR] != qmgr for x in rows):
+            return True
+        return reached >= full - {qmgr} if qmgr in full else bool(reached)
+
+    @cached_property
+    def _affected(self) -> list[FlowChange]:
+        return [x for x in self.flows if self.effect.affects(x.put)]
+
+    @cached_property
+    def _used(self) -> set[tuple[str, str]]:
+        """The transmission queues, channels and final queues that flows used before the change."""
+        flows = [x.before for x in self._affected]
+        links = {y.crossing.link for x in flows for z in x.steps for y in z.transfers if y.crossing}
+        return {
+            *((y.qmgr, y.queue) for x in flows for y in x.eventual if y.has_arrived),
+            *((x.qmgr, y) for x in links for y in (x.xmitq, x.channel)),
+            *((x.dest, x.channel) for x in links),
+        }
+
+    @cached_property
+    def _has_subscribers(self) -> bool:
+        """Dumps omit the subscriptions that applications make, so there may be none to follow."""
+        publications = (x.before for x in self._affected if x.before.is_publication)
+        return any(y.has_arrived for x in publications for y in x.eventual)
+
+    def _is_relevant(self, key: Key) -> bool:
+        if not self.only_these_flows:
+            return True
+        qmgr, kind, name = key
+        flows = [x for x in self.flows if any(y.place.qmgr == qmgr for y in x.after.hops)]
+        scope = scope_through(self._after, c.QUEUE, name) if kind == "queue" else None
+        return any(scope is None or x.put in scope for x in flows)
+
+    # ---- authority records
+
+    def _of_authorities(self) -> Iterator[_Doubt]:
+        """Yield the losses of authority. The files show neither the applications nor the groups."""
+        causes: dict[tuple[str, AuthorityKey], Cause] = {}
+        revoked: dict[tuple[str, AuthorityKey], frozenset[str]] = {}
+        for x in (y for y in self.statements if not y.is_removed):
+            for change in (y for y in x.authorities if y.gone or y.removed):
+                causes[x.qmgr, change.key] = x.cause
+                revoked[x.qmgr, change.key] = change.removed or frozenset({"ALL"})
+        causes |= {(x.qmgr, x.record): x.cause for x in self.edits if isinstance(x, AuthorityEdit)}
+        for (qmgr, key), cause in causes.items():
+            lost = self._lost(qmgr, key, revoked.get((qmgr, key), frozenset()))
+            if lost and qmgr not in self.unused:
+                name = qmgr if key.objtype == "QMGR" else key.profile
+                who = f"{key.entity_type.lower()} {key.entity}"
+                yield _Doubt(
+                    (qmgr, AUTHREC, name),
+                    f"taking {','.join(sorted(lost))} for {name} from {who}",
+                    "an application or channel that needs this authority fails with 2035",
+                    "DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",
+                    [cause],
+                )
+
+    def _lost(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
+        """Return what an entity can no longer do with the objects that a profile matches."""
+        old, new = (_grants(x, qmgr, key) for x in (self._before, self._after))
+        names = {key.profile}
+        if key.objtype in ("QUEUE", "TOPIC"):
+            # A record matters only for objects that exist before and after the change.
+            table, column = f"{key.objtype.lower()}s", key.objtype.lower()
+            sides = (self._before, self._after)
+            was, now = (x.snapshot.names(table, column, lambda y: y(c.QMGR) == qmgr) for x in sides)
+            names = {x for x in was & now if fits(key.profile, x)}
+            if key.profile not in was ^ now and (key.profile not in now or not names):
+                names.add(key.profile)  # It can be a cluster queue, or one of MQ's own.
+        if not self._before.snapshot.lookup(AUTHORITIES, c.QMGR, [qmgr]):
+            old = {key.profile: {*revoked}}  # The files have no records, so any may exist.
+        if key.objtype == "QMGR":
+            names, old, new = {""}, *({"": set().union(*x.values())} for x in (old, new))
+        lost: set[str] = set()
+        for name in names:
+            had, has = (x.get(deciding(x, name) or "", set()) for x in (old, new))
+            lost |= set() if "ALL" in has else had - has
+        return lost - _ADMINISTRATIVE
+
+    # ---- commands that change no stored object
+
+    def _of_commands(self) -> Iterator[_Doubt]:
+        about: dict[Key, list[Statement]] = defaultdict(list)
+        for x in self.statements:
+            # Other verbs, such as CLEAR and RESET, suggest a queue manager that is in use.
+            is_setup = x.qmgr in self.unused and x.words[0] in ("DEFINE", "ALTER", "SET", "STOP")
+            if not (is_setup or (x.is_removed and x.rejection)):
+                about[x.key].append(x)
+        edited = {(x.qmgr, x.kind, x.name): x for x in self.edits}
+        for key, own in about.items():
+            for x in own:
+                verb, word = x.words
+                variant = x.parameters.get("TYPE", "") if verb == "REFRESH" else ""
+                declaration = command_declaration(verb, word, variant.strip().upper())
+                if self.is_scripted and (dropped := _dropped_keywords(x)):
+                    what = f"{verb} {word} with {listed(dropped)}"
+                    declaration = Declaration(danger=_DROPPED)
+                elif self.is_scripted and (verb, word) == ("DELETE", "QLOCAL") and self._purges(x):
+                    what, declaration = f"purging {key[2]}", command_declaration("CLEAR", word)
+                elif verb in ("DEFINE", "ALTER", "DELETE") and declaration == Declaration():
+                    what, declaration = self._of_definition(x, own, edited.get(key))
+                else:
+                    what = self._of_action(x, own, declaration)
+                if what:
+                    other = f"DISPLAY {word}({{}}) ALL" if key[2] else _WHO_USES["qmgr"]
+                    confirm = declaration.confirm or _WHO_USES.get(key[1], other)
+                    is_removal = x.is_removed or verb == "DELETE"
+                    yield _Doubt(key, what, declaration.danger, confirm, [x.cause], is_removal)
+
+    def _purges(self, x: Statement) -> bool:
+        """Return whether a DELETE discards messages, unless the queue was captured empty."""
+        depth = self._before.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.key[2]).get(c.CURDEPTH)
+        return "PURGE" in x.keywords and depth != 0
+
+    def _of_action(self, x: Statement, own: Sequence[Statement], declaration: Declaration) -> str:
+        """Name a command such as STOP or RESET, or return nothing if it is safe."""
+        verb, word = x.words
+        label = f"{verb} {word}({x.key[2]})" if x.key[2] else f"{verb} {word}"
+        kept = [y.words[0] for y in own if not y.is_removed]
+        last = next((y for y in reversed(kept) if y in ("START", "STOP")), "")
+        if x.is_removed:
+            # A container runs its script at each start.
+            is_deleted = not kept and any(y.words[0] == "DEFINE" for y in own)
+            is_dropped = verb == "START" and word != "CHANNEL" and not (last or is_deleted)
+            return f"removing {label}" if is_dropped else ""
+        if verb == "STOP" and last == "START":
+            return ""
+        if (verb, word) == ("STOP", "CHANNEL"):
+            is_followed = self.only_these_flows or self._is_channel_followed(x.qmgr, x.key[2])
+            return "" if self.is_scripted and is_followed else label
+        return label if x.action and declaration.risk == Risk.CAN_STOP else ""
+
+    def _of_definition(
+        self, x: Statement, own: Sequence[Statement], edit: Edit | None
+    ) -> tuple[str, Declaration]:
+        """Judge what `_of_object` cannot see: secrets, and objects that snapshots do not hold."""
+        (verb, word), (_, kind, name) = x.words, x.key
+        safe, deleting = ("", Declaration()), f"deleting {word}({name})"
+        defining = [y for y in own if y.words[0] in ("DEFINE", "ALTER")]
+        is_kept = any(not y.is_removed for y in defining)
+        if name in _TEMPLATES or (x.is_removed and (x.is_stored or is_kept or verb == "DELETE")):
+            return safe
+        if x.is_removed:
+            return deleting if verb == "DEFINE" else f"removing ALTER {word}({name})", Declaration()
+        if verb == "DELETE":
+            is_unseen = not x.is_stored or (name.startswith(_SYSTEM) and not edit)
+            return (deleting, Declaration()) if is_unseen and not is_kept else safe
+        earlier = [y for y in defining if y.is_removed and y.words[0] == verb]
+        earlier += [self.existing[x.key]] if x.key in self.existing else []
+        old, new = earlier[-1].parameters if earlier else {}, x.parameters
+        if self.is_scripted and verb == "ALTER":
+            new = old | new
+        if not (earlier or verb == "ALTER" or ("REPLACE" in new and self._may_exist(x))):
+            return safe
+        keywords = {y for y in old.keys() | new.keys() if old.get(y) != new.get(y)} - _NO_ATTRIBUTES
+        if x.command and x.is_stored:
+            hidden = {y[1:] for y, value in x.command.kept.items() if value == "***"}
+            keywords &= hidden - {*(edit.keywords if edit else ())} if self._may_exist(x) else set()
+        risky = sorted(y for y in keywords if declaration_of(kind, y).risk != Risk.HARMLESS)
+        if not risky:
+            return safe
+        is_known = declaration_of(kind, risky[0]).risk == Risk.CAN_STOP
+        return (
+            f"changing {listed(risky)} of {word}{f'({name})' if name else ''}",
+            declaration_of(kind, risky[0]) if is_known else Declaration(),
+        )
+
+    def _may_exist(self, x: Statement) -> bool:
+        """Return whether a definition has an object's name, or refers to it."""
+        name = x.key[2]
+        rows = self._before.snapshot.lookup(DEFINITIONS, c.QMGR, [x.qmgr])
+        mentions = (f'"{name}"', f"\"'{name}'\"")
+        return (
+            not name
+            or name.startswith(_SYSTEM)
+            or any(y[c.OBJECT] == name or any(z in y[c.ATTRIBUTES] for z in mentions) for y in rows)
+        )
+
+
+def _of_attributes(edit: Edit, risky: Mapping[str, Declaration], confirm: str) -> Iterator[_Doubt]:
+    if risky:
+        values = " ".join(map(edit.sides[-1].text, risky))
+        dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))
+        confirm = next((x.confirm for x in risky.values() if x.confirm), confirm)
+        what = f"{values} for {edit.name}" if edit.name else values
+        yield _Doubt((edit.qmgr, edit.kind, edit.name), what, dangers, confirm, [edit.cause])
+
+
+def _queues_of(network: Network, flow: Flow) -> set[tuple[str, str]]:
+    """Return the queues that must accept a flow's messages."""
+    links = (y.crossing.link for x in flow.steps for y in x.transfers if y.crossing)
+    ends = {(x.qmgr, x.queue) for x in flow.eventual if x.has_arrived}
+    if any(network.queue(*x).get(c.STRMQOS) == StreamQuality.MUSTDUP for x in ends):
+        ends |= {(x.qmgr, x.queue) for x in flow.streamed if x.has_arrived}
+    return ends | {(x.qmgr, x.xmitq) for x in links}
+
+
+def _dropped_keywords(statement: Statement) -> set[str]:
+    """Return the keywords of a DEFINE or ALTER that the reader ignores, such as ALTDATE."""
+    command = statement.command
+    if not (command and statement.is_stored and command.verb in ("DEFINE", "ALTER")):
+        return set()
+    kept = {x[1:] for x in command.kept} | {"TRIGGER", *_NO_ATTRIBUTES}
+    kept |= {"TYPE"} if command.kind == "topic" else set()  # Its only value is LOCAL.
+    ignored = {command.kind.upper(), "LIKE" if command.verb == "ALTER" else ""}
+    dropped = {x for x in command.others if x.removeprefix("NO") not in kept}
+    return dropped | (ignored & command.attributes.keys())
+
+
+def _value(network: Network, edit: Edit, state: State, keyword: str) -> str:
+    """Return an attribute's value, which is MQ's initial one if a whole definition omits it."""
+    is_whole = state.is_whole or (edit.kind == "qmgr" and network.is_scripted(edit.qmgr))
+    if keyword not in state.stated and not is_whole:
+        return UNSTATED
+    if keyword in state.values or keyword in state.defaults:
+        return state.get(keyword)
+    return initial_value(edit.kind, state.subtype, keyword)
+
+
+def _grants(network: Network, qmgr: str, key: AuthorityKey) -> dict[str, set[str]]:
+    """Return the authorities of a record's entity for its type of object, by profile."""
+    return {
+        x[c.PROFILE]: {*filter(None, (x[c.AUTHORITIES] or "").split(","))}
+        for x in network.rows(AUTHORITIES, qmgr, c.ENTITY, key.entity)
+        if (x[c.OBJTYPE], x[c.ENTITY_TYPE]) == (key.objtype, key.entity_type)
+    }

@@ -1,0 +1,260 @@
+"""Report the changes to a repository that can alter its MQSC without touching a command."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from pathlib import PurePath
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.review.repository import Part, Tree, is_program_or_media
+from clwl_spark.analyses.review.result import Kind, concern
+from clwl_spark.analyses.review.scripts import lacks_commands, without_commands
+from clwl_spark.analyses.review.statements import is_mqsc_file, statements_in
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.errors import first_names
+from clwl_spark.mq.read.deployments import is_documentation
+from clwl_spark.mq.read.owners import Evidence, defined_in
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.project import PROJECT_FILE, absolute
+
+_VALUES_FILE: Final = re.compile(
+    r"(?i)(?:^|/)(?:(?:group_|host_)?vars/.*|defaults/[^/]*|[^/]*(?:values|vars|\.env)(?![a-z])[^/]*)$"
+)
+_DEPLOYS: Final = re.compile(r"(?i)\.ya?ml|(?:docker|container)file")
+_EXPRESSION: Final = re.compile(
+    r"\{[{%](.{0,300}?)[}%]\}|\$[{(]?(?!SYS\b)([A-Za-z_]\w*)|[<@]([\w-]+)[>@]"
+)
+_CONTROL: Final = re.compile(
+    r"\{[{%]-?\s*(?:if|else|elif|for|range|with|include|set)\b|\{\{\s*item\b"
+)
+_ASSIGNMENT: Final = re.compile(r"(?m)^[ \t]*+(?:export |local )?(\w++)=(.*)")
+_KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
+
+
+def unread_changes(old: Tree, new: Tree) -> tuple[list[Finding], list[str]]:
+    """Return findings about changed values, deployments and programs, and notes on other files."""
+    files = _Files(old, new)
+    findings, unrelated = [], []
+    for file in files.changed():
+        name = str((new if file in files.after else old).root / file)
+        if doubt := None if file in files.ignored else files.doubt(file):
+            text, cause = f"{name} has changed, and {doubt.why}", Cause("", "changed", name)
+            findings.append(concern(Kind.NOT_CHECKED, doubt.verdict, text, [cause], fix=doubt.fix))
+        elif file in files.scripts:
+            is_empty = is_mqsc_file(file) and lacks_commands(files.after.get(file, ""))
+            findings += [without_commands(name)] if is_empty else []
+        elif not files.is_filled_in(file):
+            unrelated.append(name)
+    notes = [f"Changed, but not read as MQ definitions: {first_names(unrelated)}."]
+    return findings, notes if unrelated else []
+
+
+class _Doubt(NamedTuple):
+    why: str
+    fix: str = f"review the rendered MQSC, or name the file under values in {PROJECT_FILE}"
+    verdict: Verdict = Verdict.UNKNOWN
+
+
+class _Files:
+    """The texts of both versions, by the names that they share."""
+
+    def __init__(self, old: Tree, new: Tree) -> None:
+        self.old, self.new = old, new
+        self.before, self.after = (
+            {x.relative(name): text for name, text in (x.texts | x.others).items()}
+            for x in (old, new)
+        )
+        self.scripts = {x.relative(y) for x in (old, new) for y in x.texts}
+        self.ignored = {x.relative(y) for x in (old, new) for y in x.skipped}
+        self.ignored |= {*filter(is_documentation, self.before | self.after)}
+
+    def changed(self) -> list[str]:
+        """Return the files that differ, other than those that were only renamed."""
+        before, after = self.before, self.after
+        moved = {*before.values()} & {*after.values()}
+        return [
+            x
+            for x in sorted(before | after)
+            if before.get(x) != after.get(x)
+            and ((x in before and x in after) or before.get(x, after.get(x)) not in moved)
+        ]
+
+    def is_filled_in(self, file: str) -> bool:
+        """Return whether the project file takes values from a file."""
+        named = {absolute(x.root / y) for x in self.new.sources.projects for y in x.values_files}
+        return absolute(self.new.root / file) in named
+
+    def doubt(self, file: str) -> _Doubt | None:
+        """Return how a changed file may alter the MQSC that runs."""
+        was, now = self.before.get(file, ""), self.after.get(file, "")
+        if is_program_or_media(file):
+            fix = f"review that MQSC with --script, or mark the file as skip in {PROJECT_FILE}"
+            is_same = was.split("\n")[1:] == now.split("\n")[1:]
+            return None if is_same else _Doubt("has MQSC that a program may run", fix)
+        if was and now and _DEPLOYS.search(file):
+            both = _script_names(self.old) & _script_names(self.new)
+            if names := first_names(_redeployed(both, was, now)):
+                return _Doubt(f"no longer deploys {names} as before", "review the rendered MQSC")
+        is_values = bool(_VALUES_FILE.search(file)) and file not in self.scripts
+        if not (is_values or self._templates):
+            return None
+        edits = [*_changed_lines(now, was), *_changed_lines(was, now)]
+        keys = {y for _, x in edits for y in x}
+        if used := sorted(
+            {y for x in self._templates for y in x.set_by(file, keys, is_values=is_values)}
+        ):
+            return _Doubt(f"sets {first_names(used)}, which a template of MQSC uses")
+        is_template = any(x.file == file for x in self._templates)
+        if is_template and any(_CONTROL.search(x) for x, _ in edits):
+            return _Doubt("has template logic that decides which MQSC runs")
+        has_logic = any(x.has_logic for x in self._templates)
+        verdict = Verdict.UNKNOWN if has_logic else Verdict.OK
+        is_open = is_values and edits and (has_logic or not self.is_filled_in(file))
+        return _Doubt("has values that MQSC may depend on", verdict=verdict) if is_open else None
+
+    @cached_property
+    def _templates(self) -> list["_Template"]:
+        """The templates that both versions have. The commands of the others count as changed."""
+        files = sorted((self.before.keys() & self.after.keys()) - self.ignored)
+        texts = {x: dict.fromkeys((self.before[x], self.after[x])) for x in files}
+        values = [y for x in files if _VALUES_FILE.search(x) for y in texts[x]]
+        found = (
+            _template(x, y, values, is_script=x in self.scripts) for x in files for y in texts[x]
+        )
+        return [x for x in found if x]
+
+
+class _Template(NamedTuple):
+    """A file whose variables decide what MQSC runs.
+
+    Attributes:
+        assigned: the variables that it sets itself.
+        has_logic: it has MQSC with loops or conditions, whose variables can have other names.
+    """
+
+    file: str
+    variables: set[str]
+    assigned: set[str]
+    has_logic: bool
+    is_chart: bool
+
+    def set_by(self, file: str, keys: set[str], *, is_values: bool) -> set[str]:
+        """Return its variables among the changed keys of a file."""
+        if is_values:
+            return self.variables & keys
+        if self.is_chart:
+            return set()
+        return self.variables & keys - (set() if file == self.file else self.assigned)
+
+
+def _template(file: str, text: str, values: Sequence[str], *, is_script: bool) -> _Template | None:
+    # A Helm template can choose a file of MQSC.
+    is_chooser = ".Files." in text and "mqsc" in text.lower()
+    if not ((is_script or is_chooser) and _EXPRESSION.search(text)):
+        return None
+    lines = [x for x in text.splitlines() if not x.lstrip().startswith(("*", "#"))]
+    logic = [x for x in lines if _CONTROL.search(x)]
+    if not is_script:
+        lines = [x for x in lines if ".Files." in x or ":=" in x] + logic
+    elif not is_mqsc_file(file):
+        lines = [x.text for x in statements_in(text, file)[0]] + logic
+    variables = {y for x in lines for y in _variables_in(x)}
+    derived = [
+        ({*_KEY.findall(x)}, _variables_in(x))
+        for other in ((text, *values) if variables else ())
+        for x in other.splitlines()
+        if "{{" in x or "$" in x
+    ]
+    while more := {y for keys, used in derived if keys & variables for y in used} - variables:
+        variables |= more
+    assigned = {x for x, value in _ASSIGNMENT.findall(text) if x not in value}
+    found = _Template(file, variables, assigned, is_script and bool(logic), ".Values." in text)
+    return found if variables or logic else None
+
+
+def _variables_in(line: str) -> set[str]:
+    found = (re.sub(r"\"[^\"]*\"|'[^']*'", "", "".join(x)) for x in _EXPRESSION.findall(line))
+    names = (y for x in found for y in re.findall(r"[\w.][\w.-]*", x))
+    return {x.rpartition(".")[2] for x in names if not x.startswith("item.")}
+
+
+def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
+    """Yield each line that the other text lacks at that place, with the keys on and above it."""
+    spare = Counter(_nested_lines(other))
+    for path in _nested_lines(text):
+        spare[path] -= 1
+        if spare[path] < 0:
+            yield path[-1], {y for x in path for y in _KEY.findall(x)}
+
+
+def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
+    above: list[tuple[int, str]] = []
+    for line in (x for x in text.splitlines() if x.strip() and not x.lstrip().startswith("#")):
+        # YAML allows a list's items at the same indentation as their key.
+        depth = len(line) - len(line.lstrip(" \t-"))
+        above = [*(x for x in above if x[0] < depth), (depth, line.strip())]
+        yield tuple(x for _, x in above)
+
+
+def _script_names(tree: Tree) -> set[str]:
+    items = (y for x in tree.readings if x.deployment for y in x.deployment.items)
+    names = {x.key for x in items if is_mqsc_file(x.key)}
+    return names | {PurePath(x).name for x in tree.texts}
+
+
+def _redeployed(names: Iterable[str], was: str, now: str) -> list[str]:
+    """Return the scripts that a deployment file mentions more or less often than before."""
+    sides = [re.sub(r"(?m)(?:^|\s)#.*", "", x) for x in (was, now)]
+    old, new = (Counter(re.findall(r"[\w.-]+", x)) for x in sides)
+    return sorted(x for x in names if old[x] != new[x])
+
+
+def hidden_changes(old: Part, new: Part) -> list[Finding]:
+    """Doubt a change that another file cancels, unless both certainly run on one queue manager."""
+    before, after = _definitions(old), _definitions(new)
+    inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
+    certain = (Evidence.MOUNT, Evidence.FILE_NAME)
+    unsure = {x for x, y in inferred.items() if y.evidence not in certain}
+    order = {x: at for at, x in enumerate(after)}
+    texts = {}
+    for (file, qmgr), was in before.items():
+        now = after.get((file, qmgr), {})
+        if was == now or old.tree.entry(str(old.tree.root / file)).qmgrs:
+            continue
+        name = str((new if now else old).tree.root / file)
+        altered = {x for x, y in now.items() if was.get(x) != y}
+        for (other, same), kept in after.items():
+            is_unsure = bool(unsure & {file, other})
+            if same != qmgr or other == file or (other, qmgr) not in before:
+                continue
+            # Moving a definition is harmless if the queue managers of both files are known.
+            hidden = (
+                (was.keys() - now.keys())
+                & kept.keys()
+                & (kept if is_unsure else before[other, qmgr]).keys()
+            )
+            if order[other, qmgr] > order.get((file, qmgr), len(order)):
+                hidden |= {
+                    x
+                    for x in altered & kept.keys()
+                    if before[other, qmgr].get(x) == kept[x] != now[x]
+                }
+            if hidden and (is_unsure or PurePath(other).parent != PurePath(file).parent):
+                names = first_names(sorted(x for _, x in hidden))
+                text = (
+                    f"the change to {names} in {name} has no effect if {new.tree.root / other} "
+                    "runs on the same queue manager, and was not checked otherwise"
+                )
+                texts[text] = name
+    fix = f"state the qmgr and environment of both files in {PROJECT_FILE}"
+    return [
+        concern(Kind.NOT_CHECKED, Verdict.UNKNOWN, x, [Cause("", "changed", name)], fix=fix)
+        for x, name in texts.items()
+    ]
+
+
+def _definitions(part: Part) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
+    """Return the attributes of each object, by file and queue manager."""
+    own = [x for x in part.owners.readings if len(x.qmgrs) == 1]
+    return {(part.tree.relative(x.source), x.qmgrs[0]): defined_in(x) for x in own}

@@ -1,0 +1,58 @@
+"""The members of a queue-sharing group, from the topology tables."""
+
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.shared_queue.group import SharingGroupError
+from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
+from clwl_spark.tables import columns as c
+
+SHARED = "SHARED"
+
+
+def members_of(lake: TableSource, group: str, queue: str, snapshot: str | None = None) -> list[str]:
+    """The queue managers of a group, in order of name, after a look whether the queue is shared.
+
+    Args:
+        lake: with topology.
+        group: QSGNAME.
+        queue: a queue that one of them defines with QSGDISP(SHARED).
+        snapshot: which; default the last valid one.
+
+    Raises:
+        SharingGroupError: no queue manager of that group, or no such shared queue.
+        MissingSnapshotError: no such snapshot, or no valid one.
+    """
+    chosen = chosen_snapshot(lake, snapshot)
+    of_snapshot = F.col(c.SNAPSHOT_ID) == chosen
+    qmgrs = lake.read_or_empty(QUEUE_MANAGERS.name).where(of_snapshot & (F.col(c.QSGNAME) != ""))
+    groups = qmgrs.select(c.QSGNAME, c.QMGR).distinct().orderBy(c.QSGNAME, c.QMGR).collect()
+    members = [str(row[1]) for row in groups if row[0] == group]
+    if not members:
+        others = ", ".join(sorted({str(row[0]) for row in groups})) or "none"
+        raise SharingGroupError(
+            f"no queue manager belongs to queue-sharing group {group} in snapshot {chosen}: use "
+            f"--group with one of the groups in the snapshot ({others})"
+        )
+    _check_queue(lake, chosen, members, queue)
+    return members
+
+
+def _check_queue(lake: TableSource, snapshot: str, members: list[str], queue: str) -> None:
+    """Refuse a queue that no member defines as shared, and say how it is defined."""
+    defined = (
+        lake.read_or_empty(QUEUES.name)
+        .where(F.col(c.SNAPSHOT_ID) == snapshot)
+        .where((F.col(c.QUEUE) == queue) & F.col(c.QMGR).isin(members))
+        .select(c.QSGDISP)
+        .distinct()
+        .collect()
+    )
+    dispositions = {str(row[0] or "QMGR") for row in defined}
+    if SHARED not in dispositions:
+        how = f"has QSGDISP {', '.join(sorted(dispositions))}" if dispositions else "does not exist"
+        raise SharingGroupError(
+            f"queue {queue} {how} on {', '.join(members)} in snapshot {snapshot}: use --queue with "
+            "a queue that has QSGDISP(SHARED)"
+        )

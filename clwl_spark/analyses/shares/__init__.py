@@ -1,0 +1,1 @@
+"""Expected load: long-run shares, and the weights that give target shares."""

@@ -1,0 +1,339 @@
+"""Which CLWLWGHTs give hosts of an object the shares that are wanted, and whom else they move.
+
+A weight belongs to a channel, so it counts for every object whose messages meet that channel: the
+shares of all objects of the queue manager are told before and after.
+
+Source: SEMANTICS 5 (balancing), P33; Hughson's deck, "CLWLWGHT".
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from fractions import Fraction
+
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.errors import InputError, UsageError
+from clwl_spark.mq.algorithm.shares import nearest_weights
+from clwl_spark.mq.commands import alter
+from clwl_spark.mq.syntax import named
+from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, QueueType
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, listed
+from clwl_spark.paths.verdicts import assess
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import Condition, among
+from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
+from clwl_spark.tables import CLUSTER_CHANNELS
+from clwl_spark.tables import columns as c
+
+Channel = tuple[str, str]
+_BEFORE = "before"
+_AFTER = "after"
+REPLAYED = "replayed"
+_TOLERANCE = 0.02
+_OBJECT = (c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_MOVED = 1e-9
+"""Of a share, below which it is the same."""
+
+
+class NotAdvisableError(InputError):
+    """Weights cannot give what is wanted: no choice, or not among these hosts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """Weights, and what they do.
+
+    Attributes:
+        snapshot_id: the snapshot.
+        put: whose shares are wanted.
+        wanted: by queue manager, how often against the others.
+        weights: one row per channel: dest_qmgr, channel, clwlwght (of now), advised, step.
+        error: by how much the best served host is ahead of the worst served one, as a part of
+            what was wanted.
+        shares: one row per host: dest_qmgr, wanted, before, after; each sums to 1.
+        others: one row per other object of the queue manager of which messages go elsewhere then:
+            object_name (of a topic its string), object_qmgr (a queue manager alias), object_type,
+            moved (part of its messages), before, after (shares by queue manager).
+        objects: how many objects have these hosts, the put's among them.
+        flow: the put's whole path with these weights.
+        warnings: reasons why the shares may not hold.
+        replayed: how many of the lake's messages to the object were routed with these weights. If
+            there are any, each row of `shares` also has the share `replayed`.
+    """
+
+    snapshot_id: str
+    put: PutVolume
+    wanted: Mapping[str, int]
+    weights: Sequence[Row]
+    error: Fraction
+    shares: Sequence[Row]
+    others: Sequence[Row]
+    objects: int
+    flow: Flow | None = None
+    warnings: Sequence[str] = ()
+    replayed: int = 0
+
+    @property
+    def commands(self) -> list[str]:
+        """The change in MQSC words, as `clwl what-if --change` takes it."""
+        return [
+            alter("CHANNEL", x[c.CHANNEL], CHLTYPE="CLUSRCVR", CLWLWGHT=x["advised"])
+            + f" ON {named(x[c.DEST_QMGR])}"
+            for x in self.weights
+            if x["advised"] != x[c.CLWLWGHT]
+        ]
+
+    def to_json(self) -> Row:
+        """The document of `clwl advise --json`."""
+        return {
+            c.SNAPSHOT_ID: self.snapshot_id,
+            c.QMGR: self.put.qmgr,
+            c.OBJECT_NAME: self.put.object_name,
+            "wanted": dict(self.wanted),
+            "weights": list(self.weights),
+            "error": float(self.error),
+            "shares": list(self.shares),
+            "others": list(self.others),
+            "objects": self.objects,
+            "commands": self.commands,
+            "warnings": list(self.warnings),
+            "replayed": self.replayed,
+            **(assess(self.flow).to_json() | self.flow.to_json() if self.flow else {}),
+        }
+
+
+def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
+    """Find the weights that come nearest to the shares that are wanted.
+
+    Weights of now that come as near stay: nothing is moved for nothing.
+
+    Args:
+        put: whose messages are to be shared out.
+        wanted: by queue manager, how often against the others, 1 or more.
+        paths: the snapshot.
+
+    Raises:
+        NotAdvisableError: the put chooses among no routes, or a host of it is not told, or one is
+            that it does not choose from.
+    """
+    snapshot_id = paths.network.snapshot_id
+    puts = list(dict.fromkeys([put, *_puts_to(paths.network.topology, put.qmgr, [*wanted])]))
+    before = _shares(paths, puts)
+    weights_now = _weights_of(paths.plans[put.request(snapshot_id)], put)
+    hosts = _hosts(put, wanted, weights_now)
+    numbers = [len(hosts[x]) for x in wanted]
+    nearest = nearest_weights([*wanted.values()], numbers)
+    error = _error_of(wanted, weights_now)
+    advised: dict[Channel, int] = dict(weights_now)
+    if error > nearest.error:
+        error = nearest.error
+        for host, weight in zip(wanted, nearest.weights, strict=True):
+            advised |= dict.fromkeys(hosts[host], weight)
+    changed = paths if advised == weights_now else with_weights(paths, advised)
+    after = _shares(changed, puts)
+    own, others = _compared(put, before, after)
+    whole = sum(wanted.values())
+    return Advice(
+        snapshot_id,
+        put,
+        wanted,
+        [
+            {
+                c.DEST_QMGR: channel[0],
+                c.CHANNEL: channel[1],
+                c.CLWLWGHT: weights_now[channel],
+                "advised": weight,
+                "step": 1000 // weight,
+            }
+            for channel, weight in sorted(advised.items())
+        ],
+        error,
+        [
+            {
+                c.DEST_QMGR: host,
+                "wanted": often / whole,
+                _BEFORE: own[_BEFORE].get(host, 0.0),
+                _AFTER: own[_AFTER].get(host, 0.0),
+            }
+            for host, often in wanted.items()
+        ],
+        others,
+        sum(x == put or not wanted.keys().isdisjoint(before[x]) for x in before),
+        changed.flow(Put.of(put.request(snapshot_id))),
+    )
+
+
+def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
+    """Return the paths after a change of CLWLWGHT that has reached every view."""
+    snapshot, table = paths.network.snapshot, CLUSTER_CHANNELS.name
+    of_hosts: Condition = lambda col: among(col(c.QMGR), {x for x, _ in weights})  # noqa: E731
+    rows = [
+        x | {c.CLWLWGHT: weights.get((x[c.QMGR], x[c.CHANNEL]), x[c.CLWLWGHT])}
+        for x in snapshot.select(table, of_hosts).to_pylist()
+    ]
+    changed = snapshot.replacing(table, of_hosts, rows)
+    return Paths(replace(paths.network, snapshot=changed), paths.ladder)
+
+
+def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
+    """Add what a replay of the sender's messages with the advised weights shows.
+
+    Args:
+        advice: for the object by itself.
+        routes: `Replay.routes`.
+    """
+    put, got, rivals = advice.put, Counter[str](), set()
+    channels = {x[c.CHANNEL] for x in advice.weights}
+    for x in routes:
+        if (x[c.OBJECT_NAME], x[c.OBJECT_QMGR]) == (put.object_name, put.object_qmgr):
+            got[x[c.DEST_QMGR]] += round(x["expected"])
+        elif x[c.CHANNEL] in channels:
+            rivals.add(x[c.OBJECT_NAME])
+    why = (
+        f"{put.qmgr}'s puts to {listed(rivals)} use the same channels, which MQ balances as a whole"
+    )
+    if not (total := got.total()):
+        text = f"these shares may not hold: {why}. Load messages to {put.object_name} to test them"
+        return replace(advice, warnings=[text] if rivals else [])
+    shares = [x | {REPLAYED: got[x[c.DEST_QMGR]] / total} for x in advice.shares]
+    worst = max(shares, key=lambda x: abs(x[REPLAYED] - x[_AFTER]))
+    why += f". Give {put.object_name} a cluster with its own CLUSRCVR channels"
+    text = (
+        f"these shares do not hold for the loaded traffic: in a replay, {worst[c.DEST_QMGR]} gets "
+        f"{worst[REPLAYED]:.1%} of {put.object_name}, not {worst[_AFTER]:.1%}. "
+        + (why if rivals else "Weights do not divide messages that are bound to one host")
+    )
+    # An unfinished round leaves a few messages unevenly divided.
+    holds = abs(worst[REPLAYED] - worst[_AFTER]) <= max(_TOLERANCE, len(channels) / total)
+    return replace(advice, shares=shares, warnings=[] if holds else [text], replayed=total)
+
+
+def wanted_shares(words: str) -> dict[str, int]:
+    """Read `QM=N,QM=N`.
+
+    Raises:
+        UsageError: it is not said so, or a queue manager comes twice.
+    """
+    by_qmgr: dict[str, int] = {}
+    for word in words.split(","):
+        name, _, number = (x.strip() for x in word.partition("="))
+        if not name or not number.isdecimal() or not int(number) or name in by_qmgr:
+            raise UsageError(
+                f'invalid --want "{words}": list each queue manager once with a positive whole '
+                'number for its share, as in "QM2=2,QM3=1". A weight cannot give a share of 0; '
+                "use SUSPEND QMGR for that"
+            )
+        by_qmgr[name] = int(number)
+    return by_qmgr
+
+
+def _puts_to(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
+    """The puts whose messages may go to the hosts.
+
+    To cluster queues and routed topics that one of the hosts has, whichever way the queue manager
+    knows of them, and to its own aliases and remote queues. A queue manager alias is named as the
+    object queue manager.
+    """
+    of_hosts = (F.col(c.CLUSTER) != "") & F.col(c.QMGR).isin(*hosts)
+    own = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
+    is_seen = F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
+    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
+    queues = topology.queues.where(is_seen & (of_hosts | own)).select(
+        c.QUEUE, F.when(is_alias, F.col(c.QUEUE)).otherwise(""), F.lit(ObjectType.QUEUE.value)
+    )
+    is_routed = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
+    topics = topology.topics.where(is_seen & of_hosts & is_routed).select(
+        c.TOPICSTR, F.lit(""), F.lit(ObjectType.TOPIC.value)
+    )
+    return [PutVolume(qmgr, *x) for x in sorted(queues.union(topics).distinct().collect())]
+
+
+def _weights_of(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
+    """Return the CLWLWGHT of the channels that a put chooses from.
+
+    Raises:
+        NotAdvisableError: weights do not decide, or CLWLMRUC leaves out routes (SEMANTICS 5).
+    """
+    rows, limit = plan.routes, plan.clwlmruc
+    remote = sum(not x[c.IS_LOCAL] for x in rows)
+    if limit and remote > limit:
+        raise NotAdvisableError(
+            f"channel weights cannot give the wanted shares, because CLWLMRUC({limit}) on "
+            f"{put.qmgr} limits {put.object_name} to {limit} of {remote} remote routes. Run "
+            f"{alter('QMGR', CLWLMRUC=remote)} first"
+        )
+    reasons = {plan.plan[c.REASON], *(x[c.PUT_REASON] or 0 for x in rows)} - {0}
+    is_choice = len(rows) > plan.plan["choices"]
+    if reasons or not is_choice:
+        why = f"fails with {min(reasons)}" if reasons else "does not have several routes"
+        raise NotAdvisableError(
+            f"a put to {put.object_name} on {put.qmgr} {why}, so weights have no effect. Run `clwl "
+            "explain` to see why"
+        )
+    return {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.CLWLWGHT] for row in rows}
+
+
+def _hosts(
+    put: PutVolume, wanted: Mapping[str, int], weights: Mapping[Channel, int]
+) -> dict[str, list[Channel]]:
+    """The channels to each host.
+
+    Raises:
+        NotAdvisableError: the hosts are not those wanted.
+    """
+    hosts = defaultdict(list)
+    for channel in sorted(weights):
+        hosts[channel[0]].append(channel)
+    for names, words in (
+        (wanted.keys() - hosts.keys(), "Remove from --want"),
+        (hosts.keys() - wanted.keys(), "Add to --want"),
+    ):
+        if names:
+            raise NotAdvisableError(
+                f"a put to {put.object_name} on {put.qmgr} goes to {', '.join(sorted(hosts))}, "
+                f"and --want must list exactly these queue managers. {words}: "
+                f"{', '.join(sorted(names))}"
+            )
+    return hosts
+
+
+def _error_of(wanted: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
+    """How far off weights leave the hosts, as `Advice.error` has it."""
+    got = dict.fromkeys(wanted, Fraction(0))
+    for (host, _), weight in weights.items():
+        got[host] += Fraction(1, LARGEST_STEP // weight)
+    served = [got[host] / often for host, often in wanted.items()]
+    return max(served) / min(served) - 1
+
+
+def _shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume, dict[str, float]]:
+    """Return the first-hop shares by queue manager, for the puts that have routes."""
+    requests = {x.request(paths.network.snapshot_id): x for x in puts}
+    by_put: dict[PutVolume, dict[str, float]] = defaultdict(dict)
+    for request, plan in paths.plans_of(requests).items():
+        for x in (y for y in plan.routes if not y[c.PUT_REASON]):
+            shares = by_put[requests[request]]
+            shares[x[c.DEST_QMGR]] = shares.get(x[c.DEST_QMGR], 0.0) + x[EXPECTED_SHARE]
+    return by_put
+
+
+def _compared(
+    put: PutVolume,
+    before: Mapping[PutVolume, dict[str, float]],
+    after: Mapping[PutVolume, dict[str, float]],
+) -> tuple[dict[str, dict[str, float]], list[Row]]:
+    """Shares of the put, and the other objects that are moved, the most first."""
+    rows = []
+    for other, was in before.items():
+        then = after[other]
+        moved = sum(max(then.get(x, 0.0) - was.get(x, 0.0), 0.0) for x in then)
+        if other != put and moved > _MOVED:
+            key = {x: getattr(other, x) for x in _OBJECT}
+            rows.append({**key, "moved": moved, _BEFORE: was, _AFTER: then})
+    own = {_BEFORE: before[put], _AFTER: after[put]}
+    return own, sorted(rows, key=lambda x: (-x["moved"], *(x[name] for name in _OBJECT)))

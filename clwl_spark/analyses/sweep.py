@@ -1,0 +1,463 @@
+"""Simulate the failure of each queue manager or channel in turn."""
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from itertools import islice
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
+
+from clwl_spark.analyses.options import Swept
+from clwl_spark.analyses.what_if.comparison import waits_for_sender
+from clwl_spark.analyses.what_if.on_plans import Basis, FirstHop, Workload, first_hops
+from clwl_spark.logs import OnProgress
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.paths.changes.outages import (
+    Case,
+    Channels,
+    OutageKind,
+    changes_during,
+    components_of,
+    down_qmgrs,
+)
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Endings, Flow, not_put
+from clwl_spark.paths.model import Ending, Put, ranked
+from clwl_spark.paths.put_plans import PutPlan, Statuses, with_statuses
+from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of, verdict_of
+from clwl_spark.rows import Row
+from clwl_spark.tables import ROUTE_CANDIDATES
+from clwl_spark.tables import columns as c
+
+# MERGED survival:
+# What each failure costs at the first hop: messages that move, wait or are not put, and load.
+
+
+SWEPT_KINDS: Final = {
+    Swept.CHANNELS: (OutageKind.CHANNEL,),
+    Swept.QUEUE_MANAGERS: (OutageKind.QMGR,),
+    Swept.CLUSTERS: (OutageKind.CLUSTER,),
+    Swept.ALL: tuple(OutageKind),
+}
+"""The components that each value of `--sweep` fails."""
+
+_DIGITS: Final = 9
+_TOLERANCE: Final = 10**-_DIGITS
+_VARIANTS_AT_ONCE: Final = 5_000
+_IN_PLAY: Final = (None, 13, 14)
+"""A failure only makes statuses worse, so a candidate that lost by NETPRTY or before loses again.
+
+One that lost later may have kept another channel to its queue manager out by its NETPRTY.
+"""
+_candidate: Final = itemgetter(*(x for x in ROUTE_CANDIDATES.names if x != c.PLAN_ID))
+
+Loads = dict[tuple[str, str], float]
+"""(queue manager, its channel) -> messages."""
+
+
+@dataclass(slots=True)
+class Survival:
+    """What one case costs, in expected messages. Each copy of a publication moves or waits.
+
+    Attributes:
+        case: what fails.
+        messages_moved: they take another route.
+        messages_waiting: they newly stay on a transmission queue, because every route is down.
+        messages_not_put: those of queue managers that are down, and puts that newly fail.
+        requests_hit: distinct requests whose messages move, wait or fail.
+        requests_stranded: those whose messages now all wait.
+        busiest_channel: the remote channel with the highest load during the failure, or blank.
+        busiest_qmgr: the queue manager that it leads to.
+        busiest_before: its load before.
+        busiest_after: its load during the failure.
+    """
+
+    case: Case
+    messages_moved: float = 0.0
+    messages_waiting: float = 0.0
+    messages_not_put: float = 0.0
+    requests_hit: int = 0
+    requests_stranded: int = 0
+    busiest_channel: str = ""
+    busiest_qmgr: str = ""
+    busiest_before: float = 0.0
+    busiest_after: float = 0.0
+
+    @property
+    def cost(self) -> tuple[float, float, float, Case]:
+        """The sort key, which puts the worst case first."""
+        return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
+
+    def to_json(self) -> dict[str, Any]:
+        """Return its part of an element of `cases` in `clwl what-if --sweep --json`."""
+        return {**asdict(self), "case": [str(outage) for outage in self.case]}
+
+
+class _Choice(NamedTuple):
+    """The shares of one choice's messages. `sent` are those that leave, by route."""
+
+    waiting: float
+    failing: float
+    local: float
+    sent: Mapping[FirstHop, float]
+
+
+@dataclass(slots=True)
+class _Alike:
+    """Requests with the same candidates, on which a failure therefore has the same effect."""
+
+    plan: PutPlan
+    hops: Mapping[FirstHop, float]
+    messages: dict[str, float] = field(default_factory=lambda: defaultdict(float))
+    requests: Counter[str] = field(default_factory=Counter)
+
+
+class FirstHopCosts:
+    """Adds up the costs of some cases, one batch of requests at a time.
+
+    Attributes:
+        survivals: by case. Call `finish` before reading them.
+        copies: all messages, with a publication counted once per copy.
+        waiting: messages that wait for a cluster channel before any failure.
+        stranded: requests whose messages all do.
+        failing: messages that fail before any failure.
+    """
+
+    def __init__(self, components: Channels, cases: Sequence[Case]) -> None:
+        """Start from zero. A case that names an unknown component raises UnknownOutageError."""
+        self.survivals = {x: Survival(x) for x in cases}
+        self.copies = self.waiting = self.failing = 0.0
+        self.stranded = 0
+        self._hits = {x: sorted(components.hits(x), key=lambda y: y.tier) for x in cases}
+        self._put: dict[str, float] = defaultdict(float)
+        self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
+        self._shifts: dict[Case, Loads] = defaultdict(lambda: defaultdict(float))
+
+    def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
+        """Count the messages of some requests."""
+        groups = self._grouped(paths, requests)
+        for group in groups:
+            self._add_usual(group)
+        variants = self._variants(groups, has_exit=paths.ladder.exit_function is not None)
+        while batch := [*islice(variants, _VARIANTS_AT_ONCE)]:
+            asked = [(group.plan, statuses) for _, group, statuses in batch]
+            plans = with_statuses(asked, paths.network.snapshot, paths.ladder)
+            for (case, group, _), plan in zip(batch, plans, strict=True):
+                self._add_failure(case, group, first_hops(plan))
+
+    def finish(self) -> None:
+        """Count the queue managers that are down, and find each case's busiest channel."""
+        usual: Loads = defaultdict(float)
+        for own in self._loads.values():
+            for channel, load in own.items():
+                usual[channel] += load
+        for case, survival in self.survivals.items():
+            down, loads = down_qmgrs(case), {**usual}
+            survival.messages_not_put += sum(self._put[x] for x in down)
+            silenced = ((x, -y) for qmgr in down for x, y in self._loads[qmgr].items())
+            for channel, shift in (*self._shifts[case].items(), *silenced):
+                loads[channel] = loads.get(channel, 0.0) + shift
+            busiest = min(loads, key=lambda x: (-round(loads[x], _DIGITS), x), default=None)
+            if busiest and loads[busiest] > _TOLERANCE:
+                survival.busiest_qmgr, survival.busiest_channel = busiest
+                survival.busiest_before = usual.get(busiest, 0.0)
+                survival.busiest_after = loads[busiest]
+            for name, value in asdict(survival).items():
+                if isinstance(value, float):
+                    setattr(survival, name, round(value, _DIGITS) + 0.0)
+        self.waiting, self.failing = (round(x, _DIGITS) for x in (self.waiting, self.failing))
+
+    def _grouped(self, paths: Paths, requests: Mapping[Request, float]) -> list[_Alike]:
+        is_per_sender = any(y.on for x in self._hits.values() for y in x)
+        groups: dict[Hashable, _Alike] = {}
+        for request, plan in paths.plans_of(requests).items():
+            rows = (*map(_candidate, plan.candidates),)
+            key: Hashable = (
+                rows,
+                plan.plan["choices"],
+                plan.clwlmruc,
+                is_per_sender and request.qmgr,
+            )
+            # An exit can tell requests apart by more than their candidates.
+            if paths.ladder.exit_function or not rows:
+                key = request
+            group = groups.get(key) or groups.setdefault(key, _Alike(plan, first_hops(plan)))
+            group.messages[request.qmgr] += requests[request]
+            group.requests[request.qmgr] += 1
+        return [*groups.values()]
+
+    def _add_usual(self, group: _Alike) -> None:
+        choices, messages = _choices(group.hops).values(), sum(group.messages.values())
+        self.copies += messages * group.plan.plan["choices"]
+        self.waiting += messages * sum(x.waiting for x in choices)
+        self.failing += messages * sum(x.failing for x in choices)
+        self.stranded += group.requests.total() * _all_wait(choices)
+        for qmgr, count in group.messages.items():
+            self._put[qmgr] += count
+            _load(self._loads[qmgr], group.hops, count)
+
+    def _variants(
+        self, groups: Sequence[_Alike], *, has_exit: bool
+    ) -> Iterator[tuple[Case, _Alike, Statuses]]:
+        """Yield each case with the groups whose choice it can change, and their new statuses."""
+        users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
+        for at, group in enumerate(groups):
+            for row in (x for x in group.plan.candidates if not x[c.IS_LOCAL]):
+                matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
+                users[row[c.DEST_QMGR], row[c.CHANNEL]].append((at, row[c.STATUS_TIER], matters))
+        for case, hits in self._hits.items():
+            statuses: dict[int, dict[tuple[str, str], str]] = defaultdict(dict)
+            affected = set()
+            for hit in hits:
+                for at, tier, matters in users.get((hit.dest_qmgr, hit.channel), ()):
+                    if hit.tier > tier and (not hit.on or hit.on in groups[at].messages):
+                        statuses[at][hit.dest_qmgr, hit.channel] = hit.status
+                        affected |= {at} if matters else set()
+            yield from ((case, groups[x], statuses[x]) for x in sorted(affected))
+
+    def _add_failure(self, case: Case, group: _Alike, hops: Mapping[FirstHop, float]) -> None:
+        senders = group.messages.keys() - down_qmgrs(case)
+        messages = sum(group.messages[x] for x in senders)
+        requests = sum(group.requests[x] for x in senders)
+        before, after = _choices(group.hops), _choices(hops)
+        moved = waiting = failing = 0.0
+        for number, new in after.items():
+            old = before[number]
+            kept = sum(min(share, old.sent.get(x, 0.0)) for x, share in new.sent.items())
+            moved += 1 - new.waiting - new.failing - kept - min(new.local, old.local)
+            waiting += max(new.waiting - old.waiting, 0.0)
+            failing += max(new.failing - old.failing, 0.0)
+        survival = self.survivals[case]
+        survival.messages_moved += messages * moved
+        survival.messages_waiting += messages * waiting
+        survival.messages_not_put += messages * failing
+        survival.requests_hit += requests * (moved + waiting + failing > _TOLERANCE)
+        is_stranded = _all_wait(after.values()) and not _all_wait(before.values())
+        survival.requests_stranded += requests * is_stranded
+        _load(self._shifts[case], group.hops, -messages)
+        _load(self._shifts[case], hops, messages)
+
+
+def _choices(hops: Mapping[FirstHop, float]) -> dict[int, _Choice]:
+    by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
+    for hop, share in hops.items():
+        by_choice[hop.choice][hop] = share
+    return {
+        number: _Choice(
+            sum(y for x, y in own.items() if x.waits),
+            sum(y for x, y in own.items() if x.reason),
+            sum(y for x, y in own.items() if x.is_local),
+            {x: y for x, y in own.items() if not (x.waits or x.reason or x.is_local)},
+        )
+        for number, own in by_choice.items()
+    }
+
+
+def _all_wait(choices: Iterable[_Choice]) -> bool:
+    return min((x.waiting for x in choices), default=0.0) > 1 - _TOLERANCE
+
+
+def _load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
+    for hop, share in hops.items():
+        if hop.dest_qmgr and hop.channel:
+            loads[hop.dest_qmgr, hop.channel] += messages * share
+
+
+# MERGED end_to_end:
+# Sweep a network: each case's verdict on whole flows, and its cost at the senders.
+
+
+_PUTS_AT_ONCE: Final = 20_000
+_NAMED: Final = 5
+
+
+@dataclass(slots=True)
+class Tally:
+    """The problems of many flows, without the flows themselves.
+
+    Attributes:
+        messages: by harmful or unknown ending.
+        puts: the first few that have each ending.
+    """
+
+    messages: dict[Ending, float] = field(default_factory=lambda: defaultdict(float))
+    puts: dict[Ending, list[Put]] = field(default_factory=lambda: defaultdict(list))
+
+    def add(self, put: Put, endings: Endings, messages: float) -> None:
+        """Count a put's messages towards some of its endings."""
+        for ending, share in endings.items():
+            self.messages[ending] += share * messages
+            if len(self.puts[ending]) < _NAMED:
+                self.puts[ending].append(put)
+
+    def to_json(self) -> list[Row]:
+        """The endings, the worst first."""
+        return [
+            {**x.to_json(), "messages": round(n, 6), "puts": [y.to_json() for y in self.puts[x]]}
+            for x, n in ranked(self.messages)
+        ]
+
+
+@dataclass(slots=True)
+class SweepCase:
+    """The effect of one failure.
+
+    Attributes:
+        survival: its cost at the first hop.
+        new_harm: the messages that no longer arrive, at any hop, or are no longer put.
+        unknowns: what is not known about the flows that it touches.
+        messages_harmed: messages of other queue managers that no longer arrive.
+        flows_harmed: their distinct puts. If there are any, it is a single point of failure.
+    """
+
+    survival: Survival
+    new_harm: Tally = field(default_factory=Tally)
+    unknowns: Tally = field(default_factory=Tally)
+    messages_harmed: float = 0.0
+    flows_harmed: int = 0
+
+    @property
+    def name(self) -> str:
+        """The component that fails."""
+        outage = self.survival.case[0]
+        return f"{outage.part} {outage.name}{f' to {outage.to}' if outage.to else ''}"
+
+    @property
+    def verdict(self) -> Verdict:
+        """Whether all messages that arrive now would still arrive."""
+        return Verdict.HARM if self.new_harm.messages else verdict_of(self.unknowns.messages)
+
+    def add(self, change: FlowChange, messages: float) -> None:
+        """Count a flow that the failure can affect."""
+        self.new_harm.add(change.put, change.new_harm, messages)
+        # A message that waits, and would then fail, has two harmful endings.
+        share = min(sum(change.new_harm.values()), sum(change.before.endings.values()))
+        self.messages_harmed += messages * share
+        self.flows_harmed += bool(change.new_harm)
+        if change.unknowns and change.is_touched:
+            self.unknowns.add(change.put, change.unknowns, messages)
+
+    def to_json(self) -> Row:
+        """An element of `cases` in the document of `clwl what-if --sweep --json`."""
+        return {
+            "verdict": self.verdict.value,
+            **self.survival.to_json(),
+            "messages_harmed": round(self.messages_harmed, 6),
+            "flows_harmed": self.flows_harmed,
+            "new_harm": self.new_harm.to_json(),
+            "unknowns": self.unknowns.to_json(),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class SweepResult:
+    """The cost of each single failure, in expected messages.
+
+    Attributes:
+        snapshot_id: the snapshot.
+        basis: which puts were followed.
+        messages: all puts.
+        copies: all puts, with a publication counted once per copy that its sender makes.
+        waiting_already: messages that wait for their sender's cluster channels, and requests that
+            are stranded, before any failure.
+        failing_already: puts that fail before any failure.
+        old_problems: the harmful and unknown endings before any failure, at any hop.
+        assumption: as in `Assessment`.
+        cases: the worst first.
+    """
+
+    snapshot_id: str
+    basis: Basis
+    messages: float
+    copies: float
+    waiting_already: tuple[float, int]
+    failing_already: float
+    old_problems: Tally
+    assumption: str
+    cases: Sequence[SweepCase]
+
+    @property
+    def assessment(self) -> Assessment:
+        """The verdict on whether there are single points of failure."""
+        if names := [x.name for x in self.cases if x.flows_harmed]:
+            more = f" and {len(names) - _NAMED:,} more" if names[_NAMED:] else ""
+            count = f"{len(names):,} single point{'s' if names[1:] else ''} of failure"
+            return Assessment(Verdict.HARM, f"{count}: {', '.join(names[:_NAMED])}{more}.")
+        tallies = (self.old_problems, *(x.unknowns for x in self.cases))
+        if gap := next((x for y in tallies for x in y.messages if x.is_unknown), None):
+            text = f"cannot rule out single points of failure: {gap.detail}."
+            return Assessment(Verdict.UNKNOWN, text)
+        old = ", but some messages already do not arrive" if self.old_problems.messages else ""
+        return Assessment(Verdict.OK, f"no single points of failure{old}.", self.assumption)
+
+    def to_json(self) -> Row:
+        """Return the document of `clwl what-if --sweep --json`."""
+        waiting, stranded = self.waiting_already
+        return {
+            **self.assessment.to_json(),
+            "snapshot_id": self.snapshot_id,
+            "basis": str(self.basis),
+            "messages": self.messages,
+            "copies": self.copies,
+            "waiting_already": {"messages": waiting, "requests_stranded": stranded},
+            "failing_already": self.failing_already,
+            "old_problems": self.old_problems.to_json(),
+            "cases": [x.to_json() for x in self.cases],
+        }
+
+
+def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
+    """Fail each component of some kinds in turn."""
+    network, ladder = workload.paths.network, workload.paths.ladder
+    components = components_of(network)
+    costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
+    cases = {case: SweepCase(x) for case, x in costs.survivals.items()}
+    uncounted = {**workload.requests}
+    old, assumed = Tally(), dict[str, Flow]()
+    # Puts to the same name share their later hops, so they belong in the same batch.
+    puts = sorted(workload.messages, key=lambda x: (x.object_name, x))
+    for start in range(0, len(puts), _PUTS_AT_ONCE):
+        progress("flows", start, len(puts))
+        paths = Paths(network, ladder)
+        flows = paths.flows(puts[start : start + _PUTS_AT_ONCE])
+        for put, flow in flows.items():
+            old.add(put, flow.problems, workload.messages[put])
+            assumed |= dict.fromkeys(flow.assumed, flow)
+        requests = dict.fromkeys(x.request(network.snapshot_id) for x in flows)
+        costs.add(paths, {x: uncounted.pop(x) for x in requests if x in uncounted})
+        _count(cases, paths, flows, workload)
+    costs.finish()
+    progress("flows", len(puts), len(puts))
+    ranking = sorted(cases.values(), key=lambda x: (-round(x.messages_harmed, 6), x.survival.cost))
+    return SweepResult(
+        network.snapshot_id,
+        workload.basis,
+        sum(workload.requests.values(), 0.0),
+        costs.copies,
+        (costs.waiting, costs.stranded),
+        costs.failing,
+        old,
+        assumption_of(assumed.values()),
+        ranking,
+    )
+
+
+def _count(
+    cases: Mapping[Case, SweepCase], paths: Paths, flows: Mapping[Put, Flow], workload: Workload
+) -> None:
+    """Add the effect of every case on some flows."""
+    messages = workload.messages
+    for case, changes in changes_during(paths, flows, [*cases]):
+        for change in changes:
+            cases[case].add(change, messages[change.put])
+        # The first-hop figures come from cluster choices, so they lack the sender channels.
+        held = [x.put for x in changes if waits_for_sender(x.after) > waits_for_sender(x.before)]
+        survival, requests = cases[case].survival, len({x.request("") for x in held})
+        survival.messages_waiting += sum(messages[x] for x in held)
+        survival.requests_hit += requests
+        survival.requests_stranded += requests
+    ended = {x: y for case, y in cases.items() for x in down_qmgrs(case)}
+    for put, flow in flows.items() if workload.basis.is_traffic else ():
+        if own := ended.get(put.qmgr):
+            own.new_harm.add(put, FlowChange(flow, not_put(put)).new_harm, messages[put])

@@ -1,0 +1,1 @@
+"""Compare where puts go in a snapshot and in a changed copy of it."""

@@ -1,0 +1,254 @@
+"""The puts that a what-if follows, and their long-run shares at the first hop."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.shares.expected import MESSAGES_OF, routable_messages
+from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, ENDS, Moves, compare
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.vocabulary import TIER_OF_WAITING, Bind, ObjectType, PlanKind, Reason
+from clwl_spark.paths import queues
+from clwl_spark.paths.changes.apply import COMPARED
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.scope import ChangedRow
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import ANY_QUEUE, Put
+from clwl_spark.paths.network import entry_points
+from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import columns as c
+
+# MERGED workload:
+# The puts that a what-if or a sweep follows, with their numbers of messages.
+
+
+MOST_POSSIBLE: Final = 100_000
+"""The largest number of possible puts that is followed."""
+
+FEW_QMGRS: Final = 25
+"""Up to this size, the possible puts that a change cannot affect are counted too."""
+
+_LIMITED: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
+
+
+class Basis(StrEnum):
+    """Which puts are compared."""
+
+    MESSAGES = "messages"
+    PUTS = "puts"
+    POSSIBLE = "possible puts"
+    AFFECTED = "affected possible puts"
+
+    @property
+    def is_traffic(self) -> bool:
+        """Whether the puts are known to be made."""
+        return self in (Basis.MESSAGES, Basis.PUTS)
+
+
+@dataclass(frozen=True)
+class Workload:
+    """Puts with their numbers of messages, and their paths before any change."""
+
+    basis: Basis
+    messages: Mapping[Put, float]
+    paths: Paths
+    memo: Memo = field(default_factory=Memo, repr=False)
+
+    @cached_property
+    def flows(self) -> dict[Put, Flow]:
+        """The flows of the puts."""
+        return self.paths.flows(self.messages)
+
+    @cached_property
+    def requests(self) -> dict[Request, float]:
+        """The messages by request, without the probes that name no queue."""
+        counts: dict[Request, float] = defaultdict(float)
+        for put, count in self.messages.items():
+            if self.basis.is_traffic or put.object_name != ANY_QUEUE:
+                counts[put.request(self.paths.network.snapshot_id)] += count
+        return {**counts}
+
+
+def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
+    """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
+    limits = {x for y in snapshots for table in _LIMITED for (x,) in y.distinct(table, [c.MAXMSGL])}
+    return tuple(queues.length_limits(limits))
+
+
+def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
+    """Count the lake's messages by put. The longest of each range between limits stands for all."""
+    length = F.coalesce(c.MSG_LENGTH, F.lit(0))
+    exceeded = F.size(F.filter(F.array(*map(F.lit, (0, *limits))), lambda x: length > x))
+    rows = to_arrow(
+        routable_messages(lake, snapshot_id)
+        .withColumns({"range": exceeded, c.BIND: F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))})
+        .groupBy(*REQUEST, c.BIND, "range", c.PERSISTENT)
+        .agg(F.count(F.lit(1)).alias("count"), F.max(length).alias(c.MSG_LENGTH))
+    ).to_pylist()
+    longest: dict[int, int] = defaultdict(int)
+    for row in rows:
+        longest[row["range"]] = max(longest[row["range"]], row[c.MSG_LENGTH])
+    puts: dict[Put, float] = defaultdict(float)
+    for row in rows:
+        request = Request(*(row[x] for x in REQUEST))
+        put = Put.of(request, row[c.BIND], longest[row["range"]])
+        puts[replace(put, is_persistent=row[c.PERSISTENT] is not False)] += row["count"]
+    return dict(sorted(puts.items()))
+
+
+def possible_workload(effect: Effect) -> Workload:
+    """Return one message for each put that a change can affect, and in a small network for all.
+
+    Raises:
+        UsageError: they are too many.
+    """
+    network, puts = effect.before.network, effect.possible_puts()
+    if len(network.defined) > FEW_QMGRS:
+        return Workload(Basis.AFFECTED, one_each(puts), effect.before)
+    others = entry_points(network, addressed=False)
+    return Workload(Basis.POSSIBLE, one_each([*others, *puts]), effect.before)
+
+
+def one_each(puts: Iterable[Put]) -> dict[Put, float]:
+    """Give each possible put one message.
+
+    Raises:
+        UsageError: they are too many.
+    """
+    counts = dict.fromkeys(puts, 1.0)
+    if len(counts) > MOST_POSSIBLE:
+        raise UsageError(
+            f"there are more than {MOST_POSSIBLE:,} possible puts (pairs of queue manager and "
+            "queue) to test. Choose some with --put, or load messages so that only those are tested"
+        )
+    return counts
+
+
+# MERGED on_plans:
+# The first-hop figures of a what-if on plans: the long-run share of each sender's routes.
+
+
+_NUMBER: Final = "number"
+_ENDS: Final = pa.schema([*ENDS, (_NUMBER, pa.int64()), (MESSAGES_OF, pa.float64())])
+
+
+class FirstHop(NamedTuple):
+    """Where one choice sends a message, or why it fails. After `choice`, these are in `ENDS`."""
+
+    choice: int
+    reason: int
+    dest_qmgr: str | None = None
+    dest_object: str | None = None
+    channel: str | None = None
+    is_local: bool = False
+    waits: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PlanDetails:
+    """What a what-if on plans adds to the result.
+
+    Attributes:
+        basis: which puts were compared.
+        requests: their number.
+        replanned: how many of them the change touches.
+        rows: the rows of the snapshot that differ.
+    """
+
+    basis: Basis
+    requests: int
+    replanned: int
+    rows: Sequence[ChangedRow]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return its part of the document of `clwl what-if --json`."""
+        return {
+            "basis": str(self.basis),
+            "requests": {"total": self.requests, "replanned": self.replanned},
+            "changed_objects": [x.to_json() for x in self.rows],
+        }
+
+
+def compare_plans(
+    effect: Effect, workload: Workload, flows: Sequence[FlowChange]
+) -> tuple[Moves, PlanDetails]:
+    """Compare the expected first hops of a workload before and after a change."""
+    numbered = dict(enumerate(workload.requests.items()))
+    old = workload.memo.get("ends", lambda: _ends(workload.paths, numbered))
+    touched = {at: x for at, x in numbered.items() if effect.affects(x[0])}
+    is_touched = pc.is_in(old[_NUMBER], pa.array(touched, pa.int64()))
+    new = _ends(
+        effect.after, {at: x for at, x in touched.items() if x[0].qmgr not in effect.changed.down}
+    )
+    ends = pa.concat_tables([_on_sides(old.filter(is_touched), BEFORE), _on_sides(new, AFTER)])
+    unchanged = _on_sides(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
+    moves = compare(ends, (effect.before.network, effect.changed), flows, unchanged)
+    rows = [x for x in effect.differences if x.table in COMPARED]
+    return moves, PlanDetails(workload.basis, len(numbered), len(touched), rows)
+
+
+def _ends(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Table:
+    """Return the expected messages per end of numbered requests."""
+    own = {x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()}
+    plans = paths.plans_of(own.values())
+    rows = [
+        (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via, *end[1:], at, n * x)
+        for at, (put, n) in requests.items()
+        for end, x in first_hops(plans[own[put]]).items()
+    ]
+    return pa.table([*zip(*rows, strict=True)], schema=_ENDS) if rows else _ENDS.empty_table()
+
+
+def first_hops(put: PutPlan) -> dict[FirstHop, float]:
+    """Return a plan's outcomes per message. The shares of each choice add up to 1."""
+    plan = put.plan
+    is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
+    if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+        is_local = plan[c.KIND] == PlanKind.LOCAL
+        qmgr = plan[c.QMGR if is_local else c.RESOLVED_QMGR]
+        queue = plan[c.RESOLVED_OBJECT] if is_queue else None
+        return {FirstHop(0, 0, qmgr, queue, is_local=is_local): 1.0}
+    if plan[c.REASON] != 0 and plan["choices"] == 1:
+        return {FirstHop(0, plan[c.REASON]): 1.0}
+    routes = shares_by_choice(put.candidates, put.clwlmruc or 1)
+    shares: dict[FirstHop, float] = defaultdict(float)
+    # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
+    for choice in range(plan["choices"]):
+        reasons = (row[c.PUT_REASON] or 0 for row, _ in routes.get(choice, ()))
+        if reason := min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value):
+            shares[FirstHop(choice, reason)] = 1.0
+            continue
+        for row, share in (x for x in routes[choice] if x[1]):
+            is_local = row[c.IS_LOCAL]
+            hop = FirstHop(
+                choice,
+                0,
+                row[c.DEST_QMGR],
+                row[c.DEST_OBJECT] if is_queue else None,
+                None if is_local else row[c.CHANNEL],
+                is_local,
+                not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
+            )
+            shares[FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop] += float(
+                share
+            )
+    return shares
+
+
+def _on_sides(ends: pa.Table, *sides: str) -> pa.Table:
+    """Count the expected messages on these sides, and zero on the other."""
+    counts = {x: pc.multiply(ends[MESSAGES_OF], float(x in sides)) for x in (BEFORE, AFTER)}
+    return pa.table({x: ends[x] for x in ENDS.names} | counts)

@@ -1,0 +1,205 @@
+"""Turn the channel model's obstacles, and the channels that are down, into findings."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
+from clwl_spark.checks.usage import Shares, Usage, if_used
+from clwl_spark.mq import commands
+from clwl_spark.paths.channels import is_stalled
+from clwl_spark.paths.connections import (
+    Connection,
+    can_start,
+    connections,
+    statuses_of,
+    trigger_fault,
+)
+from clwl_spark.paths.model import Answer, Obstacle
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.rows import Row
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    MESSAGE_CHANNEL_STATUS,
+    MESSAGE_CHANNELS,
+    QUEUE_STATUS,
+)
+from clwl_spark.tables import columns as c
+
+DOWN: Final = ("RETRYING", "STOPPED", "PAUSED")
+_STATUS_TABLES: Final = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
+_KINDS: Final = {"NO_RECEIVER": "receiver", "SSLCIPH": "cipherspec", "CHANNEL_DOWN": "down"}
+_DEPTHS: Final = {"CHANNEL_DOWN": Depth.SYMPTOM, "ADDRESS": Depth.HINT}
+
+
+def channel_status(
+    network: Network, qmgr: str, channel: str, files: str | tuple[str, ...] = ""
+) -> str | None:
+    """Return a channel's worst status; '' if none was captured, None if the channel is unknown.
+
+    Only the statuses whose source starts with one of `files` count.
+    """
+    rows = (x for y in _STATUS_TABLES for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
+    rows = (x for x in rows if (x[c.SOURCE] or "").startswith(files))
+    if statuses := {x[c.STATUS] or "" for x in rows if qmgr in ("", x[c.QMGR])}:
+        return str(min(statuses, key=lambda x: (x not in DOWN, x == "RUNNING", x)))
+    tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
+    return "" if any(network.snapshot.lookup(x, c.CHANNEL, [channel]) for x in tables) else None
+
+
+def channel_findings(usage: Usage) -> Iterator[Finding]:
+    """Yield the faults in channel definitions, and the channels that are down."""
+    network = usage.network
+    yield from _obstacle_findings(usage)
+    down: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
+    for table in _STATUS_TABLES:
+        for x in network.snapshot.lookup(table, c.STATUS, DOWN):
+            is_shared = (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")
+            down[x[c.CHANNEL], x[c.STATUS], "" if is_shared else x[c.QMGR]].append(x)
+        backed_up = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
+        yield from (_stalled(x) for x in backed_up.to_pylist() if is_stalled(x))
+    yield from (_down(usage, rows) for rows in down.values())
+
+
+def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
+    network = usage.network
+    met: dict[Obstacle, set[Connection]] = defaultdict(set)
+    shares: dict[Obstacle, Shares] = defaultdict(list)
+    for step, puts in usage.steps:
+        for crossing, part in ((x.crossing, x.share) for x in step.transfers if x.crossing):
+            for x in crossing.check.obstacles:
+                qmgr, _, channel, dest = crossing.link
+                met[x].add(Connection(qmgr, channel, dest))
+                shares[x] += [(put, share * part) for put, share in puts]
+    for one in connections(network):
+        own = network.channel(one.qmgr, one.channel)
+        depth = network.row(QUEUE_STATUS, one.qmgr, c.QUEUE, own.get(c.XMITQ) or "").get(c.CURDEPTH)
+        for x in can_start(network, one).obstacles:
+            # A channel that no flow needs does not have to run.
+            if x in met or x.cause != "CHANNEL_DOWN" or depth:
+                met[x].add(one)
+    for x, own_connections in met.items():
+        if (x.cause, x.answer) != ("NO_RECEIVER", Answer.UNKNOWN):  # That is a gap in the files.
+            yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
+
+
+def _obstacle_finding(
+    usage: Usage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
+) -> Finding:
+    network, (_, channel, dest, is_automatic) = usage.network, met[0]
+    statuses = {x: statuses_of(network, x) for x in met}
+    flows, is_certain = usage.affected(shares), obstacle.answer == Answer.NO
+    held = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
+    impact = Impact.HARM if is_certain else Impact.SUSPECTED
+    if not (flows or held):
+        is_cluster = network.channel(dest, channel).get(c.CHLTYPE) == "CLUSRCVR"
+        impact = if_used(Impact.RISK, is_cluster or not usage.traffic)
+    is_retrying = any("RETRYING" in x for x in statuses.values())
+    # A stopped channel has to be started too, so that stays a finding of its own.
+    started = (x for x in met if statuses[x] != {"STOPPED"})
+    subjects: list[tuple[str, ...]] = [("status", x.qmgr or x.dest, x.channel) for x in started]
+    explains = [("status", x.dest, x.channel) for x in met] + [("status", "", channel)]
+    if obstacle.cause in ("CHLAUTH", "AUTHORITY"):
+        subjects.append((obstacle.cause, obstacle.owner, obstacle.object))
+    return Finding(
+        f"channel-{_KINDS.get(obstacle.cause, obstacle.cause.lower())}",
+        obstacle.owner,
+        obstacle.object,
+        sentence(obstacle.text),
+        sentence(obstacle.fix),
+        impact,
+        established=is_certain
+        or (is_retrying and obstacle.cause in ("PORT", "LISTENER", "LOCALHOST")),
+        confirm=obstacle.confirm,
+        evidence=tuple(x for row, text in obstacle.evidence for x in evidence_in(row, text)),
+        flows=flows,
+        held=held,
+        depth=_DEPTHS.get(obstacle.cause, Depth.DEFINITION),
+        subjects=tuple(subjects),
+        explains=(("channel", channel),) if is_automatic else tuple(explains),
+        lasting=_lasting_fix(network, met[0].qmgr, channel, obstacle.fix),
+    )
+
+
+def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:
+    """Return how to make a sender start by itself, if nothing does and `fix` does not say so."""
+    own = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    if own.get(c.CHLTYPE) != "SDR" or not network.queue(qmgr, own[c.XMITQ] or ""):
+        return ""
+    fault = trigger_fault(network, qmgr, own[c.XMITQ], channel)
+    if not (fault and fault.is_certain):
+        return ""
+    if fault.fix in fix:
+        return sentence(fix)
+    return f"Nothing restarts {channel} once it is idle, because {fault.text}: run {fault.fix}."
+
+
+def _stalled(row: Row) -> Finding:
+    qmgr, channel, status, held = (row[x] for x in (c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG))
+    return replace(
+        status_finding([{**row, c.STATUS: status or "INACTIVE"}]),
+        kind="backlog",
+        summary=f"Channel {channel} on {qmgr} is {status}, but has XQMSGSA({held}).",
+        fix="Check whether MSGS grows. If not, SUBSTATE shows what the channel waits for.",
+        confirm=f"{commands.display('CHSTATUS', channel, 'MSGS', 'SUBSTATE')} on {qmgr}",
+        held=held,
+    )
+
+
+def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
+    """Describe a channel that has the same status on one or more queue managers."""
+    qmgr, channel, status = (rows[0][x] for x in (c.QMGR, c.CHANNEL, c.STATUS))
+    subjects: list[tuple[str, ...]] = [("status", x[c.QMGR], channel) for x in rows]
+    summary = f"Channel {channel} is {status} on {listed(x[c.QMGR] for x in rows)}"
+    fix = f"Pass the error log of {qmgr} to clwl diagnose: it has the reason."
+    confirm = commands.display("CHSTATUS", channel, "ALL")
+    if status == "STOPPED":
+        fix = f"Unless it was stopped on purpose, run {commands.start_channel(channel)} on {qmgr}."
+    elif status == "PAUSED":
+        summary += ", because it is retrying a put to a full or put-disabled queue"
+    else:
+        subjects += [("channel", channel), *([("address", conname.lower())] if conname else [])]
+        summary += f", towards {conname}" if conname else ""
+        fix = f"Check CONNAME, and that the partner and its listener run. {fix}"
+        confirm = commands.command("PING", "CHANNEL", channel)
+    texts = ((x, f"{channel} on {x[c.QMGR]} has STATUS({status})") for x in rows)
+    return Finding(
+        status.lower(),
+        qmgr,
+        channel,
+        f"{summary}.",
+        fix,
+        Impact.SUSPECTED,
+        established=status == "STOPPED",
+        confirm=f"{confirm} on {qmgr}",
+        evidence=tuple(x for row, text in texts for x in evidence_in(row, text)),
+        may_be_deliberate=status == "STOPPED",
+        depth=Depth.SYMPTOM,
+        subjects=tuple(subjects),
+    )
+
+
+def _down(usage: Usage, rows: Sequence[Row]) -> Finding:
+    network, first = usage.network, rows[0]
+    qmgr, channel = first[c.QMGR], first[c.CHANNEL]
+    receiver = network.row(CLUSTER_CHANNELS, first[c.REMOTE_QMGR], c.CHANNEL, channel)
+    own = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    found = status_finding(rows, (receiver or own or first).get(c.CONNAME) or "")
+    found = replace(found, lasting=_lasting_fix(network, qmgr, channel))
+    if receiver and len(rows) > 1 and found.kind == "retrying":
+        found = replace(found, qmgr=receiver[c.QMGR])
+    backlogs = [x[c.BACKLOG] for x in rows]
+    is_cluster = first[c.CHLTYPE].startswith("CLUS")
+    if not is_cluster and None in backlogs:
+        xmitq = first[c.XMITQ] or own.get(c.XMITQ) or ""
+        backlogs = [network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)]
+    if held := sum(filter(None, backlogs)):
+        summary = f"{found.summary} Messages waiting for it: {held:,}."
+        return replace(found, summary=summary, impact=Impact.HARM, held=held)
+    # If a flow waits for the channel, that finding is merged into this one and raises its impact.
+    is_idle = None not in backlogs and (usage.traffic or found.may_be_deliberate)
+    return replace(found, impact=if_used(Impact.SUSPECTED, is_cluster or not is_idle))

@@ -1,0 +1,244 @@
+"""Turn the endings of flows into findings about the definitions at fault."""
+
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from difflib import get_close_matches
+from typing import Final
+
+from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
+from clwl_spark.checks.usage import Shares, Usage, if_used
+from clwl_spark.mq import commands
+from clwl_spark.mq.vocabulary import FailedStep, QueueType
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Ending
+from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.put_plans import PlannedPut, object_text
+from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import LEADS_TO
+from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import Disposition
+
+_NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
+
+
+def all_endings(flow: Flow) -> dict[Ending, float]:
+    """Return a flow's endings and doubts, including the faults that a waiting channel hides."""
+    hidden = {x: share for x, share in flow.eventual.items() if x.is_harm}
+    return {**hidden, **flow.problems, **flow.endings}
+
+
+def dead_end_findings(usage: Usage) -> Iterator[Finding]:
+    """Yield a finding for each way in which messages fail to reach a reader."""
+    by_ending: dict[Ending, Shares] = defaultdict(list)
+    blocked: dict[str, Shares] = defaultdict(list)
+    for put, flow in usage.flows.items():
+        for ending, share in all_endings(flow).items():
+            if ending.is_harm or ending.is_unknown or ending.disposition == Disposition.NO_READER:
+                by_ending[ending].append((put, share))
+            if ending.channel and ending.disposition in _NOT_DEAD_LETTERED:
+                blocked[ending.qmgr].append((put, share))
+    for ending, shares in by_ending.items():
+        flows = usage.affected(shares)
+        if impact := _impact(usage, ending, shares, is_used=bool(flows)):
+            put = max((x for x, _ in shares), key=lambda x: usage.traffic.get(x, 0))
+            found = ending_finding(usage.network, usage.flows[put], ending)
+            subjects = found.subjects if impact.is_cause else found.subjects[:1]
+            yield replace(found, impact=impact, flows=flows, subjects=subjects)
+    for qmgr in usage.network.snapshot.lookup(
+        QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)
+    ):
+        yield from _dead_letter_queue(usage, qmgr, blocked[qmgr[c.QMGR]])
+
+
+def _impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> Impact | None:
+    """Return how much an ending matters; None if it is not worth a finding."""
+    network = usage.network
+    if ending.is_unknown:
+        return Impact.UNCLEAR if is_used else None
+    queue = network.queue(ending.qmgr, ending.object)
+    is_private = not queue.get(c.CLUSTER) and all(x.qmgr == ending.qmgr for x, _ in shares)
+    depth = network.row(QUEUE_STATUS, ending.qmgr, c.QUEUE, ending.object).get(c.CURDEPTH)
+    if ending.has_arrived and not ending.is_harm:
+        # Work and backout queues have no reader most of the time, and so do idle applications.
+        if is_private and not (usage.traffic and is_used):
+            return None
+        others = network.snapshot.lookup(QUEUE_STATUS, c.QUEUE, [ending.object])
+        is_odd = queue.get(c.CLUSTER) and any(x[c.IPPROCS] for x in others)
+        return Impact.UNREAD if depth or (is_used and is_odd) else None
+    if ending.cause == "QUEUE_FULL" and depth:
+        return Impact.HARM if is_used else Impact.SUSPECTED
+    if is_private and not usage.traffic and _looks_retired(network, ending):
+        return Impact.UNCLEAR
+    return if_used(Impact.HARM, is_used)
+
+
+def _looks_retired(network: Network, ending: Ending) -> bool:
+    """Return whether an alias's target is gone everywhere, rather than misspelled or hidden."""
+    if ending.cause != FailedStep.ALIAS_TARGET:
+        return False
+    exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
+    return not exists and not _similar(network, ending.qmgr, ending.object)
+
+
+@per_network
+def _similar(network: Network, qmgr: str, name: str) -> str:
+    """Return the queue or queue manager that a missing name may be a misspelling of."""
+    shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
+    rows = (*network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *shared)
+    names = {x[c.QUEUE] for x in rows if name not in (x[c.TARGET], x[c.RQMNAME])} | network.defined
+    near = [x for x in names if abs(len(x) - len(name)) <= 1]
+    return "" if name in names else "".join(get_close_matches(name, near, 1, 0.85))
+
+
+def spelling_hint(network: Network, ending: Ending) -> str:
+    """Return a sentence to append if a put fails on a missing name that resembles another."""
+    owner, name = ending.owner or ending.qmgr, ending.object
+    is_missing = ending.reason and not network.queue(owner, name)
+    similar = _similar(network, owner, name) if is_missing else ""
+    return similar and f" A similar name is {similar}."
+
+
+def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
+    """Describe one ending of a flow, with the definitions on its path as evidence."""
+    owner, name = ending.owner or ending.qmgr, ending.object
+    if ending.is_unknown:
+        return _doubt_finding(ending)
+    path = [
+        x for y in flow.path_to(ending) for x in PlannedPut(network.snapshot, y.plan).definitions
+    ]
+    queue = network.queue(owner, name)
+    effect = (
+        "Messages arrive there, but nothing reads them"
+        if ending.has_arrived
+        else f"Messages are {ending.phrase}"
+    )
+    summary = f"{sentence(ending.detail)} {effect}."
+    subjects: list[tuple[str, ...]] = [("queue", owner, name)]
+    if ending.reason and not queue:
+        # A name that exists nowhere, or that fails alike for many applications, is one cause.
+        if not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [name]):
+            subjects.append(("name", name))
+        summary += spelling_hint(network, ending)
+        referrer = next((x for x in reversed(path) if name in (x[y] for y in LEADS_TO)), None)
+        if referrer and referrer[c.QMGR] == owner:
+            name = referrer[c.QUEUE]
+        elif referrer:
+            summary += f" The name comes from {object_text(referrer)} on {referrer[c.QMGR]}."
+    rows = [x for x in (queue, *reversed(path)) if x]
+    evidence = [y for x in rows for y in evidence_in(x, definition_text(x))]
+    status = network.row(QUEUE_STATUS, owner, c.QUEUE, name)
+    is_of_status = ending.cause in ("QUEUE_FULL", "NO_READER", "STRAY_QUEUE")
+    if is_of_status:
+        evidence += evidence_in(status, status_text(status))
+    for x in network.rows(SUBSCRIPTIONS, owner, c.DEST, ending.object):
+        evidence += evidence_in(x, f"subscription {x[c.SUB_NAME]} delivers to {x[c.DEST]}")
+    for x in network.rows(MESSAGE_CHANNELS, ending.qmgr, c.CHANNEL, ending.channel):
+        evidence += evidence_in(x, f"{x[c.CHLTYPE]} channel {ending.channel} on {ending.qmgr}")
+    shown = "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
+    # The finding about a stray queue's definition has its depth, and absorbs this one.
+    is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE"
+    found = Finding(
+        ending.cause.lower().replace("_", "-"),
+        owner,
+        name,
+        summary,
+        sentence(ending.fix),
+        confirm=f"{commands.display(shown, name or '*', 'ALL')} on {owner}",
+        evidence=tuple(evidence)
+        or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
+        held=(status.get(c.CURDEPTH) or 0) if is_held else 0,
+        depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
+        subjects=tuple(subjects),
+    )
+    return _about_channels(found, ending)
+
+
+def _doubt_finding(ending: Ending) -> Finding:
+    owner, texts = ending.owner or ending.qmgr, (sentence(ending.detail), sentence(ending.fix))
+    found = Finding("not-followed", owner, ending.object, *texts, established=False)
+    if not ending.channel or ending.cause == "NO_RECEIVER":
+        return replace(found, subjects=(("unknown", owner, ending.cause),))
+    # The finding about the channel absorbs this one.
+    at = owner if ending.cause == "CHANNEL_DOWN" else ending.qmgr
+    return replace(found, depth=Depth.EFFECT, subjects=(("status", at, ending.channel),))
+
+
+def _about_channels(found: Finding, ending: Ending) -> Finding:
+    """Relate a finding to the channels that it explains, or that explain it."""
+    channel, owner = ending.channel, found.qmgr
+    if ending.cause == "REPOSITORIES":
+        confirm = f"{commands.display('CLUSQMGR', '*', 'QMTYPE', 'STATUS')} on {owner}"
+        return replace(found, confirm=confirm, subjects=(("repositories", owner),))
+    if not channel:
+        return found
+    if channel == found.object:
+        found = replace(found, confirm=f"{commands.display('CHSTATUS', channel)} on {owner}")
+    if ending.cause == "CHANNEL_DOWN":
+        return replace(found, depth=Depth.EFFECT, subjects=(("status", owner, channel),))
+    if channel == found.object and ending.disposition == Disposition.WAITING:
+        return replace(found, depth=Depth.ERROR, subjects=(("status", ending.qmgr, channel),))
+    if ending.disposition == Disposition.WAITING:
+        return replace(found, subjects=(*found.subjects, ("status", ending.qmgr, channel)))
+    return found
+
+
+def definition_text(queue: Row) -> str:
+    """Return a queue's name and the attributes that decide where its messages go."""
+    columns = (c.CLUSTER, *LEADS_TO, c.CLWLRANK, c.CLWLPRTY)
+    values = [commands.parameter(x.upper(), queue[x]) for x in columns if queue[x]]
+    if queue[c.CLUSTER] and queue[c.QTYPE] != QueueType.QLOCAL:
+        values.append(f"DEFBIND({queue[c.DEFBIND]})")
+    if not queue[c.PUT_ENABLED]:
+        values.append("PUT(DISABLED)")
+    return " ".join([object_text(queue), *values, "on", queue[c.QMGR]])
+
+
+def status_text(status: Row) -> str:
+    """Return a queue's depth and readers, as far as they are known."""
+    known = (x for x in (c.CURDEPTH, c.IPPROCS) if status.get(x) is not None)
+    return " ".join(f"{x.upper()}({status[x]})" for x in known)
+
+
+def _dead_letter_queue(usage: Usage, row: Row, blocked: Shares) -> Iterator[Finding]:
+    network, qmgr, name = usage.network, row[c.QMGR], row[c.DEADQ]
+    flows = usage.affected(blocked)
+    # Some sites have no DEADQ on purpose, to keep messages in order.
+    if name is None or not (name or flows):
+        return
+    if why := dead_lettering(network, qmgr, "", 0).consequence:
+        fix = f"Make {name} a put-enabled local queue with free space"
+        if not name:
+            fix = f"Define a local queue, and run {commands.alter('QMGR', DEADQ=...)}"
+        elif not network.queue(qmgr, name):
+            fix = commands.define("QLOCAL", name)
+        yield Finding(
+            "dead-letter-queue",
+            qmgr,
+            name or qmgr,
+            f"{sentence(why)} One undeliverable message stops its channel for all others.",
+            f"{fix} on {qmgr}.",
+            Impact.HARM if flows else Impact.RISK,
+            confirm=f"{commands.display('QMGR', None, 'DEADQ')} on {qmgr}",
+            evidence=evidence_in(row, commands.parameter("DEADQ", name)),
+            flows=flows,
+            depth=Depth.CONFIRMED,
+            subjects=(("queue", qmgr, name),),
+        )
+    if depth := (status := network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)).get(c.CURDEPTH):
+        yield Finding(
+            "dead-letters",
+            qmgr,
+            name,
+            f"The dead-letter queue {name} on {qmgr} has CURDEPTH({depth}).",
+            "Browse it with amqsbcg, and pass the output to clwl diagnose.",
+            Impact.SUSPECTED,
+            established=False,
+            confirm=shlex.join(["amqsbcg", name, qmgr]),
+            evidence=evidence_in(status, status_text(status)),
+            depth=Depth.SYMPTOM,
+            subjects=(("dead letters", qmgr),),
+        )

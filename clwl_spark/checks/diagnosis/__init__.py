@@ -1,1 +1,0 @@
-"""Find out why messages do not arrive, from logs, dead letters, definitions and traffic."""

@@ -1,0 +1,1 @@
+"""Quality gates on snapshots and outcomes, with Great Expectations and SQL."""

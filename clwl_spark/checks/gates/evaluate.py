@@ -1,0 +1,322 @@
+"""Evaluate the SQL gates on a snapshot."""
+
+import re
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from functools import cache, cached_property, partial
+from typing import Any, Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+
+from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, ranked
+from clwl_spark.checks.gates.engines import SparkSqlEngine, SqliteEngine, SqlView
+from clwl_spark.checks.gates.results import GateResult, Scope, Severity
+from clwl_spark.checks.gates.suites import (
+    LAKE_VIEWS,
+    ExpectationWords,
+    Gates,
+    Rule,
+    load_gates,
+    tables_of,
+)
+from clwl_spark.checks.gates.views import (
+    COLUMNS,
+    INDEXES,
+    RAW,
+    SNAPSHOT_TABLES,
+    Frames,
+    PathTables,
+    SnapshotRows,
+    snapshot_views,
+    with_derived,
+)
+from clwl_spark.errors import InputError
+from clwl_spark.mq.read.records import Reject
+from clwl_spark.paths.network import Network
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import (
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    INGEST_REJECTS,
+    QUEUE_STATUS,
+    TABLES,
+)
+from clwl_spark.tables import columns as c
+
+# MERGED arrow_expectations:
+# The built-in expectations on Arrow tables, for a review.
+#
+# Great Expectations takes several seconds to import, so only `clwl validate` uses it.
+
+
+def _outside(values: pa.Array, min_value: int | None = None, max_value: int | None = None) -> Any:  # noqa: ANN401
+    # A missing bound is null, which these two functions skip.
+    low, high = (pa.scalar(x, pa.int64()) for x in (min_value, max_value))
+    return pc.not_equal(values, pc.max_element_wise(pc.min_element_wise(values, high), low))
+
+
+_IS_UNEXPECTED: Final[dict[str, Callable[..., Any]]] = {
+    "expect_column_values_to_be_between": _outside,
+    "expect_column_value_lengths_to_be_between": lambda x, **bounds: _outside(
+        pc.utf8_length(x), **bounds
+    ),
+    "expect_column_values_to_be_in_set": lambda x, value_set: pc.and_(
+        pc.is_valid(x), pc.invert(pc.is_in(x, pa.array(value_set)))
+    ),
+    "expect_column_values_to_not_be_null": pc.is_null,
+    "expect_column_values_to_not_match_regex": lambda x, regex: pc.match_substring_regex(
+        x, pattern=regex
+    ),
+}
+
+
+def unexpected_rows(words: ExpectationWords, table: pa.Table) -> Iterator[Row]:
+    """Yield the rows that fail an expectation, each with a `detail`.
+
+    Raises:
+        KeyError, TypeError: this kind of expectation, or one of its arguments, is not implemented.
+    """
+    arguments = {**words.arguments}
+    if words.expect == "expect_table_row_count_to_be_between":
+        if _outside(pa.array([table.num_rows]), **arguments)[0].as_py():
+            yield {"detail": f"{table.num_rows} rows"}
+    elif words.expect == "expect_compound_columns_to_be_unique":
+        yield from _duplicates(table, **arguments)
+    else:
+        is_unexpected, column = _IS_UNEXPECTED[words.expect], arguments.pop("column")
+        for row in table.filter(is_unexpected(table[column], **arguments)).to_pylist():
+            yield row | {"detail": f"{column} {row[column]!r}"}
+
+
+def _duplicates(table: pa.Table, column_list: Sequence[str]) -> Iterator[Row]:
+    counts = table.group_by([*column_list]).aggregate([([], "count_all")])
+    for row in counts.filter(pc.field("count_all") > 1).to_pylist():
+        if any(row[x] is not None for x in column_list):
+            yield row | {"detail": f"{row['count_all']} rows"}
+
+
+# MERGED judge:
+# Rules on a snapshot: each is evaluated by SQLite where the snapshot fits, by Spark beyond.
+
+
+IN_MEMORY_ROWS: Final = 1_500_000
+"""Rows of a table up to which a snapshot is judged in memory."""
+
+
+@dataclass(frozen=True)
+class GateInput:
+    """Rows, and the engines that evaluate rules on them, made when they are first needed.
+
+    Attributes:
+        lake: whose session Spark's engine uses.
+        arrow: tables in memory; empty where they do not fit.
+        spark: the same tables as frames.
+        views: what is made of the tables.
+        indexes: what rules join on, by view.
+        read_table: returns a table or view of the lake; None = rules cannot read those.
+        paths: a snapshot's flows, which are computed only if a rule names one of their tables.
+    """
+
+    lake: TableSource
+    arrow: Mapping[str, pa.Table]
+    spark: Mapping[str, DataFrame]
+    views: Sequence[SqlView]
+    indexes: Mapping[str, Sequence[str]]
+    read_table: Callable[[str], DataFrame] | None = None
+    paths: PathTables | None = None
+    _added: set[tuple[str, str]] = field(default_factory=set)
+
+    @cached_property
+    def in_memory(self) -> SqliteEngine:
+        """The engine for small data."""
+        return SqliteEngine(self.arrow, self.views, self.indexes)
+
+    @cached_property
+    def in_spark(self) -> SparkSqlEngine:
+        """The engine for all data."""
+        return SparkSqlEngine(self.lake.spark, self.spark, self.views)
+
+    def engine_of(self, rule: Rule) -> SqliteEngine | SparkSqlEngine:
+        """The engine that evaluates a rule."""
+        views = LAKE_VIEWS.keys() & tables_of(rule)
+        is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_of(rule)
+        if self.read_table and is_large:
+            for name in views | TABLES.keys() & re.findall(r"\w+", rule.words.sql):
+                self.in_spark.add_large(name, self.read_table(name))
+            return self.in_spark
+        small = bool(self.arrow) and rule.words.runs_on == "any"
+        engine = self.in_memory if small else self.in_spark
+        for name in COLUMNS.keys() & re.findall(r"\w+", rule.words.sql):
+            if self.paths and (engine.name, name) not in self._added:
+                self._added.add((engine.name, name))
+                engine.add_rows(name, self.paths.table(name))
+        return engine
+
+    def close(self) -> None:
+        """Give back what the engines hold."""
+        for name in ("in_memory", "in_spark"):
+            if name in self.__dict__:
+                getattr(self, name).close()
+
+
+def snapshot_judged(lake: TableSource, rows: SnapshotRows) -> GateInput:
+    """A snapshot's rows as rules see them."""
+    return GateInput(
+        lake,
+        {RAW.format(name): table for name, table in rows.arrow.items()},
+        Frames({RAW.format(x): partial(rows.spark.__getitem__, x) for x in rows.spark}),
+        snapshot_views(),
+        INDEXES,
+        paths=rows.paths,
+    )
+
+
+def run_rules(rules: Iterable[Rule], judged: GateInput) -> list[GateResult]:
+    """Evaluate rules, in their order."""
+    return [_run(rule, judged) for rule in rules]
+
+
+def _run(rule: Rule, judged: GateInput) -> GateResult:
+    started = time.monotonic()
+    engine = judged.engine_of(rule)
+    finding = engine.failing(rule.words.sql)
+    return GateResult(
+        gate=rule.words.id,
+        suite=rule.suite,
+        table="",
+        severity=rule.severity,
+        found=finding,
+        engine=engine.name,
+        seconds=round(time.monotonic() - started, 4),
+        title=rule.words.title,
+        why=rule.words.why,
+        remedy=rule.words.remedy,
+    )
+
+
+def causes_of(
+    rows: SnapshotRows, rules: Sequence[Rule], results: Sequence[GateResult]
+) -> tuple[Finding, ...]:
+    """Rank what a validation of a snapshot found, as `clwl diagnose` does."""
+    of_paths = rows.paths.findings if rows.paths.is_computed else ()
+    return tuple(x for x in ranked([*of_paths, *_findings(rules, results)]) if x.impact.is_cause)
+
+
+def risk_findings(snapshot: Snapshot) -> list[Finding]:
+    """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
+    rules = [x for x in load_gates(Scope.TOPOLOGY).rules if x.words.confirm]
+    results = _evaluated(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
+    return [_located(snapshot, x) for x in _findings(rules, results)]
+
+
+def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[Finding]:
+    """Return the failures of built-in gates for which `clwl validate` quarantines a snapshot."""
+    gates = _error_gates()
+    # Loading a table into SQLite takes time, so only those that the rules name are loaded.
+    sql = " ".join(x.words.sql for x in gates.rules)
+    tables = {x: snapshot.select(x) for x in CONTENT if re.search(rf"\b{x}(_\w+)?\b", sql)}
+    rows = [{"file": x.file, "line": x.line, "text": x.text, "reason": x.reason} for x in rejects]
+    schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
+    tables[INGEST_REJECTS.name] = pa.Table.from_pylist(rows, schema)
+    results = zip(gates.rules, _evaluated(gates.rules, snapshot, tables), strict=True)
+    select = cache(snapshot.select)
+    failures = (
+        *((x.words, unexpected_rows(x.words, select(x.table))) for x in gates.expectations),
+        *((x.words, result.found.rows) for x, result in results),
+    )
+    return [
+        Finding(
+            gate.id,
+            str(row.get(c.QMGR) or ""),
+            _object_of(row),
+            f"{gate.title} Found: {row.get('detail')}",
+            gate.remedy,
+        )
+        for gate, failing in failures
+        for row in failing
+    ]
+
+
+@cache
+def _error_gates() -> Gates:
+    gates = load_gates(Scope.TOPOLOGY)
+    return Gates(
+        tuple(x for x in gates.expectations if x.severity == Severity.ERROR),
+        tuple(x for x in gates.rules if x.severity == Severity.ERROR),
+    )
+
+
+def _evaluated(
+    rules: Sequence[Rule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
+) -> list[GateResult]:
+    """Evaluate rules in memory. The tables that are not given are empty."""
+    empty = {x.name: x.arrow(x.names).empty_table() for x in SNAPSHOT_TABLES}
+    rows = SnapshotRows(with_derived({x: tables.get(x, y) for x, y in empty.items()}), {})
+    with closing(snapshot_judged(snapshot, rows)) as judged:
+        results = run_rules(rules, judged)
+    refuse_broken(results)
+    return results
+
+
+def _object_of(row: Mapping[str, object]) -> str:
+    names = (c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
+    return next((str(row[x]) for x in names if row.get(x)), "")
+
+
+def _located(snapshot: Snapshot, found: Finding) -> Finding:
+    """Add the rows of the finding's object as evidence."""
+    index = Network(snapshot).snapshot
+    lookups = (
+        (QUEUE_STATUS, c.QUEUE),
+        (CLUSTER_SENDERS, c.CHANNEL),
+        *((CLUSTER_CHANNELS, x) for x in (c.CHANNEL, c.CONNAME, c.CLUSTER)),
+    )
+    rows = (x for table, column in lookups for x in index.lookup(table, column, [found.object]))
+    own = [x for x in rows if found.qmgr in ("", x[c.QMGR])] or [index.qmgr(found.qmgr)]
+    return replace(
+        found,
+        evidence=tuple(
+            y for x in own for y in evidence_in(x, f"{found.object} on {x.get(c.QMGR)}")
+        ),
+    )
+
+
+def _findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[Finding]:
+    confirm = {x.words.id: x.words.confirm for x in rules}
+    for gate in (x for x in results if confirm.get(x.gate)):
+        for row in gate.found.rows:
+            yield Finding(
+                gate.gate,
+                str(row.get(c.QMGR) or ""),
+                _object_of(row),
+                f"Expected: {gate.title} Found: {row.get('detail')}. {gate.why}",
+                gate.remedy,
+                Impact.SUSPECTED,
+                established=False,
+                confirm=confirm[gate.gate],
+                depth=Depth.HINT,
+            )
+
+
+def refuse_broken(results: Sequence[GateResult]) -> None:
+    """Say which gate could not be evaluated.
+
+    Raises:
+        InputError: there is one; it is the gate that is wrong, not the data.
+    """
+    broken = [x for x in results if x.found.error]
+    if broken:
+        first, more = broken[0], len(broken) - 1
+        others = f" and {more} more" if more else ""
+        raise InputError(
+            f"the data quality check (gate) '{first.gate}'{others} could not be evaluated: "
+            f"{first.found.error}. Correct its definition in your --gates file, then run the "
+            "command again"
+        )

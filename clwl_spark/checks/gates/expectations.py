@@ -1,0 +1,464 @@
+"""Run expectations with Great Expectations, and build its Data Docs."""
+
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from datetime import time as time__from_datetime
+from functools import cache, partial
+from pathlib import Path
+from typing import Any, Final, Self
+
+import pandas as pd
+import pyarrow as pa
+from dateutil.parser import parse
+from pyspark.sql import DataFrame
+from pyspark.sql import types as spark_types
+from pyspark.sql.pandas.types import from_arrow_schema
+from pyspark.sql.types import DataType, StructType, TimestampType
+
+from clwl_spark.checks.gates.library import (
+    ColumnMapExpectation,
+    ExpectationNotFoundError,
+    ExpectationSuiteIdentifier,
+    ExpectationSuiteValidationResult,
+    ExpectationValidationResult,
+    FailureSeverity,
+    GreatExpectationsError,
+    GxExpectation,
+    ProgressBarsConfig,
+    RunIdentifier,
+    ValidationResultIdentifier,
+    get_expectation_impl,
+    gx,
+    quiet,
+)
+from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
+from clwl_spark.checks.gates.suites import Expectation
+from clwl_spark.checks.gates.views import pandas_of
+from clwl_spark.errors import SettingsError, UsageError
+from clwl_spark.rows import Row
+
+# MERGED column_types:
+# Make expectations about types and timestamps independent of where they are evaluated.
+#
+# Great Expectations sees pandas' types for a table in memory, and Spark's otherwise.
+
+
+TYPE_ARGUMENTS: Final = {
+    "expect_column_values_to_be_of_type": "type_",
+    "expect_column_values_to_be_in_type_list": "type_list",
+}
+_OTHER_NAMES: Final = {
+    "string": "str string_ str_ unicode object object_ o text varchar",
+    "integer": "int int32 int32dtype",
+    "long": "int int64 int64dtype bigint",
+    "double": "float float64",
+    "boolean": "bool bool_",
+    "timestamp": "datetime datetime64 datetimetzdtype",
+    "date": "object",
+    "binary": "bytes object",
+    "array": "list object",
+    "map": "dict object",
+}
+"""By Spark's name of a type, its names in pandas, Python and SQL."""
+_KNOWN: Final = {
+    *_OTHER_NAMES,
+    *" ".join(_OTHER_NAMES.values()).split(),
+    *(x.lower() for x in spark_types.__all__),
+    *("int8", "int16", "float32", "smallint", "tinyint", "decimal"),
+}
+_TIME_ARGUMENTS: Final = ("min_value", "max_value", "value_set")
+
+
+def has_type(stored: DataType, wanted: str | list[str] | None) -> bool:
+    """Return whether a column's type has one of the wanted names.
+
+    Raises:
+        ValueError: none of them is the name of a type.
+    """
+    if wanted is None:
+        return True
+    names = {x.lower() for x in ([wanted] if isinstance(wanted, str) else wanted)}
+    own = {stored.typeName(), *_OTHER_NAMES.get(stored.typeName(), "").split()}
+    own.update(x.__name__.lower() for x in type(stored).__mro__ if issubclass(x, DataType))
+    bases = {"atomictype", "numerictype", "integraltype", "fractionaltype"}
+    if names.isdisjoint({*own, *bases, *_KNOWN}):
+        raise ValueError(f"unknown type {wanted!r}. Use a Spark type, such as IntegerType")
+    return not names.isdisjoint(own)
+
+
+def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any]:
+    """Convert the bounds and values of an expectation on a timestamp. The default zone is UTC.
+
+    Args:
+        arguments: the expectation's.
+        as_local: give local times without a zone, which is how Spark returns aggregates.
+
+    Raises:
+        ValueError: a value is not a valid timestamp.
+    """
+
+    def converted(value: object) -> object:
+        if isinstance(value, list | tuple | set):
+            return [converted(x) for x in value]
+        value = parse(value) if isinstance(value, str) else value
+        if not isinstance(value, date):
+            return value
+        given = (
+            value if isinstance(value, datetime) else datetime.combine(value, time__from_datetime())
+        )
+        aware = given.astimezone(UTC) if given.tzinfo else given.replace(tzinfo=UTC)
+        return aware.astimezone().replace(tzinfo=None) if as_local else aware
+
+    return {x: converted(y) if x in _TIME_ARGUMENTS else y for x, y in arguments.items()}
+
+
+# MERGED expectations:
+# Expectations run by Great Expectations: on pandas frames, or on Spark frames.
+#
+# It is never called while messages are routed: a batch has CHECK constraints and counts itself.
+
+
+OnValidated = Callable[[ExpectationSuiteValidationResult], None]
+"""Takes what Great Expectations found of a table, its suites' names joined."""
+
+_IDENTITY: Final = "gate"
+_GX_SEVERITY: Final = {
+    Severity.ERROR: FailureSeverity.CRITICAL,
+    Severity.WARN: FailureSeverity.WARNING,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class TableRows:
+    """A table's rows of what is judged.
+
+    Attributes:
+        frame: the rows, in pandas or in Spark.
+        keys: the columns that tell one row from another.
+        schema: the types of the columns, as they are stored; None = not known.
+    """
+
+    frame: pd.DataFrame | DataFrame
+    keys: tuple[str, ...]
+    schema: StructType | None = None
+
+    @classmethod
+    def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
+        """Convert rows to pandas."""
+        return cls(pandas_of(table), keys, from_arrow_schema(table.schema))
+
+    def type_of(self, expectation: Expectation) -> DataType | None:
+        """Return the type of the column that an expectation is about, if there is one."""
+        column = expectation.words.arguments.get("column")
+        return next((x.dataType for x in self.schema or () if x.name == column), None)
+
+
+def keep_nothing(_validation: ExpectationSuiteValidationResult) -> None:
+    """Let it go."""
+
+
+def check_words(expectations: Sequence[Expectation]) -> None:
+    """Refuse expectations that Great Expectations does not have, or arguments it does not take.
+
+    Raises:
+        SettingsError: with file and line.
+    """
+    for expectation in expectations:
+        _gx_expectation(expectation)
+
+
+def run_expectations(
+    expectations: Sequence[Expectation],
+    tables: Mapping[str, TableRows],
+    keep: OnValidated = keep_nothing,
+) -> list[GateResult]:
+    """Evaluate expectations, table by table, in their order.
+
+    Args:
+        expectations: what has to hold; each one's table is in `tables`.
+        tables: the rows by table.
+        keep: given each table's validation, for Data Docs.
+    """
+    by_table: dict[str, list[Expectation]] = {}
+    for expectation in expectations:
+        by_table.setdefault(expectation.table, []).append(expectation)
+    results: dict[str, GateResult] = {}
+    with quiet():
+        for table, these in by_table.items():
+            for result in _of_table(these, tables[table], keep):
+                results[result.gate] = result
+    return [results[x.words.id] for x in expectations]
+
+
+def _of_table(
+    expectations: Sequence[Expectation], rows: TableRows, keep: OnValidated
+) -> list[GateResult]:
+    """One validation per table; on Spark the failing rows are asked for where there are some."""
+    started = time.monotonic()
+    in_memory = isinstance(rows.frame, pd.DataFrame)
+    validation = _validated(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
+    findings = {_gate(x): _finding(x, rows.keys) for x in validation.results}
+    failed = [x for x in expectations if findings[x.words.id].failing and not in_memory]
+    if failed:
+        again = {_gate(x): x for x in _validated(failed, rows, "SUMMARY").results}
+        findings |= {gate: _finding(x, rows.keys) for gate, x in again.items()}
+        validation.results = [again.get(_gate(x), x) for x in validation.results]
+    keep(validation)
+    seconds = round((time.monotonic() - started) / len(expectations), 4)
+    engine = "pandas" if in_memory else "spark"
+    return [
+        GateResult(
+            gate=x.words.id,
+            suite=x.suite,
+            table=x.table,
+            severity=x.severity,
+            found=findings[x.words.id],
+            engine=engine,
+            seconds=seconds,
+            title=x.words.title,
+            why=x.words.why,
+            remedy=x.words.remedy,
+        )
+        for x in expectations
+    ]
+
+
+def _validated(
+    expectations: Sequence[Expectation], rows: TableRows, how: str
+) -> ExpectationSuiteValidationResult:
+    """What Great Expectations says of a table."""
+    names = ", ".join(dict.fromkeys(x.suite for x in expectations))
+    of_types = [x for x in expectations if x.words.expect in TYPE_ARGUMENTS and rows.type_of(x)]
+    others = [_for_rows(x, rows) for x in expectations if x not in of_types]
+    suite = gx.ExpectationSuite(names, expectations=others)
+    result_format: dict[str, Any] = {"result_format": how}
+    if how != "BOOLEAN_ONLY":
+        # On Spark, too, this is how many rows come to the driver, whatever else is wrong.
+        result_format["partial_unexpected_count"] = KEPT_ROWS
+        result_format["unexpected_index_column_names"] = list(rows.keys)
+    validation: ExpectationSuiteValidationResult = _batch(rows.frame).validate(
+        suite, result_format=result_format
+    )
+    validation.results += [_type_result(x, rows) for x in of_types]
+    validation.success = all(x.success for x in validation.results)
+    return validation
+
+
+def _for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
+    """Build the expectation, with timestamps in the form that the rows' engine compares."""
+    if not isinstance(rows.type_of(expectation), TimestampType):
+        return _gx_expectation(expectation)
+    is_aggregate = not isinstance(_gx_expectation(expectation), ColumnMapExpectation)
+    as_local = is_aggregate and not isinstance(rows.frame, pd.DataFrame)
+    return _gx_expectation(expectation, partial(with_times, as_local=as_local))
+
+
+def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValidationResult:
+    """Compare the expected type with the stored one, instead of the one that pandas gave it."""
+    stored, words = rows.type_of(expectation) or DataType(), expectation.words
+    try:
+        success, error = has_type(stored, words.arguments.get(TYPE_ARGUMENTS[words.expect])), ""
+    except ValueError as problem:
+        success, error = False, str(problem)
+    return ExpectationValidationResult(
+        success=success,
+        expectation_config=_gx_expectation(expectation).configuration,
+        result={"observed_value": type(stored).__name__},
+        exception_info={
+            "raised_exception": bool(error),
+            "exception_message": error or None,
+            "exception_traceback": error or None,
+        },
+    )
+
+
+def _gate(validation: ExpectationValidationResult) -> str:
+    """The gate that it is about."""
+    words: Any = validation.expectation_config
+    return str(words.meta[_IDENTITY])
+
+
+def _batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)
+    sources = _context().data_sources
+    if isinstance(frame, pd.DataFrame):
+        source = sources.add_or_update_pandas("clwl pandas")
+    else:
+        # persist=True, its default, would leave a persisted frame behind after each run.
+        source = sources.add_or_update_spark("clwl spark", persist=False)
+    asset = source.add_dataframe_asset("rows")
+    # No batch definition: with each one the context would write out all that it has.
+    return asset.get_batch(asset.build_batch_request({"dataframe": frame}))
+
+
+@cache
+def _context() -> Any:  # noqa: ANN401
+    """A context that keeps nothing on disk."""
+    context = gx.get_context(mode="ephemeral")
+    context.variables.progress_bars = ProgressBarsConfig(globally=False)
+    return context
+
+
+def _gx_expectation(
+    expectation: Expectation, convert: Callable[[dict[str, Any]], dict[str, Any]] = dict
+) -> GxExpectation:
+    """The expectation as Great Expectations has it, with its arguments converted.
+
+    Raises:
+        SettingsError: there is none of that name, or it does not take these arguments.
+    """
+    words = expectation.words
+    try:
+        return get_expectation_impl(words.expect)(
+            **convert(words.arguments),
+            severity=_GX_SEVERITY[expectation.severity],
+            meta={_IDENTITY: words.id},
+        )
+    except ExpectationNotFoundError as error:
+        raise SettingsError(
+            f"{expectation.where}: {words.id}: unknown expectation {words.expect!r}. "
+            "Use a Great Expectations name, such as expect_column_values_to_not_be_null"
+        ) from error
+    except (ValueError, TypeError, GreatExpectationsError) as error:
+        reason = " ".join(str(error).split())
+        raise SettingsError(
+            f"{expectation.where}: {words.id}: invalid arguments for {words.expect}: {reason}. "
+            "Correct them in that file"
+        ) from error
+
+
+def _finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
+    """What an expectation found; one that raised has an error and no verdict."""
+    if error := _raised(validation.exception_info):
+        return GateFinding(0, error=error)
+    result = validation.result or {}
+    checked = result.get("element_count")
+    if validation.success:
+        return GateFinding(0, checked=checked)
+    failing = result.get("unexpected_count")
+    rows = tuple(_rows(validation, keys))
+    return GateFinding(failing or max(1, len(rows)), rows, checked)
+
+
+def _rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
+    """The failing rows: their keys and the value; without keys the values or the figure alone."""
+    result = validation.result or {}
+    configuration = validation.expectation_config
+    arguments = configuration.kwargs if configuration else {}
+    columns = str(arguments.get("column") or ", ".join(arguments.get("column_list", ())) or "rows")
+    indexed = result.get("partial_unexpected_index_list") or ()
+    if indexed:
+        return [_row(x, columns, keys) for x in indexed[:KEPT_ROWS]]
+    values = result.get("partial_unexpected_list") or ()
+    if values:
+        return [{"detail": f"{columns}: {_jsonable(x)!r}"} for x in values[:KEPT_ROWS]]
+    if "observed_value" in result:
+        return [{"detail": f"{columns}: {_jsonable(result['observed_value'])}"}]
+    return []
+
+
+def _row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
+    row = {key: _jsonable(unexpected.get(key)) for key in keys}
+    value = ", ".join(f"{x} {_jsonable(unexpected.get(x))!r}" for x in columns.split(", "))
+    return row | {"detail": value}
+
+
+def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
+    """A value that JSON can say; moments as text."""
+    if hasattr(value, "item"):
+        value = value.item()
+    if isinstance(value, (float, datetime)) and value != value:  # noqa: PLR0124  (NaN, NaT)
+        return None
+    return str(value) if isinstance(value, (datetime, bytes, bytearray)) else value
+
+
+def _raised(info: Mapping[str, Any] | None) -> str:
+    """What an expectation raised, in one line; blank = nothing.
+
+    The document has one level, or one for each metric that raised.
+    """
+    documents = [info or {}, *(x for x in (info or {}).values() if isinstance(x, Mapping))]
+    for document in documents:
+        if document.get("raised_exception"):
+            return " ".join(str(document.get("exception_message") or "unknown error").split())
+    return ""
+
+
+# MERGED data_docs:
+# Data Docs: Great Expectations' own pages about what expectations found, as an export.
+#
+# The pages load styles from the network; the report of `page` does not.
+
+
+_SITE: Final = "clwl"
+_BATCH: Final = "rows"
+
+
+@contextmanager
+def data_docs(folder: Path | None) -> Iterator[OnValidated]:
+    """Write what is kept within the block as Data Docs at its end, in place of an earlier run's.
+
+    Args:
+        folder: where to, its `index.html` first; None = nowhere.
+
+    Raises:
+        UsageError: the folder has pages that clwl did not write.
+    """
+    if folder is not None and (pages := _foreign_pages(folder)):
+        raise UsageError(
+            f"--data-docs {folder} has pages that clwl did not write, such as {min(pages)}. "
+            f"Building the site would replace them. Use another folder, such as {folder / _SITE}"
+        )
+    validations: list[ExpectationSuiteValidationResult] = []
+    yield keep_nothing if folder is None else validations.append
+    if folder is not None:
+        with quiet(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
+            _write(validations, folder, project)
+
+
+def _foreign_pages(folder: Path) -> set[Path]:
+    """Return other people's files among those that Great Expectations would delete or replace."""
+    results, suites, index = (folder / x for x in ("validations", "expectations", "index.html"))
+    ours = {*results.glob(f"**/{_SITE}/*/{_BATCH}.html")}
+    ours |= {suites / f"{x.parents[2].relative_to(results)}.html" for x in ours}
+    pages = {x for x in (*results.rglob("*"), *suites.rglob("*")) if x.is_file()}
+    if index.is_file() and b"Data Docs created by Great Expectations" not in index.read_bytes():
+        pages.add(index)
+    return {x for x in pages - ours if not x.name.startswith(".")}
+
+
+def _write(
+    validations: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str
+) -> None:
+    """Render in a project of its own: what is on disk of another one is not touched."""
+    context = gx.get_context(mode="file", project_root_dir=project)
+    context.add_data_docs_site(_SITE, _site(folder))
+    run = RunIdentifier(run_name=_SITE, run_time=datetime.now(UTC))
+    for validation in validations:
+        name = str(validation.suite_name)
+        context.suites.add(_suite(name, validation))
+        validation.meta["run_id"] = run
+        key = ValidationResultIdentifier(ExpectationSuiteIdentifier(name), run, _BATCH)
+        context.validation_results_store.set(key, validation)
+    context.build_data_docs(site_names=[_SITE])
+
+
+def _suite(name: str, validation: ExpectationSuiteValidationResult) -> gx.ExpectationSuite:
+    """The suite that was evaluated."""
+    words: list[Any] = [x.expectation_config for x in validation.results]
+    return gx.ExpectationSuite(name, expectations=[x.to_domain_obj() for x in words])
+
+
+def _site(folder: Path) -> Any:  # noqa: ANN401  (its type is not exported)
+    """A folder as Great Expectations describes it."""
+    return {
+        "class_name": "SiteBuilder",
+        "store_backend": {
+            "class_name": "TupleFilesystemStoreBackend",
+            "base_directory": str(folder.absolute()),
+        },
+        "site_index_builder": {"class_name": "DefaultSiteIndexBuilder"},
+    }

@@ -1,0 +1,577 @@
+"""The tables that gates on outcomes can query."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from functools import reduce
+from typing import Final
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.engines import SqlView
+from clwl_spark.checks.gates.views import TABLE as ORDERED_WORDS
+from clwl_spark.checks.gates.views import ordered_words
+from clwl_spark.mq.algorithm.rules import Semantics
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
+from clwl_spark.pipeline.horizon import horizon
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes
+from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.views import with_limit
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    MESSAGES,
+    OUTCOMES,
+    QUEUE_MANAGERS,
+    REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    RUNS,
+    SNAPSHOT_RESETS,
+    TABLES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import RESTATES
+from clwl_spark.tables.timestamps import DAY, micros, moment_at, moment_text
+
+# MERGED period:
+# The period of puts that a validation of outcomes is limited to.
+
+
+@dataclass(frozen=True, slots=True)
+class PutPeriod:
+    """The puts from `since` to before `until`. Without either, it includes every row."""
+
+    since: datetime | None = None
+    until: datetime | None = None
+
+    def __bool__(self) -> bool:
+        return self.since is not None or self.until is not None
+
+    def __str__(self) -> str:
+        ends = (("from", self.since), ("before", self.until))
+        return " and ".join(f"{word} {moment_text(x, 'seconds')}" for word, x in ends if x)
+
+    def includes(self, margin: int = 0) -> Column:
+        """Return the condition on `put_time`, widened by some microseconds."""
+        time, inside = F.col(c.PUT_TIME), F.lit(True)
+        if self.since is not None:
+            inside &= time >= F.lit(moment_at(micros(self.since) - margin))
+        if self.until is not None:
+            inside &= time < F.lit(moment_at(micros(self.until) + margin))
+        return inside
+
+    def limit(self, rows: DataFrame) -> DataFrame:
+        """Keep the rows of the period, if they have a put time."""
+        return rows.where(self.includes()) if self and c.PUT_TIME in rows.columns else rows
+
+    def source(self, lake: TableSource) -> TableSource:
+        """Return the lake's tables, with only the period's puts."""
+        if not self:
+            return lake
+        timed = [x for x, table in TABLES.items() if c.PUT_TIME in table.names and lake.exists(x)]
+        return MemoryTables.over(lake, {x: self.limit(lake.read(x)) for x in timed})
+
+    def consecutive_outcomes(self, lake: TableSource) -> DataFrame:
+        """Return the period's outcomes, and any that a sender routed between them.
+
+        Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
+        """
+        outcomes = lake.read_or_empty(OUTCOMES.name)
+        if not self:
+            return outcomes
+        ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
+        ranges = self.limit(outcomes).groupBy(c.QMGR).agg(*ends)
+        near = outcomes.where(self.includes(DAY)).join(F.broadcast(ranges), c.QMGR)
+        is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
+        return near.where(is_between).select(*outcomes.columns)
+
+
+ALL_PUTS: Final = PutPeriod()
+
+
+# MERGED accounts:
+# What became of each message: messages, outcomes and rejects brought together once.
+#
+# Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
+
+
+KEPT_OFFENCES: Final = 5_005
+"""Offences of a kind that gates are given; the figures count all of them."""
+_OWNER: Final = "owner_hash"
+_MESSAGES: Final = "messages"
+_OUTCOMES: Final = "outcomes"
+_REJECTS: Final = "rejects"
+_DUPLICATES: Final = "duplicates"
+_COUNTED: Final = (_MESSAGES, _OUTCOMES, _REJECTS, _DUPLICATES)
+_COPIES: Final = "copies"
+_OPEN_KEY: Final = "open_key"
+_GROUP_KEY: Final = "group_key"
+_OPTION: Final = "option"
+_DEFAULT: Final = "default_option"
+_ROUTE: Final = "route"
+_BOUND: Final = "bound_rows"
+_LATE: Final = "late_rows"
+_KEY: Final = "binding_key"
+_OPEN: Final = 1
+_GROUP: Final = 2
+_NEITHER: Final = 0
+OFFENCE: Final = "offence"
+_OFFENCES: Final = ("lost", "repeated", "orphan", "wrong", "unbound")
+_PUTS: Final = "puts"
+_SUSPICIOUS: Final = "suspicious"
+
+
+@dataclass(frozen=True, slots=True)
+class Accounts:
+    """What was found.
+
+    Attributes:
+        figures: messages, lost, repeated, orphans, wrong, unbound: how many of each.
+        offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first of each
+            kind.
+        bindings: (qmgr, put_seq, detail) of bound messages that left their binding, the first.
+    """
+
+    figures: dict[str, int]
+    offences: DataFrame
+    bindings: DataFrame
+
+
+def account(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
+    """Account for the messages of a period that have not expired."""
+    oldest = horizon(lake) if lake.exists(RUNS.name) else None
+    is_expired = F.unix_micros(c.PUT_TIME) < micros(oldest) if oldest else F.lit(False)
+    is_kept = ~F.coalesce(is_expired, F.lit(False))
+    has_horizon = oldest is not None or bool(period)
+    found = account_for(period.source(lake), semantics_of(lake), is_kept, has_horizon=has_horizon)
+    figures = found.figures
+    figures["starts_within_day"] = int(bool(period.since and micros(period.since) % DAY))
+    if period and figures["lost"] and count_backlog(lake) != 0:
+        # The backlog is known only for the whole lake, and must not hide a loss in the period.
+        whole = account(lake).figures
+        figures["waiting"] = max(0, figures["lost"] - max(0, whole["lost"] - whole["waiting"]))
+    return found
+
+
+def left_bindings(lake: Lake) -> DataFrame:
+    """Return (qmgr, put_seq) of the first bound messages whose route is not their binding's.
+
+    A binding whose first message is no longer in the lake is not checked.
+    """
+    return account_for(lake, semantics_of(lake), F.lit(True), has_horizon=True).bindings
+
+
+def account_for(
+    lake: TableSource, semantics: Semantics, is_kept: Column, *, has_horizon: bool
+) -> Accounts:
+    """Bring messages and what became of them together, in one pass over both.
+
+    Rows are read again only if something is wrong. `has_horizon` means that earlier messages were
+    routed, but are not among these.
+    """
+    each = _each_message(lake, semantics, is_kept).withColumns(
+        {OFFENCE: _offence(), _KEY: _binding_key()}
+    )
+    summed = _summed(each).collect()[0].asDict()
+    suspicious = summed.pop(_SUSPICIOUS)
+    figures = {name: int(count or 0) for name, count in summed.items()}
+    puts = figures.pop(_PUTS)
+    figures["waiting"] = _waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
+    figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
+    kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
+    bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
+    strayed = _first(_strayed(each, has_horizon=has_horizon)) if suspicious else each.limit(0)
+    return Accounts(figures, _with_qmgr_names(lake, bad), _with_qmgr_names(lake, strayed))
+
+
+def _each_message(lake: TableSource, semantics: Semantics, is_kept: Column) -> DataFrame:
+    """Grain: one row per (queue manager, put_seq), wherever it is found."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(is_kept)
+    is_duplicate = F.col(c.ERROR).eqNullSafe(F.lit(RejectError.DUPLICATE.value))
+    sides = [
+        _side(_of_messages(lake, semantics).where(is_kept), _MESSAGES),
+        _side(_of_outcomes(lake).where(is_kept), _OUTCOMES),
+        _side(rejected.where(~is_duplicate), _REJECTS),
+        _side(rejected.where(is_duplicate), _DUPLICATES),
+    ]
+    united = reduce(DataFrame.unionByName, sides)
+    highest = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
+    return united.groupBy(_OWNER, c.PUT_SEQ).agg(
+        *(F.sum(x).alias(x) for x in _COUNTED),
+        *(F.max(x).alias(x) for x in highest),
+    )
+
+
+def _of_messages(lake: TableSource, semantics: Semantics) -> DataFrame:
+    """Messages with the keys that they may be bound by."""
+    object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
+    words = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
+    has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
+    option = (
+        F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, _NEITHER)
+        .when(F.col(c.BIND) == Bind.ON_OPEN.value, _OPEN)
+        .when(F.col(c.BIND) == Bind.ON_GROUP.value, _GROUP)
+        .when(F.col(c.BIND) == Bind.NOT_FIXED.value, _NEITHER)
+    )
+    return lake.read(MESSAGES.name).select(
+        c.QMGR,
+        c.PUT_SEQ,
+        c.PUT_TIME,
+        F.when(has_open, F.xxhash64(*words, c.OPEN_ID)).alias(_OPEN_KEY),
+        F.when(F.col(c.GROUP_ID).isNotNull(), F.xxhash64(*words, c.GROUP_ID)).alias(_GROUP_KEY),
+        option.alias(_OPTION),
+    )
+
+
+def _of_outcomes(lake: TableSource) -> DataFrame:
+    """Outcomes with what their plan says, and a number for the route they took."""
+    default = (
+        F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
+        .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
+        .otherwise(_NEITHER)
+    )
+    plans = lake.read_or_empty(ROUTE_PLANS.name).select(
+        c.PLAN_ID,
+        F.greatest(F.coalesce("choices", F.lit(1)), F.lit(1)).alias(_COPIES),
+        default.alias(_DEFAULT),
+    )
+    route = F.xxhash64(c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.IS_LOCAL)
+    return (
+        lake.read_or_empty(OUTCOMES.name)
+        .join(F.broadcast(plans), c.PLAN_ID, "left")
+        .select(
+            c.QMGR,
+            c.PUT_SEQ,
+            c.PUT_TIME,
+            F.coalesce(_COPIES, F.lit(1)).alias(_COPIES),
+            _DEFAULT,
+            F.when(F.col(c.REASON) == 0, route).alias(_ROUTE),
+            F.col(c.BOUND).cast("int").alias(_BOUND),
+            F.col(c.OUT_OF_ORDER).cast("int").alias(_LATE),
+        )
+    )
+
+
+def _is_nameless() -> Column:
+    """Which rows have no (qmgr, put_seq) that names a message."""
+    return (F.coalesce(c.QMGR, F.lit("")) == "") | F.col(c.PUT_SEQ).isNull()
+
+
+def _side(frame: DataFrame, name: str) -> DataFrame:
+    """A table's rows as one kind of row; the queue manager as a number, which groups faster."""
+    counts = {x: F.lit(int(x == name)) for x in _COUNTED}
+    types = {_OPEN_KEY: "bigint", _GROUP_KEY: "bigint", _ROUTE: "bigint"}
+    others = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
+    return frame.where(~_is_nameless()).select(
+        F.xxhash64(c.QMGR).alias(_OWNER),
+        c.PUT_SEQ,
+        *(value.alias(x) for x, value in counts.items()),
+        *(
+            (F.col(x) if x in frame.columns else F.lit(None)).cast(types.get(x, "int")).alias(x)
+            for x in others
+        ),
+    )
+
+
+def _offence() -> Column:
+    """What is wrong with a message, or null: one word; duplicates that were set aside are not."""
+    messages, outcomes, rejects = (F.col(x) for x in (_MESSAGES, _OUTCOMES, _REJECTS))
+    both = (outcomes > 0) & (rejects > 0)
+    wrong = both | (rejects > 1) | ((rejects == 0) & (outcomes != F.col(_COPIES)))
+    return (
+        F.when(messages - F.col(_DUPLICATES) > 1, "repeated")
+        .when(messages == 0, "orphan")
+        .when((outcomes == 0) & (rejects == 0), "lost")
+        .when(wrong, "wrong")
+        .when((F.col(_BOUND) == 1) & _binding_key().isNull(), "unbound")
+    )
+
+
+def _puts() -> Column:
+    """Messages of a key as runs counted them: deleted ones too, later copies of a row not."""
+    taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
+    routed = F.least(F.col(_MESSAGES), taken)
+    return F.greatest(F.lit(1), routed)
+
+
+def _binding_key() -> Column:
+    """The open or group that binds a message; null = none does."""
+    option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
+    return F.when(option == _OPEN, F.col(_OPEN_KEY)).when(option == _GROUP, F.col(_GROUP_KEY))
+
+
+def _summed(each: DataFrame) -> DataFrame:
+    """Figures of all messages; how many keys' messages took several routes, some bound.
+
+    Grain: one row; between, one per open or group that binds, which most lakes do not have.
+    """
+    offence, route = F.col(OFFENCE), F.col(_ROUTE)
+    by_key = each.groupBy(_KEY).agg(
+        F.sum(_MESSAGES).alias(_MESSAGES),
+        F.sum(_puts()).alias(_PUTS),
+        *(F.sum((offence == x).cast("int")).alias(x) for x in _OFFENCES),
+        F.sum(F.when(route.isNotNull(), F.col(_BOUND))).alias(_BOUND),
+        F.min(route).alias("least"),
+        F.max(route).alias("most"),
+    )
+    suspicious = (F.col(_BOUND) > 0) & (F.col("least") != F.col("most"))
+    return by_key.agg(
+        *(F.sum(x).alias(x) for x in (_MESSAGES, _PUTS, *_OFFENCES)),
+        F.count(F.when(suspicious, F.col(_KEY))).alias(_SUSPICIOUS),
+    )
+
+
+def _strayed(each: DataFrame, *, has_horizon: bool) -> DataFrame:
+    """Bound messages whose route is not that of the last one before them that chose.
+
+    A key that was forgotten (binding_ttl) chooses again, so several routes alone are no offence.
+    Keys with messages that came late are left out: their order is not that of put_seq. So are queue
+    managers with several messages of one put_seq: nobody can say which outcome is whose.
+    With a horizon, the message that chose may have expired.
+    """
+    of_key = Window.partitionBy(_KEY)
+    within = of_key.orderBy(c.PUT_SEQ)
+    chosen = F.last(F.when(F.col(_BOUND) == 0, F.col(_ROUTE)), ignorenulls=True).over(within)
+    doubled = each.where(F.col(_MESSAGES) > 1).select(_OWNER).distinct()
+    return (
+        each.where(F.col(_KEY).isNotNull() & F.col(_ROUTE).isNotNull())
+        .join(doubled, _OWNER, "left_anti")
+        .withColumn("late_ones", F.max(_LATE).over(of_key))
+        .withColumn("is_split", F.min(_ROUTE).over(of_key) != F.max(_ROUTE).over(of_key))
+        .withColumn("chosen", chosen)
+        .where(F.col("is_split") & (F.col("late_ones") == 0) & (F.col(_BOUND) == 1))
+        .where(~F.col("chosen").eqNullSafe(F.col(_ROUTE)))
+        .where(F.col("chosen").isNotNull() | F.lit(not has_horizon))
+        .withColumn(OFFENCE, F.lit("strayed"))
+    )
+
+
+def _first(bad: DataFrame) -> DataFrame:
+    """The first offences of one kind: many of another kind must not hide them."""
+    return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
+
+
+def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
+    """Offences with the queue manager's name in place of its number."""
+    names = (
+        lake.read(MESSAGES.name)
+        .select(c.QMGR)
+        .union(lake.read_or_empty(OUTCOMES.name).select(c.QMGR))
+        .distinct()
+        .withColumn(_OWNER, F.xxhash64(c.QMGR))
+    )
+    return bad.join(names, _OWNER).select(
+        c.QMGR, c.PUT_SEQ, _MESSAGES, _OUTCOMES, _REJECTS, _COPIES, OFFENCE
+    )
+
+
+def _waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
+    """Count the keys that have no outcome only because no run has taken them yet."""
+    if not figures["lost"] or (backlog := count_backlog(lake)) == 0:
+        return 0
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_is_nameless()).count()
+    if backlog is None:
+        runs = lake.in_memory(RUNS.name, c.STATUS, ["DONE"], names=[_MESSAGES, RESTATES])
+        taken: int = sum(x[_MESSAGES] for x in runs.to_pylist() if not x[RESTATES])
+        return max(0, puts + rejected - taken)
+    # Waiting rows that repeat a key, or have none, must not hide a lost message.
+    copies = figures[_MESSAGES] + figures["orphan"] - puts
+    nameless = max(0, lake.read(MESSAGES.name).where(_is_nameless()).count() - rejected)
+    return min(figures["lost"], max(0, backlog - copies - nameless))
+
+
+# MERGED outcomes:
+# Gates on outcomes: the tables that their rules name, each made by one pass over the data.
+#
+# - `outcome_counts`: outcomes by plan, route, reason and day: for eliminated candidates, shares,
+#   reasons and volumes.
+# - `message_offences`, `binding_offences`, `accounts`: what became of each message (`accounts`).
+# - `routes`, `plans`: the plans' surviving candidates, with CLWLMRUC of who puts.
+# - `message_words`: messages by day, object and words.
+# - `ordered_words`: those put in logical order, by object and binding.
+
+
+_UNKNOWN: Final = ""
+
+
+def outcome_tables(
+    lake: TableSource, accounts: Accounts, period: PutPeriod
+) -> dict[str, DataFrame]:
+    """The tables that rules on outcomes name.
+
+    Grain: see the module; every table but the offences is as long as there are groups.
+    """
+    figures = [(name, count) for name, count in sorted(accounts.figures.items())]
+    causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
+    stale = [
+        (moment_text(x.since), x.reason)
+        for x in causes
+        if not period.until or x.since < period.until
+    ]
+    puts = period.source(lake)
+    return {
+        "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
+        "outcome_counts": _outcome_counts(period.consecutive_outcomes(lake)),
+        "rejected_counts": _rejected_counts(puts),
+        "message_words": message_words(puts),
+        ORDERED_WORDS: ordered_words(puts),
+        "plans": _plans(lake),
+        "candidates": _candidates(lake),
+        "message_offences": accounts.offences,
+        "binding_offences": accounts.bindings,
+        "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
+    }
+
+
+def outcome_views() -> list[SqlView]:
+    """Views of those tables, for the rule on shares."""
+    return _VIEWS
+
+
+def message_words(lake: TableSource) -> DataFrame:
+    """Messages by day, queue manager, object and words; a blank name is null, as it is none."""
+    names = {x: F.nullif(F.col(x), F.lit("")) for x in (c.QMGR, c.OBJECT_NAME)}
+    return (
+        lake.read(MESSAGES.name)
+        .withColumns(names)
+        .groupBy(
+            _day(F.col(c.PUT_TIME)).alias("day"),
+            c.QMGR,
+            c.OBJECT_TYPE,
+            c.OBJECT_NAME,
+            c.BIND,
+            c.VIA,
+        )
+        .agg(F.count("*").alias("messages"))
+    )
+
+
+def _outcome_counts(outcomes: DataFrame) -> DataFrame:
+    """Grain: one row per plan, route, reason, day, and whether bound."""
+    return outcomes.groupBy(
+        c.PLAN_ID,
+        c.SNAPSHOT_ID,
+        c.QMGR,
+        c.OBJECT_NAME,
+        c.REASON,
+        *(_text(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
+        c.IS_LOCAL,
+        c.BOUND,
+        _day(F.col(c.PUT_TIME)).alias("day"),
+    ).agg(
+        F.count("*").alias("outcomes"),
+        F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
+    )
+
+
+def _rejected_counts(lake: TableSource) -> DataFrame:
+    """Grain: one row per queue manager and error."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
+    return rejected.groupBy(_text(c.QMGR), c.ERROR).agg(F.count("*").alias("rejected"))
+
+
+def _plans(lake: TableSource) -> DataFrame:
+    """Grain: one row per plan, with the putting queue manager's CLWLMRUC and its epochs."""
+    planned = lake.read_or_empty(ROUTE_PLANS.name)
+    plans = with_limit(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
+    resets = (
+        lake.read_or_empty(SNAPSHOT_RESETS.name)
+        .where(F.col("is_reset"))
+        .groupBy(c.QMGR)
+        .agg(F.count("*").alias("resets"))
+    )
+    return plans.join(resets, c.QMGR, "left").select(
+        c.PLAN_ID,
+        c.SNAPSHOT_ID,
+        c.QMGR,
+        c.OBJECT_NAME,
+        _text(c.OBJECT_QMGR),
+        c.KIND,
+        c.BIND_DEFAULT,
+        c.REASON,
+        *(_text(x) for x in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.XMITQ)),
+        F.greatest(F.coalesce("choices", F.lit(1)), F.lit(1)).alias("choices"),
+        c.CLWLMRUC,
+        (F.coalesce("resets", F.lit(0)) + 1).cast("int").alias("epochs"),
+    )
+
+
+def _candidates(lake: TableSource) -> DataFrame:
+    """Grain: one row per candidate of a plan."""
+    return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
+        c.PLAN_ID,
+        c.CHOICE,
+        c.DEST_QMGR,
+        c.DEST_OBJECT,
+        c.CHANNEL,
+        F.col(c.CHANNEL_CLUSTER).alias(c.CLUSTER),
+        c.IS_LOCAL,
+        c.CLWLWGHT,
+        c.ELIMINATED_BY,
+        c.PUT_REASON,
+    )
+
+
+def _day(moment: Column) -> Column:
+    """Return the UTC day as text, in any session time zone."""
+    return F.date_from_unix_date(F.floor(F.unix_micros(moment) / DAY).cast("int")).cast("string")
+
+
+def _text(name: str) -> Column:
+    return F.coalesce(F.col(name), F.lit(_UNKNOWN)).alias(name)
+
+
+OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
+    "candidates": ("plan_id, dest_qmgr",),
+    "reweighted": ("qmgr, way",),
+    "routes": ("plan_id, way",),
+    "ways": ("plan_id, choice", "plan_id, way"),
+    "picks": ("plan_id, way",),
+    "picked": ("qmgr, way",),
+    "plan_ways": ("plan_id, choice",),
+}
+_VIEWS: Final = [
+    SqlView(
+        # Surviving candidates; all local ones are one way, as a local outcome names no channel.
+        "routes",
+        "SELECT DISTINCT plan_id, choice, dest_qmgr, channel, clwlwght, "
+        "CASE WHEN is_local THEN '' ELSE dest_qmgr || ' ' || channel END AS way "
+        "FROM candidates WHERE eliminated_by IS NULL AND put_reason IS NULL",
+    ),
+    SqlView(
+        # A way's pace: how often it is taken against others, by CLWLWGHT.
+        "ways",
+        "SELECT plan_id, choice, way, COUNT(*) AS channels, MIN(clwlwght) AS lightest, "
+        "MAX(clwlwght) AS heaviest, SUM(1.0 / CAST(1000 / clwlwght AS INTEGER)) AS pace "
+        "FROM routes GROUP BY plan_id, choice, way",
+    ),
+    SqlView(
+        "plan_ways",
+        "SELECT plan_id, choice, "
+        "CASE WHEN MIN(lightest) = 50 AND MAX(heaviest) = 50 THEN 0 ELSE 1 END AS is_weighted, "
+        "SUM(CASE WHEN way = '' THEN 0 ELSE channels END) AS remote_channels "
+        "FROM ways GROUP BY plan_id, choice HAVING COUNT(*) > 1",
+    ),
+    SqlView(
+        # Choices that moved the history: of plans with more than local routes, not bound.
+        "picks",
+        "SELECT o.plan_id, o.qmgr, "
+        "CASE WHEN o.is_local THEN '' ELSE o.dest_qmgr || ' ' || o.channel END AS way, "
+        "SUM(o.outcomes) AS picks "
+        "FROM outcome_counts o JOIN (SELECT DISTINCT plan_id FROM routes WHERE way <> '') r "
+        "ON r.plan_id = o.plan_id WHERE o.reason = 0 AND NOT o.bound "
+        "GROUP BY o.plan_id, o.qmgr, CASE WHEN o.is_local THEN '' "
+        "ELSE o.dest_qmgr || ' ' || o.channel END",
+    ),
+    SqlView("picked", "SELECT qmgr, way, SUM(picks) AS picks FROM picks GROUP BY qmgr, way"),
+    SqlView(
+        # Ways whose weight was another one in another plan: their factors do not compare.
+        "reweighted",
+        "SELECT p.qmgr, r.way FROM routes r JOIN plans p ON p.plan_id = r.plan_id "
+        "GROUP BY p.qmgr, r.way HAVING MIN(r.clwlwght) <> MAX(r.clwlwght)",
+    ),
+]

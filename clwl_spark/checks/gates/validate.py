@@ -1,0 +1,482 @@
+"""Validate a snapshot or the outcomes, and publish or quarantine the snapshot."""
+
+import hashlib
+import json
+import time
+import uuid
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyarrow import csv
+from pydantic import TypeAdapter, ValidationError
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.evaluate import (
+    IN_MEMORY_ROWS,
+    GateInput,
+    causes_of,
+    run_rules,
+    snapshot_judged,
+)
+from clwl_spark.checks.gates.expectations import (
+    OnValidated,
+    TableRows,
+    check_words,
+    data_docs,
+    keep_nothing,
+    run_expectations,
+)
+from clwl_spark.checks.gates.library import gx
+from clwl_spark.checks.gates.outcomes import (
+    ALL_PUTS,
+    OUTCOME_INDEXES,
+    Accounts,
+    PutPeriod,
+    account,
+    account_for,
+    outcome_tables,
+    outcome_views,
+)
+from clwl_spark.checks.gates.results import GateResult, Scope, ValidationReport
+from clwl_spark.checks.gates.suites import LAKE_VIEWS, OWN_VIEWS, Gates, load_gates, tables_of
+from clwl_spark.checks.gates.views import TABLE_KEYS, SnapshotRows, in_memory, read_rows
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.rules import Semantics
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.snapshots.listing import checked_snapshots, unchecked_among
+from clwl_spark.snapshots.catalog import SnapshotHead, semantics_of, snapshot_catalog
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    GATE_FAILURES,
+    GATE_RESULTS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    SNAPSHOTS,
+    TABLES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.analyses import DIGEST, REPORT
+from clwl_spark.tables.require import require
+from clwl_spark.version import __version__
+
+# MERGED reuse:
+# Reuse the report of an earlier snapshot that had the same content, gates and release.
+
+
+_REPORTS: Final = TypeAdapter(ValidationReport)
+
+
+def digest_of(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
+    """Hash everything that the verdicts depend on. Return None if that is not known.
+
+    A user's gate can read the clock, the snapshot's name or other tables, so it always runs.
+    """
+    if gates.of_users or not rows.arrow:
+        return None
+    definitions = [(x.words, x.severity) for x in gates.expectations]
+    rules = [(x.words, x.severity) for x in gates.rules]
+    setup = (__version__, gx.__version__, semantics_of(lake), definitions, rules)
+    digest = hashlib.sha256(repr(setup).encode())
+    for name, table in sorted(rows.arrow.items()):
+        # Arrow's own buffers can differ for equal values.
+        text = pa.BufferOutputStream()
+        csv.write_csv(table.select([x for x in table.column_names if x != c.SNAPSHOT_ID]), text)
+        digest.update(f"{name} {table.num_rows}\n".encode())
+        digest.update(text.getvalue())
+    return digest.hexdigest()
+
+
+def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | None:
+    """Return the report that was stored with a digest, if there is one."""
+    if digest is None:
+        return None
+    for text in lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])[0].to_pylist():
+        if (report := _parsed(text or "")) is not None:
+            return report
+    return None
+
+
+def report_text(report: ValidationReport) -> str | None:
+    """Serialize a report for `stored_report`. Return None if it applies only to its snapshot."""
+    anonymous = replace(report, subject="", status=None, used=None)
+    text = _REPORTS.dump_json(anonymous).decode()
+    is_named = json.dumps(report.subject, ensure_ascii=False)[1:-1] in text
+    return None if report.broken or is_named or _parsed(text) != anonymous else text
+
+
+def _parsed(text: str) -> ValidationReport | None:
+    try:
+        return _REPORTS.validate_json(text)
+    except ValidationError:
+        return None
+
+
+# MERGED validate:
+# The flow: a snapshot is judged by its gates, then published or quarantined, and it is told.
+#
+# Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
+
+
+class _Subject(NamedTuple):
+    """What `gate_results` records about a validated snapshot."""
+
+    snapshot_id: str | None = None
+    loaded_at: datetime | None = None
+    digest: str | None = None
+    report: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ValidateOptions:
+    """How a validation is done.
+
+    Attributes:
+        gates: files and folders with gates of the users' own.
+        in_memory_rows: rows of a table up to which a snapshot is judged in memory.
+        data_docs: folder that gets the expectations' Data Docs; None = none are made.
+        least_agreement: share of a queue manager's compared records, 0 to 1, that has to agree with
+            outcomes.
+        suite_table: the table that Great Expectations' own suite files check.
+        period: the puts whose outcomes are checked.
+        view: returns one of the lake's `LAKE_VIEWS`; None = there are none.
+    """
+
+    gates: tuple[Path, ...] = ()
+    in_memory_rows: int = IN_MEMORY_ROWS
+    data_docs: Path | None = None
+    least_agreement: float = 0.99
+    suite_table: str | None = None
+    period: PutPeriod = ALL_PUTS
+    view: Callable[[str], DataFrame] | None = None
+
+
+def validate_unchecked(
+    lake: Lake, options: ValidateOptions = ValidateOptions()
+) -> ValidationReport:
+    """Validate the newest snapshot, and every valid one that has not been checked, oldest first.
+
+    Returns:
+        The newest report with a failed gate, or else with a broken gate, or else the newest of
+        all. The remaining reports are its `others`.
+    """
+    newest, checked = snapshot_catalog(lake).whole(None).snapshot_id, checked_snapshots(lake)
+    reports: dict[str, ValidationReport] = {}
+    # A quarantine can bring a replaced snapshot back, so the list is computed again each time.
+    while waiting := [
+        x for x in (*unchecked_among(snapshot_catalog(lake), checked), newest) if x not in reports
+    ]:
+        reports[waiting[0]] = validate_snapshot(lake, waiting[0], options)
+        checked.add(waiting[0])
+    catalog = snapshot_catalog(lake)
+    heads = [x for x in catalog.ordered if x.snapshot_id in reports]
+    done = [
+        replace(report, used=catalog.in_place_of(x)) if report.failed else report
+        for x in heads
+        for report in [reports[x.snapshot_id]]
+    ]
+    worst = max(reversed(done), key=lambda x: (x.failed, bool(x.broken)))
+    return replace(worst, others=tuple(x for x in done if x is not worst))
+
+
+def validate_snapshot(
+    lake: Lake, snapshot_id: str | None = None, options: ValidateOptions = ValidateOptions()
+) -> ValidationReport:
+    """Judge a snapshot; publish it if no gate of severity error fails, else quarantine it.
+
+    Where a gate could not be evaluated and none failed, the snapshot keeps its status.
+
+    Args:
+        lake: where it is; `gate_results` and `gate_failures` get what was found.
+        snapshot_id: which one; None = the newest that is written to its end.
+        options: how.
+
+    Raises:
+        SettingsError: a suite is wrong, with file and line.
+        InputError: there is no such snapshot, or it is half written.
+        MissingColumnsError: a table lacks columns.
+    """
+    name = snapshot_catalog(lake).whole(snapshot_id).snapshot_id
+    # This is read before the rows, so that a concurrent ingest leaves the snapshot unchecked.
+    loaded_at = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
+    report, digest = _judge_snapshot(lake, name, options)
+    text = report_text(report) if digest and not report.reused_from else None
+    report = _published(lake, snapshot_catalog(lake).whole(name), report)
+    return recorded(lake, report, _Subject(name, loaded_at, text and digest, text))
+
+
+def judge_snapshot(
+    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+) -> ValidationReport:
+    """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
+    return _judge_snapshot(source, snapshot_id, options)[0]
+
+
+def _judge_snapshot(
+    source: TableSource, snapshot_id: str | None, options: ValidateOptions
+) -> tuple[ValidationReport, str | None]:
+    """Return the report, and the digest under which it can be reused."""
+    gates = load_gates(Scope.TOPOLOGY, options.gates, options.suite_table)
+    check_words(gates.expectations)
+    name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
+    started, notes = time.monotonic(), notes_of(source, gates)
+    rows = read_rows(source, name, options.in_memory_rows)
+    is_reusable = isinstance(source, Lake) and options.data_docs is None
+    digest = digest_of(source, rows, gates) if is_reusable else None
+    if (earlier := stored_report(source, digest)) is not None:
+        report = report_of(Scope.TOPOLOGY, name, earlier.results, started, notes)
+        return replace(report, causes=earlier.causes, reused_from=earlier.validation_id), digest
+    with data_docs(options.data_docs) as keep:
+        results = judge_rows(source, rows, gates, keep)
+    report = report_of(Scope.TOPOLOGY, name, results, started, notes)
+    return replace(report, causes=causes_of(rows, gates.rules, results)), digest
+
+
+def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
+    """Judge messages and outcomes; two passes over each, none where rows go to the driver.
+
+    Args:
+        lake: where they are; `gate_results` and `gate_failures` get what was found.
+        options: how.
+
+    Raises:
+        SettingsError: a suite is wrong, with file and line.
+        MissingLakeError: there is no table `messages`.
+    """
+    gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
+    check_words(gates.expectations)
+    started = time.monotonic()
+    if period := options.period:
+        gates = replace(gates, notes=(*gates.notes, f"Only the puts {period} were checked."))
+    return recorded(lake, _judge_outcomes(lake, account(lake, period), gates, options, started))
+
+
+def judge_frames(
+    plans: TableSource,
+    results: DataFrame,
+    messages: DataFrame | None,
+    semantics: Semantics,
+    options: ValidateOptions,
+    *,
+    is_first_batch: bool,
+) -> ValidationReport:
+    """Run the outcome gates on DataFrames. The notes name the gates that could not run.
+
+    Args:
+        plans: has the snapshots and the outcomes' plans.
+        results: outcomes, and rejected messages with their `error`.
+        messages: that were routed; None = reconstruct them from the results.
+        semantics: that they were routed with.
+        options: how.
+        is_first_batch: routing started without a state.
+    """
+    gates, started = (
+        load_gates(Scope.OUTCOMES, options.gates, options.suite_table),
+        time.monotonic(),
+    )
+    check_words(gates.expectations)
+    if c.ERROR not in results.columns:
+        results = results.withColumn(c.ERROR, F.lit(None).cast("string"))
+    routed, rejected = (results.where(F.col(c.ERROR).isNull() == x) for x in (True, False))
+    skipped, notes = {"outcomes.waiting", "outcomes.stale"}, []  # these are about a lake's runs
+    if messages is None:
+        columns = [x for x in MESSAGES.names if x in results.columns]
+        messages = routed.select(*columns).distinct().union(rejected.select(*columns))
+        unknown = ["outcomes.lost", "outcomes.orphan"]
+        if not (semantics.shares_null_opens or {c.OPEN_ID, c.GROUP_ID} & {*columns}):
+            unknown += [] if routed.where(c.BOUND).isEmpty() else ["outcomes.binding"]
+        skipped.update(unknown)
+        notes.append(f"Not evaluated without the messages: {', '.join(unknown)}.")
+    if not is_first_batch:
+        notes.append("outcomes.shares skips weighted routes, because earlier batches affect them.")
+    if results.isEmpty():
+        notes.append("There are no outcomes to check.")
+    rejected = require(rejected, MESSAGES, [c.ERROR]).select(*MESSAGES.names, c.ERROR)
+    tables = {
+        MESSAGES.name: require(messages, MESSAGES),
+        OUTCOMES.name: routed.drop(c.ERROR),
+        REJECTED_MESSAGES.name: rejected.withColumn(c.REJECTED_AT, F.lit(None).cast("timestamp")),
+    }
+    source = MemoryTables.over(plans, tables)
+    accounts = account_for(source, semantics, F.lit(True), has_horizon=not is_first_batch)
+    rules = tuple(x for x in gates.rules if x.words.id not in skipped)
+    gates = replace(gates, rules=rules, notes=(*gates.notes, *notes))
+    return _judge_outcomes(source, accounts, gates, options, started)
+
+
+def _judge_outcomes(
+    source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
+) -> ValidationReport:
+    frames = outcome_tables(source, accounts, options.period)
+    arrow = in_memory(frames, options.in_memory_rows)
+
+    def read(name: str) -> DataFrame:
+        if name not in LAKE_VIEWS:
+            return options.period.limit(source.read_or_empty(name))
+        if options.view is None:
+            raise UsageError(f"only a lake has the view {name}. Use `clwl validate --outcomes`")
+        return options.period.limit(options.view(name))
+
+    large = {x: read(x) for x in {y.table for y in gates.expectations} if x not in frames}
+    rows = SnapshotRows(arrow, frames | large)
+    judged = GateInput(source, arrow, frames, outcome_views(), OUTCOME_INDEXES, read_table=read)
+    with data_docs(options.data_docs) as keep:
+        results = results_of(gates, expected_tables(source, rows, gates), judged, keep)
+    notes = notes_of(source, gates)
+    if options.period and not accounts.figures["messages"]:
+        notes.append("There are no messages in that period.")
+    return report_of(Scope.OUTCOMES, "outcomes", results, started, notes)
+
+
+def judge_rows(
+    lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = keep_nothing
+) -> list[GateResult]:
+    """What the gates say of a snapshot's rows, expectations first; nothing is written."""
+    return results_of(gates, expected_tables(lake, rows, gates), snapshot_judged(lake, rows), keep)
+
+
+def results_of(
+    gates: Gates, tables: Mapping[str, TableRows], judged: GateInput, keep: OnValidated
+) -> list[GateResult]:
+    """What the expectations say of `tables`, then the rules of what is judged, which is closed."""
+    try:
+        return [
+            *run_expectations(gates.expectations, tables, keep),
+            *run_rules(gates.rules, judged),
+        ]
+    finally:
+        judged.close()
+
+
+def report_of(
+    scope: Scope,
+    subject: str,
+    results: Sequence[GateResult],
+    started: float,
+    notes: Sequence[str] = (),
+) -> ValidationReport:
+    """A report with a name of its own, of a judging that began at this monotonic second."""
+    seconds = round(time.monotonic() - started, 3)
+    return ValidationReport(
+        uuid.uuid4().hex,
+        scope,
+        subject,
+        datetime.now(UTC),
+        tuple(results),
+        seconds=seconds,
+        notes=tuple(notes),
+    )
+
+
+def notes_of(lake: TableSource, gates: Gates) -> list[str]:
+    """List the user's gates that were not evaluated, or that had no rows to check."""
+    readers: dict[str, list[str]] = {}
+    for gate in gates.of_users:
+        for table in tables_of(gate):
+            readers.setdefault(table, []).append(gate.words.id)
+    empty = (x for x in readers if x in TABLES and not lake.count(x))
+    return [
+        *gates.notes,
+        *(f"Table {x} has no rows to check: {', '.join(readers[x])}" for x in empty),
+    ]
+
+
+def recorded(
+    lake: Lake, report: ValidationReport, subject: _Subject | None = None
+) -> ValidationReport:
+    """The report, after it was appended to `gate_results` and `gate_failures`."""
+    subject = subject or _Subject()
+    lake.create([GATE_RESULTS, GATE_FAILURES])
+    lake.append(GATE_RESULTS.name, _results(lake, report, subject))
+    lake.append(GATE_FAILURES.name, _failures(lake, report, subject.snapshot_id))
+    return report
+
+
+def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
+    """The tables that expectations are about: a snapshot's in memory if it fits."""
+    parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
+
+    def table_rows(name: str) -> TableRows:
+        keys = (TABLE_KEYS | OWN_VIEWS | LAKE_VIEWS).get(name, ())
+        # A row condition in the dialect of one engine runs only there.
+        if name in rows.arrow and (name, "spark") not in parsers:
+            return TableRows.in_memory(rows.arrow[name], keys)
+        frame = rows.spark[name] if name in rows.spark else lake.read_or_empty(name)
+        if (name, "pandas") in parsers and (few := in_memory({name: frame}, IN_MEMORY_ROWS)):
+            return TableRows.in_memory(few[name], keys)
+        return TableRows(frame, keys, frame.schema)
+
+    return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
+
+
+def _published(lake: Lake, head: SnapshotHead, report: ValidationReport) -> ValidationReport:
+    """Give the snapshot the status that the report says."""
+    if report.broken and not report.failed:
+        return replace(report, status=head.status)
+    failed = report.failed
+    status = SnapshotStatus.QUARANTINED if failed else SnapshotStatus.VALID
+    _set_status(lake, head, status)
+    used = snapshot_catalog(lake).in_place_of(head) if failed else None
+    return replace(report, status=status.value, used=used)
+
+
+def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
+    """Give a snapshot a status; one that it has already is not written again."""
+    if head.status == status.value:
+        return
+    lake.create([SNAPSHOTS])  # one of an earlier version gets what it lacks
+    rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [head.snapshot_id])
+    given = [[*(row | {c.STATUS: status.value}).values()] for row in rows]
+    lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
+
+
+def _results(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
+    """Grain: one row per gate."""
+    rows = [
+        (
+            report.validation_id,
+            x.gate,
+            report.scope.value,
+            subject.snapshot_id,
+            x.suite,
+            x.severity.value,
+            x.verdict.value,
+            x.found.checked,
+            x.found.failing,
+            x.title,
+            x.why,
+            x.remedy,
+            x.found.error,
+            x.engine,
+            float(x.seconds),
+            report.judged_at,
+            subject.loaded_at,
+            *((None, None) if at else (subject.digest, subject.report)),
+        )
+        for at, x in enumerate(report.results)
+    ]
+    return lake.arrow_rows(GATE_RESULTS.name, rows)
+
+
+def _failures(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
+    """Grain: one row per failing row."""
+    rows = [
+        (
+            report.validation_id,
+            x.gate,
+            number,
+            snapshot_id,
+            x.severity.value,
+            str(row.get("detail") or ""),
+            json.dumps(row, ensure_ascii=False, default=str),
+        )
+        for x in report.results
+        for number, row in enumerate(x.found.rows, 1)
+    ]
+    return lake.arrow_rows(GATE_FAILURES.name, rows)

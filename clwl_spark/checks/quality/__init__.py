@@ -1,1 +1,0 @@
-"""Quality gates: what must hold of a snapshot, of outcomes and of what was observed."""

@@ -1,0 +1,127 @@
+"""Examine a whole snapshot: choose the puts to follow, and run the checks on their flows."""
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+
+from clwl_spark.checks.channels import DOWN, channel_findings
+from clwl_spark.checks.dead_ends import dead_end_findings
+from clwl_spark.checks.findings import Finding
+from clwl_spark.checks.starvation import starvation_findings
+from clwl_spark.checks.usage import Usage
+from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QmType, QueueType
+from clwl_spark.paths.access import Entrance, names_senders, treatment
+from clwl_spark.paths.channels import is_stalled
+from clwl_spark.paths.connections import Connection, statuses_of
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, known_names
+from clwl_spark.paths.opens import repository_problem
+from clwl_spark.paths.queues import delivery, xmitq_rejection
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
+from clwl_spark.tables import columns as c
+
+
+def usage_of(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> Usage:
+    """Follow the traffic, and every name that an application could open."""
+    traffic = paths.merged_by_persistence(traffic)
+    puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
+    return Usage(paths.network, paths.flows(puts), traffic, asked)
+
+
+def snapshot_findings(usage: Usage) -> list[Finding]:
+    """Return all findings, before symptoms are merged into their causes."""
+    return [*dead_end_findings(usage), *channel_findings(usage), *starvation_findings(usage)]
+
+
+def _sample_puts(network: Network) -> list[Put]:
+    """Return a put for each name, from one of each kind of sender that knows it.
+
+    All senders times all names would be millions of puts in a large cluster, nearly all alike.
+    """
+    network.prefetch(network.defined)
+    senders = {x for x in network.defined if network.is_ingested(x)}
+    cut_off: dict[str, set[str]] = defaultdict(set)  # By host: senders whose channel to it is down.
+    for x in network.snapshot.lookup(CHANNEL_STATUS, c.STATUS, (*DOWN, "REQUESTING", "SWITCHING")):
+        ends = (x[c.QMGR], x[c.REMOTE_QMGR])
+        sender, host = ends if x[c.CHLTYPE] == "CLUSSDR" else reversed(ends)
+        cut_off[host].add(sender)
+    backed_up = network.snapshot.select(CHANNEL_STATUS.name, lambda col: col(c.BACKLOG) > 0)
+    for x in filter(is_stalled, backed_up.to_pylist()):
+        cut_off[x[c.REMOTE_QMGR]].add(x[c.QMGR])
+    for host in (x for x in senders if names_senders(network, x)):
+        cut_off[host] |= _treated_differently(network, host)
+    kinds = _kinds_of_senders(network, sorted(senders))
+    names: dict[tuple[str, str, str], set[tuple[str, str]]] = defaultdict(set)
+    for owner, cluster, kind, name, qmgr in known_names(network):
+        if qmgr != owner:
+            names[kind, name, qmgr].add((owner, cluster))
+    puts = []
+    for (kind, name, qmgr), definitions in names.items():
+        owners, clusters = {x for x, _ in definitions}, {x for _, x in definitions if x}
+        chosen = {
+            owner
+            for owner, cluster in definitions
+            if kind == ObjectType.TOPIC
+            or (clusters and not cluster)
+            or not _is_plain(network, owner, qmgr or name)
+        }
+        affected = {x for host, cluster in definitions if cluster for x in cut_off[host]}
+        chosen |= {x for x in affected if network.snapshot.clusters(x) & clusters}
+        taken = owners | affected
+        for alike in (x for cluster in clusters for x in kinds[cluster]):
+            chosen.add(next((x for x in alike if x not in taken), alike[0]))
+        puts += [Put(x, name, qmgr, object_type=kind) for x in chosen & senders if x != qmgr]
+    return sorted(puts)
+
+
+def _treated_differently(network: Network, host: str) -> set[str]:
+    """Return one sender for each way in which a host's CHLAUTH rules treat the members."""
+    found: dict[Hashable, str] = {}
+    for own in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [host]):
+        for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [own[c.CLUSTER]]):
+            if x[c.QMGR] != host:
+                entrance = Entrance(host, own[c.CHANNEL], x[c.QMGR])
+                is_running = "RUNNING" in statuses_of(
+                    network, Connection(x[c.QMGR], own[c.CHANNEL], host)
+                )
+                found.setdefault(
+                    (own[c.CHANNEL], is_running, treatment(network, entrance)), x[c.QMGR]
+                )
+    return {*found.values()}
+
+
+def _is_plain(network: Network, qmgr: str, name: str) -> bool:
+    """Return whether a put to a queue manager's own queue can show nothing wrong with it."""
+    queue = network.queue(qmgr, name)
+    is_open = queue.get(c.QTYPE) == QueueType.QLOCAL and queue[c.PUT_ENABLED]
+    return bool(is_open and not queue[c.STREAMQ] and not delivery(network, qmgr, name, 0).cause)
+
+
+def _kinds_of_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
+    """Group each cluster's members by what can make their puts differ."""
+    index = network.snapshot
+    repositories = {
+        x[c.QMGR] for x in index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+    }
+    groups: dict[Hashable, list[str]] = defaultdict(list)
+    for qmgr in senders:
+        clusters = frozenset(index.clusters(qmgr))
+        is_special = (
+            qmgr in index.caveats
+            or any(_broken_xmitqs(network, qmgr))
+            or any(repository_problem(index, qmgr, x) for x in clusters)
+        )
+        groups[clusters, is_special and qmgr].append(qmgr)
+    kinds = defaultdict(list)
+    for members in groups.values():
+        # A full repository is the least likely to have applications.
+        members.sort(key=lambda x: x in repositories)
+        for cluster in index.clusters(members[0]):
+            kinds[cluster].append(members)
+    return kinds
+
+
+def _broken_xmitqs(network: Network, qmgr: str) -> Iterator[object]:
+    for x in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]):
+        if x[c.CLCHNAME] or x[c.QUEUE].startswith(SYSTEM_CLUSTER_TRANSMIT):
+            yield x[c.QGET] or not x[c.PUT_ENABLED] or xmitq_rejection(network, qmgr, x[c.QUEUE], 0)

@@ -1,1 +1,0 @@
-"""Delta tables at a place: the only room that knows Delta."""

@@ -1,0 +1,1 @@
+"""Local folders, object stores and git revisions, behind one set of functions."""

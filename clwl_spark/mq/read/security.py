@@ -1,0 +1,310 @@
+"""Parse authority records and CHLAUTH rules."""
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from clwl_spark.mq import commands, syntax
+from clwl_spark.mq.read import values as other_attributes
+from clwl_spark.mq.read.captures import DUMP
+from clwl_spark.mq.read.keywords import SHOWN
+from clwl_spark.mq.read.mqsc import attributes_behind, check_complete
+from clwl_spark.mq.read.records import (
+    Attributes,
+    AuthorityChange,
+    AuthorityKey,
+    PieceRefusedError,
+    RuleChange,
+    Script,
+    SourcedRow,
+    TextState,
+)
+from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, RULE_TYPES, expanded_authorities
+
+# MERGED authorities:
+# SET AUTHREC, DELETE AUTHREC and DISPLAY AUTHREC to rows: who may do what with which objects.
+
+
+TABLE: Final = "authorities"
+ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
+
+_COMMAND__from_authorities: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
+_KEEPS_RECORDS: Final = re.compile(r"\bAUTHREC\s*\(\s*NO\s*\)", re.IGNORECASE)
+_CLASS: Final = "@class"
+_PARAMETERS__from_authorities: Final = syntax.parameters("SET", "authrec")
+_WORDS__from_authorities: Final = frozenset(_PARAMETERS__from_authorities["AUTHADD"].words)
+_OBJECT_TYPES: Final = frozenset(_PARAMETERS__from_authorities["OBJTYPE"].words)
+
+
+def is_authority_command(text: str) -> bool:
+    """True for the commands that change authority records."""
+    return _COMMAND__from_authorities.match(text) is not None
+
+
+def commanded(script: Script) -> list[AuthorityChange]:
+    """What a SET AUTHREC or DELETE AUTHREC changes.
+
+    Grain: one change per principal and group that it names; a record of nobody gives none.
+
+    Raises:
+        PieceRefusedError: it cannot be understood, or names no type of object.
+    """
+    check_complete(script)
+    raw = attributes_behind(script.text)
+    profile, objtype = cook(raw.get("PROFILE", "")), cook(raw.get("OBJTYPE", ""))
+    named = [(kind, name) for kind in ENTITY_TYPES for name in cook_list(raw.get(kind, ""))]
+    if named and not objtype:
+        reason = "the authority record (AUTHREC) has no OBJTYPE. Add it"
+        raise PieceRefusedError(reason)
+    _check(objtype, _OBJECT_TYPES, "OBJTYPE")
+    gone = not script.verb.startswith("SET")
+    added, removed = (_words(objtype, raw.get(x, "")) for x in ("AUTHADD", "AUTHRMV"))
+    for word in sorted(added | removed):
+        _check(word, _WORDS__from_authorities, "authority")
+    return [
+        AuthorityChange(
+            script.line, AuthorityKey(profile, objtype, kind, name), added, removed, gone=gone
+        )
+        for kind, name in named
+    ]
+
+
+def deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
+    """Return the loss of an object's records, which DELETE removes unless it has AUTHREC(NO)."""
+    if kind not in ("queue", "topic") or _KEEPS_RECORDS.search(script.text):
+        return []
+    return [AuthorityChange(script.line, AuthorityKey(name, kind.upper(), "", ""), gone=True)]
+
+
+def _check(word: str, known: frozenset[str], what: str) -> None:
+    """Refuse a word that MQ does not have.
+
+    Raises:
+        PieceRefusedError: it is none of these.
+    """
+    if word and word.upper() not in known:
+        reason = f"{what} {word} is not one of {', '.join(sorted(known))}"
+        raise PieceRefusedError(reason)
+
+
+def displayed(attributes: Attributes, line: int) -> AuthorityChange:
+    """What DISPLAY AUTHREC shows of one record: all of it.
+
+    Raises:
+        PieceRefusedError: it lacks an attribute of its key.
+    """
+    key = AuthorityKey(
+        attributes.get("PROFILE", ""),
+        attributes.get("OBJTYPE", ""),
+        attributes.get("ENTTYPE", ""),
+        attributes.get("ENTITY", ""),
+    )
+    if not key.objtype or key.entity_type not in ENTITY_TYPES or not key.entity:
+        reason = (
+            "the authority record in the DISPLAY AUTHREC output lacks OBJTYPE, ENTTYPE or "
+            "ENTITY. Capture the complete output again"
+        )
+        raise PieceRefusedError(reason)
+    words = _words(key.objtype, attributes.get("AUTHLIST", ""))
+    return AuthorityChange(line, key, words, whole=True)
+
+
+def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list[AuthorityChange]:
+    """The records that a queue manager has before a text, as changes at line 0."""
+    return [
+        AuthorityChange(
+            0,
+            AuthorityKey(*(str(row[column]) for column in AuthorityKey._fields)),
+            frozenset(filter(None, str(row["authorities"] or "").split(","))),
+            whole=True,
+        )
+        for row in rows
+        if row["qmgr"] == qmgr
+    ]
+
+
+def authority_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
+    """The authorities of a queue manager after all its texts.
+
+    Grain: one row per record that is there in the end.
+    """
+    records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
+    for state in states:
+        for change in state.authorities:
+            key = change.key
+            if not key.entity:
+                records = {x: y for x, y in records.items() if x[:2] != key[:2]}
+                continue
+            if key.objtype == "QMGR" and key.profile.lower() != _CLASS:
+                # A dump names the queue manager's profile 'self', and scripts often omit it.
+                same = (x for x in records if x[1:] == key[1:] and x.profile.lower() != _CLASS)
+                key = next(same, key)
+            if change.gone:
+                records.pop(key, None)
+                continue
+            before = records.get(key)
+            words = (before[0] if before and not change.whole else frozenset[str]()) | change.added
+            if change.removed:
+                had, removed = (
+                    expanded_authorities(key.objtype, x) for x in (words, change.removed)
+                )
+                words = had - removed
+            records[key] = (words, state.source, change.line)
+    for key, (words, source, line) in records.items():
+        row: dict[str, object] = {
+            "qmgr": states[0].qmgr,
+            **key._asdict(),
+            "authorities": ",".join(sorted(words)),
+        }
+        yield SourcedRow(TABLE, row, source, line)
+
+
+def _words(objtype: str, text: str) -> frozenset[str]:
+    """A list of authorities; of queues, words for several are written out."""
+    words = frozenset(x for part in text.upper().split(",") if (x := part.strip().strip("'")))
+    return expanded_authorities(objtype, words) if objtype == "QUEUE" else words - {"NONE"}
+
+
+# MERGED channel_rules:
+# Read CHLAUTH rules from SET CHLAUTH and DISPLAY CHLAUTH, and write them back as commands.
+#
+# A rule is a row of `definitions`. Its subtype is its TYPE, and its name is made of its profile,
+# its
+# TYPE and the values that it matches, which together identify it in MQ.
+
+
+_COMMAND: Final = re.compile(r"\s*SET\s+(?=CHLAUTH\s*\()", re.IGNORECASE)
+_PARAMETERS: Final = syntax.parameters("SET", CHLAUTH)
+_ACTIONS: Final = _PARAMETERS["ACTION"].words
+_LISTS: Final = {"BLOCKADDR": "ADDRLIST", "BLOCKUSER": "USERLIST"}
+_WORDS: Final = {x: _PARAMETERS[x].words for x in ("USERSRC", "WARN", "CHCKCLNT")}
+"""The values of these keywords, with the default first."""
+_NOT_KEPT: Final = frozenset({"ACTION", "ALTDATE", "ALTTIME", "CMDSCOPE", "TYPE"})
+
+
+def is_rule_command(text: str) -> bool:
+    """Return whether a command is SET CHLAUTH."""
+    return _COMMAND.match(text) is not None
+
+
+def commanded_rule(script: Script) -> RuleChange:
+    """Parse SET CHLAUTH.
+
+    Raises:
+        PieceRefusedError: MQ would reject it.
+    """
+    check_complete(script)
+    raw = attributes_behind(_COMMAND.sub("", script.text, count=1))
+    if unknown := raw.keys() - SHOWN[CHLAUTH]:
+        raise PieceRefusedError(f"SET CHLAUTH has no attribute {', '.join(sorted(unknown))}")
+    values = {
+        x: ",".join(cook_list(y)) if x in _LISTS.values() else cook(y) for x, y in raw.items()
+    }
+    return _change(script.line, _word(values, "ACTION", _ACTIONS), values)
+
+
+def displayed_rule(shown: Attributes, line: int) -> RuleChange:
+    """Convert one record of DISPLAY CHLAUTH.
+
+    Raises:
+        PieceRefusedError: it has no valid profile or TYPE.
+    """
+    return _change(line, "REPLACE", {x: y for x, y in shown.items() if x in SHOWN[CHLAUTH]})
+
+
+def _change(line: int, action: str, values: Attributes) -> RuleChange:
+    if not (values.get("CHLAUTH") and values.get("TYPE")):
+        raise PieceRefusedError("a CHLAUTH rule needs a channel profile and a TYPE")
+    kept = {}
+    for keyword, value in values.items():
+        if keyword in _WORDS:
+            if (word := _word(values, keyword, _WORDS[keyword])) != _WORDS[keyword][0]:
+                kept[keyword] = word
+        elif keyword in _LISTS.values():
+            kept[keyword] = _list(x.strip() for x in value.split(","))
+        elif value and keyword not in _NOT_KEPT:
+            kept[keyword] = spelled(value)
+    return RuleChange(line, action, _word(values, "TYPE", RULE_TYPES), kept)
+
+
+def _word(values: Attributes, keyword: str, allowed: Sequence[str]) -> str:
+    word = (values.get(keyword) or allowed[0]).upper()
+    if word not in allowed:
+        raise PieceRefusedError(f"{keyword}({word}) is not one of {', '.join(allowed)}")
+    return word
+
+
+def _list(items: Iterable[str]) -> str:
+    return ",".join(spelled(x) for x in sorted({*items} - {""}))
+
+
+def rule_name(rule: RuleChange) -> str:
+    """Return a rule's name in `definitions`."""
+    matched = (f"{x}({rule.values[x]})" for x in RULE_CONDITIONS if x in rule.values)
+    return " ".join([cook(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
+
+
+def is_about(change: RuleChange, name: str) -> bool:
+    """Return whether a command applies to the rule of this name."""
+    own = rule_name(change)
+    return name.split()[:2] == own.split()[:2] if change.action == "REMOVEALL" else name == own
+
+
+def _stored(row: Mapping[str, object]) -> RuleChange:
+    return RuleChange(0, "REPLACE", str(row["subtype"]), json.loads(str(row["attributes"])))
+
+
+def earlier_rules(rows: Iterable[Mapping[str, object]]) -> list[RuleChange]:
+    """Return the rules among a queue manager's rows of `definitions`, as changes at line 0."""
+    return [_stored(x) for x in rows if x["kind"] == CHLAUTH]
+
+
+def rule_command(row: Mapping[str, object], action: str) -> str:
+    """Build the SET CHLAUTH that replaces or removes a stored rule."""
+    rule = _stored(row)
+    values = {x: y for x, y in rule.values.items() if x != "CHLAUTH" and y}
+    if action == "REMOVE":
+        values = {x: y for x, y in values.items() if x in (*RULE_CONDITIONS, *_LISTS.values())}
+    parameters = [f"TYPE({rule.type})", *(commands.stored_parameter(*x) for x in values.items())]
+    profile = cook(rule.values["CHLAUTH"])
+    return commands.command("SET", "CHLAUTH", profile, *parameters, f"ACTION({action})")
+
+
+def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
+    """Yield the rules that a queue manager has after all its files."""
+    rules: dict[str, tuple[RuleChange, str]] = {}
+    for state in states:
+        lists = (state.captured.get(x) for x in ("CHLAUTH", DUMP if state.rules else ""))
+        if any(x and x.whole for x in lists):  # It supersedes the rules of the base snapshot.
+            rules = {name: x for name, x in rules.items() if x[0].line}
+        for change in state.rules:
+            name = rule_name(change)
+            if change.action == "REMOVEALL":
+                rules = {x: rule for x, rule in rules.items() if not is_about(change, x)}
+            elif (rule := _applied(change, rules[name][0] if name in rules else None)) is None:
+                rules.pop(name, None)
+            elif rule.line == change.line:
+                rules[name] = (rule, state.source)
+    for name, (rule, source) in rules.items():
+        values: dict[str, object] = {
+            "qmgr": states[0].qmgr,
+            "kind": CHLAUTH,
+            "object": name,
+            "subtype": rule.type,
+            "attributes": json.dumps(rule.values, sort_keys=True, separators=(",", ":")),
+            "whole": True,
+        }
+        yield SourcedRow(other_attributes.TABLE, values, source, rule.line)
+
+
+def _applied(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
+    """Return a rule after a command. MQ rejects ADD for a mapping rule that already exists."""
+    keyword = _LISTS.get(change.type)
+    if keyword is None:
+        return {"ADD": old or change, "REPLACE": change}.get(change.action)
+    had, named = ({*cook_list(x.values.get(keyword, ""))} if x else set() for x in (old, change))
+    items = {"ADD": had | named, "REPLACE": named, "REMOVE": had - named}[change.action]
+    values = old.values if old and change.action == "REMOVE" else change.values
+    return change._replace(values={**values, keyword: _list(items)}) if items else None

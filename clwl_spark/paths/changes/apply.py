@@ -1,0 +1,719 @@
+"""Apply a change to a snapshot in memory."""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import reduce
+from operator import or_
+from pathlib import Path
+from typing import Any, Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import InputError
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.attributes import default_of
+from clwl_spark.mq.read.records import Reject, TextState
+from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.vocabulary import ChannelType, QmType, QueueType
+from clwl_spark.paths.changes.mqsc import (
+    ChangeTexts,
+    Instance,
+    NothingHitError,
+    SnapshotOutline,
+    channel_command,
+    channel_ends,
+    channel_states,
+    is_known,
+    operated,
+    texts_of,
+)
+from clwl_spark.paths.changes.parser import (
+    Change,
+    ChannelState,
+    ConsumerChange,
+    DefinitionChange,
+    OtherCommand,
+    QmgrDown,
+    QmgrUp,
+)
+from clwl_spark.paths.changes.scope import ChangedRow, changed_rows
+from clwl_spark.paths.network import Network
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import CONTENT, STATE, effective_values
+from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.input_files import Sources, definitions_in, read_here
+from clwl_spark.snapshots.qmgr_rows import (
+    TABLES_DISPLAYED,
+    as_displayed,
+    filled,
+    is_displayed,
+    is_own,
+    key_of,
+    owner,
+)
+from clwl_spark.snapshots.qmgr_update import Neighbours, settle
+from clwl_spark.snapshots.reading import read_snapshot
+from clwl_spark.snapshots.snapshot import Condition, Snapshot, among, every_row
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import CHANNEL_STATUS, DEFINITIONS, QUEUE_STATUS, TABLES
+from clwl_spark.tables import columns as c
+
+# MERGED null_defaults:
+# Nulls of rows that other programs wrote, which a change is not about: MQ's defaults stay so.
+#
+# Ingest gives what a display of own objects leaves open the definition's value; a row that is null
+# where its definition tells a value was not made so. And what a definition leaves open, views may
+# tell; a definition that nobody read from a text leaves nothing open.
+#
+# Source: SEMANTICS P1, S2.
+
+
+Tables = Mapping[str, DataFrame]
+
+
+def with_defaults_filled(tables: Tables) -> Tables:
+    """The tables with such nulls, with the defaults in their place; most snapshots have none.
+
+    Args:
+        tables: of one snapshot.
+
+    Grain: one row per row of the table.
+    """
+    beside = {x: _beside_definitions(x, tables[x]) for x in TABLES_DISPLAYED}
+    probes = [
+        rows.select(F.lit(x).alias(c.TABLE)).limit(1)
+        for x in TABLES_DISPLAYED
+        for rows in (
+            beside[x].where(reduce(or_, map(_is_told, DEFAULTS[x]))),
+            _seen_definitions(x, tables[x]),
+        )
+    ]
+    names = {row[c.TABLE] for row in reduce(DataFrame.unionAll, probes).collect()}
+    return {
+        x: checkpoint(_with_defaults__from_null_defaults(x, tables[x], beside[x]))
+        for x in sorted(names)
+    }
+
+
+def _beside_definitions(table: str, rows: DataFrame) -> DataFrame:
+    """What is displayed of own objects, beside the definitions' values; null where there is none.
+
+    Grain: one row per such row.
+    """
+    keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
+    attributes = (F.col(x).alias(_defined(x)) for x in DEFAULTS[table])
+    defined = rows.where(F.col(c.OBSERVER) == EVERYBODY).select(*keys, *attributes)
+    return rows.where(_is_own()).join(defined, keys, "left")
+
+
+def _seen_definitions(table: str, rows: DataFrame) -> DataFrame:
+    """Definitions that nobody read, with a null, of which there is a view.
+
+    Grain: one row per such definition.
+    """
+    keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
+    views = rows.where((F.col(c.OBSERVER) != EVERYBODY) & ~_is_own()).select(*keys)
+    has_null = reduce(or_, (F.col(x).isNull() for x in DEFAULTS[table]))
+    return rows.where(_is_unread() & has_null).join(views, keys, "left_semi")
+
+
+def _with_defaults__from_null_defaults(table: str, rows: DataFrame, beside: DataFrame) -> DataFrame:
+    """A table in which such a null is the default."""
+    defaults = {x: F.lit(default) for x, default in DEFAULTS[table].items()}
+    of_own = {x: F.when(_is_told(x), y).otherwise(F.col(x)) for x, y in defaults.items()}
+    unread = {
+        x: F.when(_is_unread(), F.coalesce(x, y)).otherwise(F.col(x)) for x, y in defaults.items()
+    }
+    own = beside.withColumns(of_own).select(*rows.columns)
+    return rows.where(~_is_own()).withColumns(unread).unionAll(own)
+
+
+def _is_told(column: str) -> Column:
+    """Whether a definition tells a value, and the display does not have it."""
+    return F.col(column).isNull() & F.col(_defined(column)).isNotNull()
+
+
+def _is_unread() -> Column:
+    """Whether a row is a definition that nobody read from a text."""
+    return (F.col(c.OBSERVER) == EVERYBODY) & F.col(c.SOURCE).isNull()
+
+
+def _is_own() -> Column:
+    return F.col(c.OBSERVER) == F.col(c.QMGR)
+
+
+def _defined(column: str) -> str:
+    return f"_defined_{column}"
+
+
+# MERGED repository_updates:
+# Pass a change on to the queue managers that have their own view of the cluster.
+#
+# Full repositories forward an owner's change at once (Hughson's deck) to every member that has
+# asked
+# for the object's name. The rows of these views therefore follow the definitions.
+
+
+_CHANNELS: Final = "cluster_channels"
+_ASKED_FOR: Final = {_CHANNELS: c.QMGR, "queues": c.QUEUE, "topics": None}
+"""Tables of cluster objects, and the name that a member asks for. Topics go to all members."""
+
+_VIEWED: Final = (*_ASKED_FOR, "queue_managers")
+_NOT_DEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
+"""Attributes that a channel's definition does not state, so a view keeps its own values."""
+
+_Key = tuple[Any, ...]
+_Members = dict[tuple[str, str], bool]
+"""(queue manager, cluster) -> whether it is a full repository of the cluster."""
+
+
+def tables_with_views(snapshot: Snapshot) -> list[str]:
+    """Return the tables of cluster objects that have rows from a cluster cache."""
+    return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {EVERYBODY}]
+
+
+def with_current_views(
+    before: Snapshot, after: Snapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
+) -> Snapshot:
+    """Let the definitions that differ between two snapshots override the later one's views.
+
+    A DISPLAY can be older than the dump next to it. Ingest completes definitions from the views,
+    and senders keep their entries for a deleted queue.
+
+    Args:
+        before: the earlier snapshot.
+        after: the later one.
+        stated: both sides' definitions by table, if a missing one is known to be deleted.
+            Otherwise it is deleted only if its owner was captured completely.
+    """
+    network, hosts = Network(after), set[str]()
+    for table in tables_with_views(after):
+        comparison, rows = effective_values(table), []
+        old, new = [x[table] for x in stated] or [_stated(x, table) for x in (before, after)]
+        pairs = {
+            _key(table, row): (was, now)
+            for was, now in comparison.pairs(old, new)
+            if (row := was or now) and (now or stated or _has_all(network, table, row[c.QMGR]))
+        }
+        owners = {x[c.QMGR] for pair in pairs.values() for x in pair if x}
+        hosts |= owners
+
+        def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
+            return among(col(c.QMGR), owners) & ~_is_view(col)
+
+        for row in after.select(table, owned).to_pylist():
+            was, now = pairs.get(_key(table, row), (row, row))
+            if now:
+                rows.append(row | {x: now[x] for x in comparison.differing(was or now, now)})
+        after = after.replacing(table, owned, rows) if owners else after
+    return passed_on(before, after, hosts) if hosts else after
+
+
+def _stated(snapshot: Snapshot, table: str) -> pa.Table:
+    """Return the definitions that come from their owners, and not from a full repository."""
+    rows = snapshot.select(table, lambda col: col(c.OBSERVER) == EVERYBODY)
+    return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
+
+
+def _has_all(network: Network, table: str, qmgr: str) -> bool:
+    if table == "queues":
+        return network.has_all_queues(qmgr)
+    subject = "CHANNEL" if table == _CHANNELS else "TOPIC"
+    return network.is_scripted(qmgr) or bool(network.captured(qmgr, subject))
+
+
+def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) -> Snapshot:
+    """Return `after` with the views of other queue managers updated, or only those of `hosts`."""
+    tables = [x for x in _VIEWED if _viewers(before, x) or (hosts and _viewers(after, x))]
+    if not tables:
+        return after
+    members = _members(after)
+    joined = members.keys() - _members(before).keys()
+    clusters = {cluster for _, cluster in joined}
+    updated = after
+    for table in tables:
+        changes = changed_rows(before, after, [table])
+        owners = {*(hosts or (x.versions[0][c.QMGR] for x in changes))}
+        # A new member learns the cluster's objects, and the cluster learns the member's.
+        if joined and table in _ASKED_FOR:
+            owners |= after.names(table, c.QMGR, lambda col: among(col(c.CLUSTER), clusters))
+        if not owners:
+            continue
+
+        def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
+            return among(col(c.QMGR), owners)
+
+        rows = after.select(table, owned).to_pylist()
+        old = _definitions(table, before.select(table, owned).to_pylist())
+        new = _definitions(table, rows)
+        views = {(x[c.OBSERVER], _key(table, x)) for x in rows}
+        rows = [*_followed(table, rows, old, new)]
+        if table in _ASKED_FOR:
+            news = _news(table, after if hosts else before, (old, new), members, joined)
+            rows += [x for x in news if (x[c.OBSERVER], _key(table, x)) not in views]
+        updated = updated.replacing(table, owned, rows)
+    return updated
+
+
+def _followed(
+    table: str, rows: list[Row], old: dict[_Key, Row], new: dict[_Key, Row]
+) -> Iterator[Row]:
+    """Yield the rows, with views of changed objects updated and views of deleted ones dropped."""
+    attributes = [
+        x for x in TABLES[table].names if x not in (*TABLES[table].keys, c.SOURCE, c.ALTERED)
+    ]
+    for row in rows:
+        key = _key(table, row)
+        if row[c.OBSERVER] in (EVERYBODY, row[c.QMGR]) or key not in old:
+            yield row
+        elif key in new:
+            changed = {x: new[key][x] for x in attributes if new[key][x] != old[key][x]}
+            # An update carries the whole definition, as far as it is known.
+            stated = (x for x in attributes if new[key][x] is not None and x not in _NOT_DEFINED)
+            yield row | {x: new[key][x] for x in stated} | changed if changed else row
+
+
+def _news(
+    table: str,
+    before: Snapshot,
+    definitions: tuple[dict[_Key, Row], dict[_Key, Row]],
+    members: _Members,
+    joined: set[tuple[str, str]],
+) -> Iterator[Row]:
+    """Yield view rows for full repositories, and for members that have asked for the name.
+
+    An object is news if it did not exist, or if its owner or the viewer has just joined.
+    """
+    (old, new), asked_for = definitions, _ASKED_FOR[table]
+    viewers = defaultdict(list)
+    for (qmgr, cluster), is_full in members.items():
+        if qmgr in _viewers(before, table):
+            viewers[cluster].append((qmgr, is_full))
+    asked = set()
+    if asked_for is not None:
+        names = {x[asked_for] for x in new.values()}
+        columns = (c.OBSERVER, asked_for)
+        asked = set(
+            before.distinct(
+                table, columns, lambda col: _is_view(col) & among(col(asked_for), names)
+            )
+        )
+    for key, row in new.items():
+        cluster = row[c.CLUSTER]
+        is_new = key not in old or (row[c.QMGR], cluster) in joined
+        for viewer, is_full in viewers[cluster]:
+            wants = is_full or asked_for is None or (viewer, row[asked_for]) in asked
+            if wants and viewer != row[c.QMGR] and (is_new or (viewer, cluster) in joined):
+                yield {**row, c.OBSERVER: viewer}
+
+
+def _definitions(table: str, rows: list[Row]) -> dict[_Key, Row]:
+    """Return objects as they are defined, or else as their owner displays them."""
+    displayed = {_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
+    return displayed | {_key(table, x): x for x in rows if x[c.OBSERVER] == EVERYBODY}
+
+
+def _members(snapshot: Snapshot) -> _Members:
+    members: _Members = {}
+    columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
+    for qmgr, cluster, qmtype in snapshot.distinct(_CHANNELS, columns, lambda col: ~_is_view(col)):
+        if cluster:
+            members[qmgr, cluster] = members.get((qmgr, cluster)) or qmtype == QmType.REPOS
+    return members
+
+
+def _viewers(snapshot: Snapshot, table: str) -> set[str]:
+    """Return the queue managers that have their own view of other members' objects."""
+    key = ("viewers", table)
+    return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))
+
+
+def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    return (col(c.OBSERVER) != EVERYBODY) & (col(c.OBSERVER) != col(c.QMGR))
+
+
+def _key(table: str, row: Row) -> _Key:
+    return tuple(row[x] for x in TABLES[table].keys if x not in (c.SNAPSHOT_ID, c.OBSERVER))
+
+
+# MERGED changed_tables:
+# Apply a change to a snapshot in memory. The result is what ingesting the change would give.
+
+
+_SHOWN: Final = 3
+_NAMED: Final = {
+    "cluster_channels": ("channel", c.CHANNEL),
+    "queues": ("queue", c.QUEUE),
+    "topics": ("topic", c.TOPIC),
+    "subscriptions": ("sub", c.SUB_NAME),
+}
+_STATUS: Final = CHANNEL_STATUS.name
+COMPARED: Final = (*STATE, QUEUE_STATUS.name)
+"""The tables in which a change must make a difference."""
+
+_OnRejects = Callable[[Sequence[Reject]], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Sides:
+    """A snapshot before and after a change.
+
+    Attributes:
+        original: the snapshot as it is.
+        changed: the snapshot after the change.
+        commands: queue manager -> the MQSC that makes the change there, apart from scripts.
+    """
+
+    original: Snapshot
+    changed: Snapshot
+    commands: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    @property
+    def down(self) -> frozenset[str]:
+        """The queue managers that the change ends; nothing is put on them."""
+        return self.changed.ended - self.original.ended
+
+    @property
+    def before(self) -> Tables:
+        """The tables of `original`."""
+        return tables_of(self.original, self.original.snapshot_id)
+
+    @property
+    def after(self) -> Tables:
+        """The tables of `changed`."""
+        return tables_of(self.changed, self.changed.snapshot_id)
+
+
+def changed_by_words(
+    lake: TableSource,
+    snapshot_id: str,
+    changes: Sequence[Change],
+    scripts: Sequence[Path] = (),
+    *,
+    qmgrs: Mapping[str, str] | None = None,
+    acts: bool = False,
+) -> Sides:
+    """Apply scripts and then commands to a snapshot.
+
+    Args:
+        lake: where the snapshot is.
+        snapshot_id: the snapshot.
+        changes: in order.
+        scripts: MQSC files.
+        qmgrs: by file name, the queue manager of a script that does not name one.
+        acts: there are commands, such as STOP LISTENER, that need not change any row.
+
+    Raises:
+        NothingHitError: a change names an unknown object, or nothing would change.
+        InputError: MQ would reject a command.
+        IngestError: a script names no queue manager.
+    """
+    original = Snapshot.of(lake, snapshot_id)
+
+    def parse(text: str, file: str, observer: str | None) -> FileReading:
+        return read_states(text, file, (qmgrs or {}).get(file, observer))
+
+    readings = (
+        read_here(replace(definitions_in(scripts), parse=parse), ignore_progress) if scripts else []
+    )
+    changes = [_of_client_channel(original, x) or x for x in changes]
+    sides = _sides(original, readings, changes, _refuse)
+    return sides if acts or any(isinstance(x, OtherCommand) for x in changes) else _checked(sides)
+
+
+def _of_client_channel(snapshot: Snapshot, change: Change) -> OtherCommand | None:
+    """Return the STOP or START of a SVRCONN, whose status no table holds, as a plain command."""
+    if isinstance(change, ChannelState):
+        rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
+        if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
+            return OtherCommand(change.words, channel_command(change), change.on)
+    return None
+
+
+def apply_readings(
+    snapshot: Snapshot, readings: Sequence[FileReading]
+) -> tuple[Snapshot, list[Reject]]:
+    """Apply scripts as far as MQ would, and also return the commands that it would reject."""
+    rejects: list[Reject] = []
+    return _sides(snapshot, readings, (), rejects.extend).changed, rejects
+
+
+def _sides(
+    original: Snapshot,
+    scripts: Sequence[FileReading],
+    changes: Sequence[Change],
+    on_rejects: _OnRejects,
+) -> Sides:
+    start, states = _with_defaults(original), [*channel_states(scripts)]
+    # Commands come after the scripts. Ingested together with them, they would contradict them.
+    base = _ingested(start, scripts, on_rejects) if scripts else start
+    if not states and not changes:
+        return Sides(original, passed_on(start, base))
+    outline = _outline_for(base, [*states, *changes])
+    texts = texts_of([*(x for x in states if is_known(x, outline)), *changes], outline)
+    changed = operated(passed_on(start, _applied(base, texts)), texts.operations)
+    return Sides(
+        original, _with_consumers(changed, texts.consumers).ending(texts.down), texts.commands
+    )
+
+
+def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
+    """Take two snapshots as the sides of a change.
+
+    Raises:
+        NothingHitError: they are the same snapshot, or have the same content.
+    """
+    if snapshot_id == other_id:
+        raise NothingHitError(
+            f"cannot compare snapshot {snapshot_id} with itself: choose a different baseline with "
+            "--snapshot"
+        )
+    original = Snapshot.of(lake, snapshot_id)
+    other = Snapshot.of(original.source, other_id)
+    return _checked(Sides(original, with_current_views(original, other)))
+
+
+def tables_of(lake: TableSource, snapshot_id: str) -> Tables:
+    """Return the tables that describe a snapshot's configuration."""
+    return {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in STATE}
+
+
+def _with_defaults(snapshot: Snapshot) -> Snapshot:
+    """Fill in the nulls that applying a change would otherwise give other values."""
+
+    def tables() -> dict[str, pa.Table]:
+        if all(snapshot.names(x, c.OBSERVER) <= {EVERYBODY} for x in TABLES_DISPLAYED):
+            return {}
+        frames = with_defaults_filled({x: snapshot.read_or_empty(x) for x in TABLES_DISPLAYED})
+        return {name: to_arrow(frame) for name, frame in frames.items()}
+
+    for name, rows in snapshot.memo.get("defaults", tables).items():
+        snapshot = snapshot.replacing(name, every_row, rows)
+    return snapshot
+
+
+def _ingested(
+    snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
+) -> Snapshot:
+    """Apply any files, with all steps of `clwl ingest --base`."""
+    qmgrs = {name for x in readings for name in x.qmgrs}
+    # What a full repository displays can change the definitions of other queue managers.
+    scope = {x: every_row if x in TABLES_DISPLAYED else _owned_by(x, qmgrs) for x in CONTENT}
+    base = {table: snapshot.select(table, rows) for table, rows in scope.items()}
+    content = read_snapshot(readings, snapshot.snapshot_id, base)
+    on_rejects(content.rejects)
+    for table, rows in scope.items():
+        if base[table].num_rows or content.tables[table].num_rows:
+            snapshot = snapshot.replacing(table, rows, content.tables[table])
+    return snapshot
+
+
+def _applied(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
+    """Apply commands with ingest's `settle`, which needs no query and takes milliseconds."""
+    if not texts.of_qmgr:
+        return snapshot
+    sources = Sources((), "what-if", text="".join(texts.of_qmgr.values()).encode())
+    states = _states(sources)
+    # Stopping a channel has a text for every sender; these need only that channel's status.
+    scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
+    scope[_STATUS] = lambda col: (
+        among(col(c.QMGR), texts.defining)
+        | among(col(c.QMGR), states) & among(col(c.CHANNEL), texts.channels)
+    )
+    earlier: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
+    before: dict[str, dict[Any, Row]] = defaultdict(dict)
+    for table, condition in scope.items():
+        for row in snapshot.select(table, condition).drop_columns(c.SNAPSHOT_ID).to_pylist():
+            earlier[owner(row)][table].append(row)
+            before[table][key_of(table, row)] = as_displayed(table, row) if is_own(row) else row
+    after: dict[str, dict[Any, Row]] = defaultdict(dict)
+    rejects = []
+    neighbours = Neighbours.of(
+        {"topics": snapshot.select("topics", every_row)} if texts.defining else {}, ()
+    )
+    for qmgr, own in states.items():
+        settled = settle(qmgr, own, earlier[qmgr], neighbours, merging=False)
+        rejects += settled.rejects
+        for key, row in settled.rows.items():
+            after[key[0]][key] = row
+    _refuse(rejects)
+    if _needs_repositories(snapshot, before["cluster_channels"], after["cluster_channels"]):
+        return _ingested(snapshot, read_here(sources, ignore_progress), _refuse)
+    for table, condition in scope.items():
+        if after[table] != before[table]:
+            rows = _with_displays_filled(table, after[table])
+            snapshot = snapshot.replacing(table, condition, rows)
+    return snapshot
+
+
+def _states(sources: Sources) -> dict[str, list[TextState]]:
+    states: dict[str, list[TextState]] = defaultdict(list)
+    for reading in read_here(sources, ignore_progress):
+        _refuse(reading.rejects)
+        for state in reading.states:
+            states[state.qmgr].append(state)
+    return states
+
+
+def _needs_repositories(
+    snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
+) -> bool:
+    """Whether a channel is redefined, so that ingest may take its SUSPEND state from a view."""
+    is_redefined = any(
+        row.get(c.SUSPENDED) is None and (key not in before or before[key][c.SUSPENDED] is not None)
+        for key, row in after.items()
+        if not is_displayed(row)
+    )
+    return is_redefined and snapshot.names("cluster_channels", c.OBSERVER) != {EVERYBODY}
+
+
+def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
+    """Complete what a queue manager displays of its own objects from their definitions."""
+    return [
+        filled(table, row, rows.get((table, EVERYBODY, *key[2:]), {})) if is_own(row) else row
+        for key, row in rows.items()
+    ]
+
+
+def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]) -> Snapshot:
+    """Set IPPROCS of some (queue manager, queue) pairs."""
+    if not consumers:
+        return snapshot
+    queues = {queue for _, queue in consumers}
+
+    def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return among(col(c.QUEUE), queues)
+
+    known = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
+    rows = {(x[c.QMGR], x[c.QUEUE]): x for x in known}
+    for (qmgr, queue), count in consumers.items():
+        row = rows.get((qmgr, queue), {c.QMGR: qmgr, c.QUEUE: queue})
+        rows[qmgr, queue] = {**row, c.IPPROCS: count}
+    return snapshot.replacing(QUEUE_STATUS.name, condition, rows.values())
+
+
+def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
+    """Select the rows that come from these queue managers' files, as `row_owners.owner` does."""
+    columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
+    if len(columns) == 1:
+        return lambda col: among(col(columns[0]), qmgrs)
+    return lambda col: (
+        among(col(c.OBSERVER), qmgrs) | (col(c.OBSERVER) == EVERYBODY) & among(col(c.QMGR), qmgrs)
+    )
+
+
+def _refuse(rejects: Sequence[Reject]) -> None:
+    if rejects:
+        reasons = "; ".join(f"{x.text.strip() or x.file}: {x.reason}" for x in rejects[:_SHOWN])
+        raise InputError(
+            f"part of the change cannot be applied: {reasons}. Correct the MQSC and run it again"
+        )
+
+
+def _outline_for(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
+    """Outline the snapshot, including the channels that some of the changes define."""
+    outline = _outline(snapshot, changes)
+    defining = [x for x in changes if isinstance(x, DefinitionChange)]
+    if len(changes) == len(defining) or not any(
+        x.command.kind in ("channel", "namelist") for x in defining
+    ):
+        return outline
+    later = _applied(snapshot, texts_of(defining, outline))
+    return outline.with_channels_of(_outline(later, changes))
+
+
+def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
+    """Outline a snapshot, with the status of only those channels and queues that changes name."""
+    outline = snapshot.memo.get("outline", lambda: _objects(snapshot))
+    channels = {x.channel for x in changes if isinstance(x, ChannelState)}
+    if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
+        channels |= snapshot.names(
+            "cluster_channels", c.CHANNEL, lambda col: among(col(c.QMGR), down)
+        )
+    senders: dict[tuple[str, str, str], tuple[str, str]] = {}
+    receiving: dict[tuple[str, str], set[str]] = defaultdict(set)
+    columns = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.XMITQ, c.CHLTYPE)
+    statuses = snapshot.distinct(_STATUS, columns, lambda col: among(col(c.CHANNEL), channels))
+    for qmgr, channel, other, status, xmitq, chltype in statuses:
+        if chltype == ChannelType.CLUSSDR:
+            senders[qmgr, channel, other] = (status or "", xmitq or "")
+        else:
+            receiving[qmgr, channel].add(other or "")
+    queues = {x.queue for x in changes if isinstance(x, ConsumerChange)}
+    return replace(
+        outline,
+        senders=senders,
+        receiving={key: frozenset(names) for key, names in receiving.items()},
+        instances=_instances(snapshot, queues) if queues else {},
+    )
+
+
+def _objects(snapshot: Snapshot) -> SnapshotOutline:
+    owners: dict[tuple[str, str], set[str]] = defaultdict(set)
+    for table, (kind, column) in _NAMED.items():
+        for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):
+            owners[kind, name].add(qmgr)
+    clusters: dict[str, set[str]] = defaultdict(set)
+    for qmgr, cluster in snapshot.distinct("cluster_channels", (c.QMGR, c.CLUSTER)):
+        if cluster:
+            clusters[qmgr].add(cluster)
+    return SnapshotOutline(
+        snapshot.qmgrs()
+        | snapshot.names("topics", c.QMGR)
+        | {x for x, _ in channel_ends(snapshot)},
+        {key: frozenset(names) for key, names in owners.items()},
+        {qmgr: frozenset(names) for qmgr, names in clusters.items()},
+        ends=channel_ends(snapshot),
+        unreadable=frozenset(
+            snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
+        ),
+    )
+
+
+def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
+    """Return the local queues of these names, by (queue manager, queue)."""
+
+    def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return among(col(c.QUEUE), queues)
+
+    statuses = snapshot.distinct(QUEUE_STATUS.name, (c.QMGR, c.QUEUE, c.IPPROCS), named)
+    readers = {(qmgr, queue): count for qmgr, queue, count in statuses}
+    rows = snapshot.select("queues", named).to_pylist()
+    rows.sort(key=lambda x: (is_own(x), x[c.OBSERVER] == EVERYBODY, x[c.CLUSTER]))
+    return {
+        (x[c.QMGR], x[c.QUEUE]): Instance(
+            bool(x[c.CLUSTER]), x[c.CLWLPRTY] or 0, readers.get((x[c.QMGR], x[c.QUEUE]))
+        )
+        for x in rows
+        if x[c.QTYPE] in (None, QueueType.QLOCAL)
+    }
+
+
+def _checked(sides: Sides) -> Sides:
+    """Reject a change that changes nothing."""
+    rows = changed_rows(sides.original, sides.changed, (*COMPARED, DEFINITIONS.name))
+    if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
+        return sides
+    raise NothingHitError(
+        "the change has no effect: the snapshot already has these values. Check the values in "
+        "the change, or choose another --snapshot"
+    )
+
+
+def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
+    """Whether only a queue's depth or writers differ, and it is neither empty nor full."""
+    if row.table != QUEUE_STATUS.name or not (row.before and row.after) or c.IPPROCS in row.columns:
+        return False
+    qmgr, queue = row.after[c.QMGR], row.after[c.QUEUE]
+    limits = snapshot.distinct(
+        "queues", (c.MAXDEPTH,), lambda col: (col(c.QMGR) == qmgr) & (col(c.QUEUE) == queue)
+    )
+    limit = min((x for (x,) in limits if x is not None), default=default_of("queues", c.MAXDEPTH))
+    return all(0 < (x[c.CURDEPTH] or 0) < int(limit) for x in row.versions)

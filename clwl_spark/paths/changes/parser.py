@@ -1,0 +1,242 @@
+"""Parse a change: an MQSC command or an operator's action, and the queue manager that it is for.
+
+ALTER CHANNEL(TO.QM3) CLWLWGHT(80)      ON QM3 is implied if only QM3 defines the channel
+DELETE QLOCAL(ORDERS) ON QM1
+SUSPEND QMGR(QM4) CLUSTER(A)            on QM4
+STOP CHANNEL(TO.QM2) ON QM1             QM1's CLUSSDR; without ON, that of every sender
+ENDMQM QM2                              the queue manager is down; STRMQM is the reverse
+STOP CONSUMERS(ORDERS) AMQSCLM ON QM2   not MQSC: the applications stop reading the queue
+"""
+
+import difflib
+import re
+from dataclasses import dataclass
+from typing import Final
+
+from clwl_spark.errors import InputError
+from clwl_spark.mq import syntax
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.keywords import DEFINED, MQ_SYNTAX, OBJECTS, VERBS
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, parse
+from clwl_spark.mq.read.records import PieceRefusedError
+from clwl_spark.mq.read.strict import rejection
+from clwl_spark.mq.syntax import cook
+from clwl_spark.text.cleaning import clean
+
+EVERYWHERE: Final = "*"
+_NAME: Final = r"(?:'[^']*'|[\w./%]+)"
+_ON: Final = re.compile(rf"\s+ON\s+(?:QMGR\s*)?\(?\s*({_NAME}|\*)\s*\)?\s*;?\s*$", re.IGNORECASE)
+_CHANNEL: Final = re.compile(
+    rf"(STOP|START|STA)\s+(?:CHANNEL|CHL)\s*\(\s*({_NAME})\s*\)((?:\s*\w+(?:\s*\((?:[^()]|\([^()]*\))*\))?)*)\s*;?\s*$",
+    re.IGNORECASE,
+)
+_CONSUMERS: Final = re.compile(
+    rf"(STOP|START)\s+CONSUMERS\s*\(\s*({_NAME})\s*\)\s*(.*?)\s*;?", re.IGNORECASE
+)
+_DOWN: Final = re.compile(
+    rf"(?:(?:END|STR)MQM(?:\s+-\w+)*|(?:STOP|START)\s+QMGR)\s*\(?\s*({_NAME})\s*\)?\s*;?\s*$",
+    re.IGNORECASE,
+)
+_MEMBERSHIP: Final = re.compile(
+    rf"(SUSPEND|RESUME)\s+QMGR\s*\(\s*({_NAME})\s*\)\s*(.*)$", re.IGNORECASE | re.DOTALL
+)
+_STOPPED_AS: Final = re.compile(r"STATUS\s*\(\s*(\w+)\s*\)", re.IGNORECASE)
+_ONE_PARTNER: Final = re.compile(r"\b(?:QMNAME|CONNAME)\s*\(", re.IGNORECASE)
+_TO: Final = re.compile(rf"QMNAME\s*\(\s*({_NAME})\s*\)", re.IGNORECASE)
+_CHANNEL_WORDS: Final = syntax.keywords("channel", "START STOP")
+_HEADS: Final = (
+    *(f"{verb} {word}" for verb in ("ALTER", "DEFINE", "DELETE") for word in sorted(OBJECTS)),
+    "SUSPEND QMGR",
+    "RESUME QMGR",
+    "STOP CHANNEL",
+    "START CHANNEL",
+    "STOP CONSUMERS",
+    "START CONSUMERS",
+    "ENDMQM",
+    "STRMQM",
+)
+_EXAMPLES: Final = (
+    "Use an MQSC command and its queue manager, as in ALTER CHANNEL(TO.QM3) CLWLWGHT(80) ON QM3, "
+    "STOP CHANNEL(TO.QM2) ON QM1, SUSPEND QMGR(QM4) CLUSTER(A), ENDMQM QM2"
+)
+
+
+class UnknownChangeError(InputError):
+    """A change in words that are not understood."""
+
+
+@dataclass(frozen=True, slots=True)
+class DefinitionChange:
+    """A command that changes definitions; `on` is its queue manager, '' = its object's owner."""
+
+    words: str
+    text: str
+    command: Command
+    on: str
+
+
+@dataclass(frozen=True, slots=True)
+class ChannelState:
+    """A channel that an operator stops or starts; `on` '' = everywhere, `to` '' = to anybody."""
+
+    words: str
+    channel: str
+    status: str
+    on: str
+    to: str
+
+
+@dataclass(frozen=True, slots=True)
+class QmgrDown:
+    """A queue manager that ends."""
+
+    words: str
+    qmgr: str
+
+
+@dataclass(frozen=True, slots=True)
+class QmgrUp:
+    """A queue manager that starts, so that the channels which retry can connect to it."""
+
+    words: str
+    qmgr: str
+
+
+@dataclass(frozen=True, slots=True)
+class ConsumerChange:
+    """The applications that read a queue stop or start; `on` is as in `DefinitionChange`.
+
+    `is_monitored` means that IBM's AMQSCLM sample watches the queue on all its hosts.
+    """
+
+    words: str
+    queue: str
+    is_read: bool
+    is_monitored: bool
+    on: str
+
+
+@dataclass(frozen=True, slots=True)
+class OtherCommand:
+    """Any other MQSC command, such as SET AUTHREC or STOP LISTENER. It must name `on`."""
+
+    words: str
+    text: str
+    on: str
+
+
+Change = DefinitionChange | ChannelState | QmgrDown | QmgrUp | ConsumerChange | OtherCommand
+
+
+def understood(words: str) -> Change:
+    """What a change says.
+
+    Args:
+        words: one change.
+
+    Raises:
+        UnknownChangeError: it is not understood; the message has the nearest words that are.
+    """
+    text, on = _without_place(" ".join(clean(words, MQ_SYNTAX).splitlines()).strip())
+    words = without_passwords(words)  # from here on they are only quoted
+    if match := _DOWN.fullmatch(text):
+        qmgr = cook(match[1])
+        if on not in ("", qmgr):
+            raise UnknownChangeError(
+                f"'{words}' is for queue manager {qmgr}, but ON names {on}: remove the ON clause"
+            )
+        return (QmgrUp if text.upper().startswith(("STR", "STA")) else QmgrDown)(words, qmgr)
+    if match := _CHANNEL.fullmatch(text):
+        return _channel_state(words, match, on)
+    if match := _CONSUMERS.fullmatch(text):
+        return _consumer_change(words, match, on)
+    if match := _MEMBERSHIP.fullmatch(text):
+        qmgr = cook(match[2])
+        if on not in ("", qmgr):
+            raise UnknownChangeError(
+                f"'{words}' names two queue managers, {qmgr} and {on}: specify only one"
+            )
+        text, on = f"{match[1]} QMGR {match[3]}", qmgr
+    return _mqsc_command(words, text, on)
+
+
+def _mqsc_command(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
+    try:
+        if not changes_definitions(text):
+            if command_words(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
+                return OtherCommand(words, text, on)
+            raise UnknownChangeError(
+                f"'{words}' is not a supported change{_nearest(text) or '.'} {_EXAMPLES}"
+            )
+        command = parse(text)
+    except PieceRefusedError as error:
+        raise UnknownChangeError(
+            f"'{words}': {error}{_nearest_attribute(without_passwords(text))}"
+        ) from error
+    has_cluster = command.attributes.get("CLUSTER") or command.attributes.get("CLUSNL")
+    if command.verb in ("SUSPEND", "RESUME") and not has_cluster:
+        raise UnknownChangeError(
+            f"'{words}' does not name a cluster, which MQ requires. Add CLUSTER(name)"
+        )
+    return DefinitionChange(words, text, command, on)
+
+
+def _without_place(text: str) -> tuple[str, str]:
+    """The command, and the queue manager that ON names."""
+    match = _ON.search(text)
+    if match is None:
+        return text, ""
+    place = match[1]
+    return text[: match.start()], place if place == EVERYWHERE else cook(place)
+
+
+def _consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
+    verb, option = match[1].upper(), match[3].upper()
+    if option not in ("", "AMQSCLM"):
+        raise UnknownChangeError(
+            f"'{words}': {verb} CONSUMERS has no parameter {match[3]}. Its only option is AMQSCLM, "
+            f"as in {verb} CONSUMERS(ORDERS) AMQSCLM ON QM1"
+        )
+    return ConsumerChange(words, cook(match[2]), verb == "START", bool(option), on)
+
+
+def _channel_state(words: str, match: re.Match[str], on: str) -> ChannelState:
+    verb, rest = match[1].upper(), match[3]
+    outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
+    unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_WORDS
+    if unknown:
+        near = _near(min(unknown), sorted(_CHANNEL_WORDS))
+        raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {min(unknown)}{near}")
+    if verb == "STOP" and (why := rejection(match[0])):
+        raise UnknownChangeError(f"'{words}': {why}")
+    status = "RUNNING"
+    if verb == "STOP":
+        stated = _STOPPED_AS.search(rest)
+        status = (
+            stated[1].upper() if stated else "INACTIVE" if _ONE_PARTNER.search(rest) else "STOPPED"
+        )
+    to = _TO.search(rest)
+    place = "" if on == EVERYWHERE else on
+    return ChannelState(words, cook(match[2]), status, place, cook(to[1]) if to else "")
+
+
+def _nearest(text: str) -> str:
+    """The known beginning that is nearest to a command's."""
+    head = " ".join(re.findall(r"\w+", text.upper())[:2])
+    return _near(head, _HEADS)
+
+
+def _nearest_attribute(text: str) -> str:
+    """The attribute that is nearest to one that the object does not have."""
+    words = re.findall(r"([A-Za-z]\w*)\s*\(", text)
+    head = re.match(r"\s*(\w+)\s+(\w+)", text)
+    if head is None or head[1].upper() not in VERBS or head[2].upper() not in OBJECTS:
+        return _nearest(text)
+    known = sorted(DEFINED[OBJECTS[head[2].upper()]])
+    unknown = [x.upper() for x in words[1:] if x.upper() not in known]
+    return _near(unknown[0], known) if unknown else ""
+
+
+def _near(word: str, known: "list[str] | tuple[str, ...]") -> str:
+    near = difflib.get_close_matches(word, known, n=3, cutoff=0.5)
+    return f"; did you mean {' or '.join(near)}?" if near else ""

@@ -1,0 +1,207 @@
+"""Find the messages that earlier batches have already routed."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, TypeVar
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from deltalake.exceptions import DeltaError
+from py4j.protocol import Py4JJavaError
+from pyarrow.dataset import Dataset
+from pyspark.errors import PySparkException
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.pipeline.ledger.run_record import Note, Run
+from clwl_spark.routing.blocks import WAS_ROUTED, from_ipc
+from clwl_spark.routing.duplicates import IS_TWICE, KEY, TOLD, SpilledKeys, by_qmgr
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables import columns as c
+
+# MERGED routed_before:
+# Which of some messages earlier batches have routed: looked up in the lake's outcomes.
+#
+# They are read as of the version that the batch began with: what a killed batch has written of
+# itself was not routed before it.
+
+
+_KEYS: Final = pa.schema(
+    [(c.QMGR, pa.string()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
+)
+_BYTES_PER_KEY: Final = 400
+"""Working memory of a lookup: the keys, the outcomes that may match, and their hash tables."""
+_FEW_KEYS: Final = 2**16
+
+Item = TypeVar("Item")
+
+
+def routed_in_parts(
+    lake: Lake, run: Run, suspects: Iterable[SpilledKeys], memory_mib: int, file: str
+) -> dict[str, list[SpilledKeys]]:
+    """As `routed_before`, in limited memory. The result is spilled to a file, by queue manager.
+
+    Raises:
+        LakeStateError: the outcomes before the batch cannot be read any more.
+    """
+    earlier: dict[str, list[SpilledKeys]] = {}
+    most = memory_mib * 2**20 // _BYTES_PER_KEY
+    with Path(file).open("wb") as spilled:
+        for parts in _grouped(sorted(suspects, key=lambda x: x.low), lambda x: x.rows, most):
+            keys = pa.concat_tables(x.read() for x in parts)
+            for qmgr, routed in by_qmgr(keys, routed_before(lake, run, keys)).items():
+                own = earlier.setdefault(qmgr, [])
+                if from_ipc(routed).num_rows:
+                    own.append(SpilledKeys.write(routed, spilled))
+    return earlier
+
+
+def _grouped(items: Iterable[Item], rows: Callable[[Item], int], most: int) -> Iterator[list[Item]]:
+    """Group consecutive items up to a number of rows. A larger item is a group by itself."""
+    group: list[Item] = []
+    held = 0
+    for item in items:
+        if group and held + rows(item) > most:
+            yield group
+            group, held = [], 0
+        group.append(item)
+        held += rows(item)
+    if group:
+        yield group
+
+
+def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
+    """(KEY) The keys among those asked for that batches before the run's have routed, each once.
+
+    Args:
+        lake: whose outcomes they are in.
+        run: that sets duplicates aside.
+        suspects: rows of `duplicates.ASKED`; those that are twice in the batch are not looked for.
+
+    Raises:
+        LakeStateError: the outcomes before the batch cannot be read any more.
+    """
+    keys = suspects.filter(pc.invert(suspects[IS_TWICE])).select(KEY).group_by([*KEY]).aggregate([])
+    keys = keys.cast(_KEYS)
+    if not keys.num_rows:
+        return keys
+    here = lake.dataset(OUTCOMES.name, version=run.outcomes_version)
+    with _reading_outcomes(lake, run):
+        routed = _by_spark(lake, run, keys) if here is None else _among(here, keys)
+    return keys.join(routed, [*KEY], join_type="left semi").select(KEY)
+
+
+def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
+    """Return the suspects' keys that have a duplicate, without bringing any to the driver.
+
+    Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
+
+    Raises:
+        LakeStateError: the outcomes before the batch cannot be read any more.
+    """
+    keys = suspects.where(IS_TWICE).select(*KEY, F.lit(False).alias(WAS_ROUTED))
+    late = suspects.where(~F.col(IS_TWICE))
+    ((low, high),) = late.agg(F.min(c.PUT_SEQ), F.max(c.PUT_SEQ)).collect()
+    with _reading_outcomes(lake, run):
+        if low is not None:
+            outcomes = lake.frame_as_of(OUTCOMES.name, run.outcomes_version or 0)
+            near = outcomes.where(F.col(c.PUT_SEQ).between(low, high))
+            near = near.withColumn(c.MESSAGE_ID, F.coalesce(c.MESSAGE_ID, F.lit(b"")))
+            keys = keys.union(near.join(late, [*KEY], "left_semi").select(*KEY, F.lit(True)))
+        return checkpoint(keys.groupBy(*KEY).agg(F.max(WAS_ROUTED).alias(WAS_ROUTED)))
+
+
+@contextmanager
+def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
+    try:
+        yield
+    except (
+        EngineError,
+        DeltaError,
+        PySparkException,
+        Py4JJavaError,
+        OSError,
+        pa.ArrowException,
+    ) as error:
+        raise LakeStateError(
+            f"cannot check the new messages (batch {run.batch_id}) of lake {lake.root} for "
+            f"duplicates, because the earlier results in Delta version {run.outcomes_version} of "
+            "table outcomes are no longer readable. Restore that table's files. For a batch that "
+            "has not started yet, --duplicates keep skips the check"
+        ) from error
+
+
+def _among(outcomes: Dataset, keys: pa.Table) -> pa.Table:
+    """Return the keys that are among the outcomes. Files are skipped by their put_seq."""
+    span = pc.min_max(keys[c.PUT_SEQ])
+    low, high = span["min"].as_py(), span["max"].as_py()
+    seq = pc.field(c.PUT_SEQ)
+    wanted = (seq >= low) & (seq <= high)
+    # `coalesce`: as in `read_among`.
+    wanted &= pc.coalesce(pc.field(c.QMGR)).isin(pc.unique(keys[c.QMGR]))
+    if keys.num_rows <= _FEW_KEYS:
+        wanted &= seq.isin(pc.unique(keys[c.PUT_SEQ]))
+    # A scan with threads reads ahead without limit.
+    batches = outcomes.to_batches(
+        [*KEY], filter=wanted, batch_readahead=1, fragment_readahead=1, use_threads=False
+    )
+    found = [_KEYS.empty_table()]
+    for group in _grouped(batches, len, max(keys.num_rows, _FEW_KEYS)):
+        routed = _comparable(pa.Table.from_batches(group))
+        found.append(keys.join(routed, [*KEY], join_type="left semi", use_threads=False))
+    return pa.concat_tables(found)
+
+
+def _by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
+    """As `_among`, of outcomes that only Spark can read."""
+    suspects = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
+    return _comparable(duplicate_keys(lake, run, suspects).toArrow())
+
+
+def _comparable(keys: pa.Table) -> pa.Table:
+    """Keys whose message ids can be compared: none is an empty one."""
+    columns = {x: keys[x].cast(_KEYS.field(x).type) for x in KEY}
+    return pa.table(columns | {c.MESSAGE_ID: pc.fill_null(columns[c.MESSAGE_ID], b"")})
+
+
+# MERGED duplicate_notes:
+# What a run of Spark's knows of duplicates: asked for by a batch, and told when it is tried again.
+#
+# The batch's keys are not looked at before it is routed: what buckets ask for (`duplicates`) is
+# left
+# in a note, looked up, and the batch is routed once more, which nothing but duplicates and messages
+# that come late make it do.
+
+
+_KEYS__from_duplicate_notes: Final = (
+    f"{c.QMGR} string, {c.PUT_SEQ} bigint, {c.MESSAGE_ID} binary, {IS_TWICE} boolean"
+)
+
+
+class DuplicateNotes:
+    """What is known of a batch's duplicates.
+
+    Attributes:
+        note: where the batch leaves what it asks for.
+        set_aside: the result of `duplicate_keys`; None until the batch has asked.
+    """
+
+    def __init__(self, lake: Lake, run: Run) -> None:
+        """Nothing is known yet."""
+        self.note = Note(lake, run, "duplicates", _KEYS__from_duplicate_notes)
+        self.set_aside: DataFrame | None = None
+        self._lake = lake
+        self._run = run
+
+    def look_up(self) -> None:
+        """Find out what the batch has asked for."""
+        self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
+
+    def with_told(self, facts: DataFrame) -> DataFrame:
+        """Add whether the messages carry the result of the lookup."""
+        return facts.withColumn(TOLD, F.lit(self.set_aside is not None))

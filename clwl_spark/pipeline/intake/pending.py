@@ -1,0 +1,508 @@
+"""Find the messages that no batch has routed yet."""
+
+import shutil
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain, takewhile
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.parquet as pq
+from numpy.typing import NDArray
+from pyarrow.dataset import Dataset
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import InputError, LakeStateError, LostMessagesError, SplitError
+from clwl_spark.filesystem.files import parquet_file
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.pipeline.intake.by_arrow import (
+    Requests,
+    Split,
+    middle_of,
+    read_split,
+    requests_of,
+    without_views,
+)
+from clwl_spark.pipeline.intake.stream import MESSAGE_KEY, first_missing, gone
+from clwl_spark.pipeline.ledger.progress import newest, taken_before, taken_by_batch
+from clwl_spark.pipeline.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
+from clwl_spark.pipeline.ledger.runs import DONE, begin
+from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.spark.parallel import cores, has_all_cores
+from clwl_spark.store.commits import unreadable
+from clwl_spark.store.delta_log import logged_transactions
+from clwl_spark.store.history import commits_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import active_files, new_files, newest_version
+from clwl_spark.store.periods import Period
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import columns as c
+
+# MERGED unrouted:
+# Rows of files of `messages` that no batch has taken, told by their keys; no Spark.
+#
+# Both sides may be all that a lake ever had. So their keys go to disk, in parts by put_seq, and one
+# part at a time is in memory, beside a byte for each row of the files.
+#
+# Source: SEMANTICS C2, C3.
+
+
+Files = Sequence[tuple[str, int]]
+"""Paths, each with the number of its rows."""
+
+_AT_ONCE: Final = 2_000_000
+_READ_ROWS: Final = 500_000
+_KEYS: Final = MESSAGES.arrow(MESSAGE_KEY)
+_ROW: Final = "row"
+"""Counted over all files that are searched; null = the key is of a message that is taken."""
+_SPILLED: Final = _KEYS.append(pa.field(_ROW, pa.int64()))
+_FOR_NULL: Final = {c.QMGR: "", c.PUT_SEQ: -(2**63), c.MESSAGE_ID: b""}
+_SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
+"""Fibonacci hashing: a producer may count in steps of a thousand."""
+
+
+def unrouted(
+    among: Files, taken: Files, routed: Sequence[Dataset], folder: Path, *, rewritten: bool
+) -> Files:
+    """The rows of files whose keys are new, in their order, as files of their own.
+
+    Args:
+        among: files with new rows and others.
+        taken: files whose keys are not new.
+        routed: tables whose keys are not new.
+        folder: for the result; what it holds is deleted.
+        rewritten: a later file may have the rows of an earlier one again; the first one counts.
+    """
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    ends = np.cumsum([rows for _, rows in among])
+    is_new = np.zeros(ends[-1], dtype=np.bool_)
+    for keys in _keys_in_parts(among, taken, routed, folder):
+        is_taken = pc.field(_ROW).is_null()
+        new = keys.filter(~is_taken).join(keys.filter(is_taken), _KEYS.names, None, "left anti")
+        is_new[(_of_first_files(new, ends) if rewritten else new)[_ROW].to_numpy()] = True
+    return [
+        copy_rows(among[at][0], wanted, folder / f"{at}.parquet")
+        for at, wanted in enumerate(np.split(is_new, ends[:-1]))
+        if wanted.any()
+    ]
+
+
+def _keys_in_parts(
+    among: Files, taken: Files, routed: Sequence[Dataset], folder: Path
+) -> Iterator[pa.Table]:
+    """(_SPILLED) Keys of both sides; equal ones are in one part."""
+    near = _put_seq_filter(among)
+    rows = sum(x for _, x in (*among, *taken)) + sum(x.count_rows(near) for x in routed)
+    known = chain(_read(taken, _KEYS), *(_scanned(x, near) for x in routed))
+    keys = chain(_numbered(among), (_comparable(x, pa.nulls(len(x), pa.int64())) for x in known))
+    parts: list[list[int]] = [[] for _ in range(rows // _AT_ONCE + 1)]
+    with TemporaryFile(dir=folder) as file:
+        packed = pa.ipc.IpcWriteOptions(compression="lz4")
+        with pa.ipc.new_file(file, _SPILLED, options=packed) as writer:
+            for at, (part, piece) in enumerate(_pieces(keys, len(parts))):
+                writer.write_batch(piece)
+                parts[part].append(at)
+        reader = pa.ipc.open_file(file)
+        for pieces in parts:
+            yield pa.Table.from_batches(map(reader.get_batch, pieces), _SPILLED)
+
+
+def _pieces(keys: Iterable[pa.RecordBatch], parts: int) -> Iterator[tuple[int, pa.RecordBatch]]:
+    """Keys with the part that they belong to."""
+    for batch in keys:
+        part = (batch[c.PUT_SEQ].to_numpy().view(np.uint64) * _SCATTERS >> 32) % parts
+        ordered = batch.take(pc.sort_indices(pa.array(part)))
+        counts = np.bincount(part.astype(np.int64))
+        starts = np.cumsum(counts) - counts
+        for at in np.flatnonzero(counts).tolist():
+            yield at, ordered.slice(starts[at], counts[at])
+
+
+def _put_seq_filter(files: Files) -> pc.Expression:
+    """True at least of the put_seqs of the files."""
+    spans = (pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read(files, MESSAGES.arrow([c.PUT_SEQ])))
+    ends = [y for x in spans for y in x.values() if y is not None]
+    seq = pc.field(c.PUT_SEQ)
+    return seq.is_null() | ((seq >= min(ends, default=0)) & (seq <= max(ends, default=0)))
+
+
+def _read(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
+    for path, rows in files:
+        yield from read_split(Split(path, 0, rows), columns, _READ_ROWS)
+
+
+def _scanned(table: Dataset, wanted: pc.Expression) -> Iterator[pa.RecordBatch]:
+    """File by file: a scan of them all reads far ahead of who takes its rows."""
+    for file in table.get_fragments(wanted):
+        for batch in file.to_batches(table.schema, _KEYS.names, wanted, _READ_ROWS, 1):
+            yield batch.cast(_KEYS)
+
+
+def _numbered(files: Files) -> Iterator[pa.RecordBatch]:
+    start = 0
+    for batch in _read(files, _KEYS):
+        yield _comparable(batch, pa.array(np.arange(start, start + len(batch))))
+        start += len(batch)
+
+
+def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:
+    """(_SPILLED) Keys without nulls, which would be equal to no other ones."""
+    filled = [pc.fill_null(keys[x], _FOR_NULL[x]) for x in _KEYS.names]
+    return pa.record_batch([*filled, rows], schema=_SPILLED)
+
+
+def _of_first_files(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
+    """The keys in the first file that has them; `ends`: (files,) the row behind each."""
+    at = np.searchsorted(ends, keys[_ROW].to_numpy(), side="right")
+    placed = keys.append_column("file", pa.array(at))
+    first = placed.group_by(_KEYS.names).aggregate([("file", "min")])
+    return placed.join(first, [*MESSAGE_KEY, "file"], [*MESSAGE_KEY, "file_min"], "left semi")
+
+
+def copy_rows(path: str, wanted: NDArray[np.bool_], to: Path) -> tuple[str, int]:
+    """Write some rows of a file as they are there; `wanted`: (rows,) which."""
+    start = 0
+    with parquet_file(path, coerce_int96_timestamp_unit="us") as file:
+        schema = without_views(file.schema_arrow)
+        with pq.ParquetWriter(to, schema) as writer:
+            for batch in file.iter_batches(_READ_ROWS):
+                if (own := wanted[start : start + len(batch)]).any():
+                    writer.write_batch(batch.cast(schema).filter(pa.array(own)))
+                start += len(batch)
+    return str(to), int(wanted.sum())
+
+
+# MERGED pending_messages:
+# The messages that no batch has taken yet: which files have them, told from Delta's log.
+#
+# Rows that were appended are taken from the files that brought them. Where a commit may mix old and
+# new rows (`delta.commit_kinds`), or the log or a file is gone, new rows are found by
+# what identifies them: (qmgr, put_seq), and message_id. What was updated or deleted after it was
+# routed changes nothing.
+#
+# Source: SEMANTICS C2, C3.
+
+
+_SPLIT_ROWS: Final = 2_000_000
+"""Rows of a split at the most, in so far as a file has row groups of its own."""
+
+
+@dataclass(frozen=True, slots=True)
+class PendingMessages:
+    """What a run has to route.
+
+    Attributes:
+        splits: of files, in the order in which they came.
+        before: what was taken before.
+        upto: what is taken then.
+    """
+
+    splits: tuple[Split, ...]
+    before: IntakeMark
+    upto: IntakeMark
+
+    @property
+    def rows(self) -> int:
+        """How many messages there are."""
+        return sum(x.rows for x in self.splits)
+
+
+def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | None:
+    """The messages of a run's batch.
+
+    Args:
+        lake: in folders of this machine.
+        run: that has begun, or that is gone on with.
+        scratch: folder for rows that have to be taken from among others, until the next call.
+
+    Returns:
+        They; None where only Spark can tell.
+
+    Raises:
+        LakeStateError: the table `messages` has lost versions, or files.
+    """
+    if run.restates is not None and run.upto is not None:
+        period = _period_files(lake, run.restates, run.upto.version, scratch / "period")
+        return PendingMessages(tuple(_splits(period)), run.upto, run.upto)
+    before, upto = taken_before(lake, run), _end(lake, run)
+    if before is None or upto is None:
+        return None
+    if before.version != NOTHING and before.table_id != upto.table_id:
+        before = IntakeMark(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
+    source, now = _IntakeScope(lake, run, scratch), newest(lake) or upto
+    can_grow = run.resumed and run.written is None and upto != now
+    try:
+        files = _files(source, before, upto)
+    except LostMessagesError:
+        if not can_grow:
+            raise
+        files = None
+    if files is None and can_grow:
+        # VACUUM or log clean-up has deleted the version that a killed batch ended with.
+        before, upto = IntakeMark(now.table_id, UNKNOWN), now
+        files = _files(source, before, upto)
+    return None if files is None else PendingMessages(tuple(_splits(files)), before, upto)
+
+
+def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Files:
+    """Return files with exactly a period's messages. Only files with other rows too are copied."""
+    files = active_files(lake.path(MESSAGES.name), version, period.at_least)
+    if files is None or first_missing(files):
+        raise LostMessagesError(
+            f"cannot restate lake {lake.root}: files of Delta version {version} of the messages "
+            "table are missing. Restore them from a backup"
+        )
+    folder.mkdir(exist_ok=True)
+    found = []
+    for at, (path, rows) in enumerate(x for x in files if x[1]):
+        batches = read_split(Split(path, 0, rows), MESSAGES.arrow(period.columns), _SPLIT_ROWS)
+        inside = pa.chunked_array(map(period.mask, batches)).to_numpy()
+        if inside.all():
+            found.append((path, rows))
+        elif inside.any():
+            found.append(copy_rows(path, inside, folder / f"{at}.parquet"))
+    return found
+
+
+def _end(lake: Lake, run: Run) -> IntakeMark | None:
+    """With what a batch ends: as it was begun, unless that is a version of a table that is gone."""
+    now = newest(lake)
+    begun = run.upto or (taken_by_batch(lake, run) if run.resumed else None)
+    if begun is None or now is None:
+        return begun or now
+    if begun.table_id == now.table_id or run.written is not None:
+        return begun
+    if any(lake.has_transaction(x.name, run.once(x.name)) for x in (OUTCOMES, REJECTED_MESSAGES)):
+        raise LakeStateError(
+            f"an earlier `clwl route` on lake {lake.root} was interrupted in batch "
+            f"{run.batch_id}, and it cannot be resumed because the messages table has since been "
+            "recreated. Restore the old table and run `clwl route` once, or start again in a new "
+            "lake"
+        )
+    return now
+
+
+@dataclass(frozen=True, slots=True)
+class _IntakeScope:
+    """Whose messages are asked for.
+
+    Attributes:
+        lake: the lake.
+        run: of the batch.
+        scratch: folder for rows that have to be taken from among others.
+    """
+
+    lake: Lake
+    run: Run
+    scratch: Path
+
+
+def _files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
+    """The files whose rows are new, the last ones of rows that were taken from others."""
+    lake = source.lake
+    folder = lake.path(MESSAGES.name)
+    if before.version == NOTHING:
+        active = active_files(folder, upto.version)
+        is_whole = active is None or first_missing(active) is None
+        return active if is_whole else _unrouted_by_key(source, upto)
+    if before.version > upto.version:
+        raise LakeStateError(
+            f"the messages table of lake {lake.root} was replaced or rolled back: it is at Delta "
+            f"version {upto.version}, but version {before.version} was already routed. Restore "
+            "the table, or start again in a new lake"
+        )
+    added = None
+    if before.version != UNKNOWN:
+        added = new_files(folder, before.version, upto.version)
+    if added is None or first_missing([*added.appended, *added.changed]):
+        return _unrouted_by_key(source, upto)
+    return [*added.appended, *_unrouted(source, added.changed, added.appended, rewritten=True)]
+
+
+def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
+    """The rows of a version of the table that were not routed, told from all that it has.
+
+    Where the version's files were put together and deleted since, the rows are in newer ones.
+
+    Raises:
+        LostMessagesError: a file is gone, and its rows are nowhere else.
+    """
+    lake, folder = source.lake, source.lake.path(MESSAGES.name)
+    active = active_files(folder, upto.version)
+    missing = first_missing(active or [])
+    if active is None or missing is None:
+        return None if active is None else _unrouted(source, active, [])
+    now = newest_version(folder) or upto.version
+    later, newest_files = new_files(folder, upto.version, now), active_files(folder, now)
+    if later is None or newest_files is None or later.changed:
+        raise gone(lake, missing)
+    if lost := first_missing([*newest_files, *later.appended]):
+        raise gone(lake, lost)
+    return _unrouted(source, newest_files, later.appended)
+
+
+def _unrouted(
+    source: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
+) -> Files:
+    """The rows of files that no other batch has routed or rejected; arguments as of `unrouted`.
+
+    A batch that was killed may have written some of them, and is routed again as a whole.
+    """
+    if not among:
+        return []
+    tables = (_before(source.lake, source.run, x.name) for x in (OUTCOMES, REJECTED_MESSAGES))
+    routed = [x for x in tables if x is not None]
+    return unrouted(among, taken, routed, source.scratch / "unrouted", rewritten=rewritten)
+
+
+def _before(lake: Lake, run: Run, table: str) -> Dataset | None:
+    """Return a table's rows without those that an earlier attempt at the batch has written."""
+    if not run.resumed:
+        return lake.dataset(table)
+    once = run.once(table)
+    logged = logged_transactions(lake.path(table), once.application)
+    own = [
+        x for x, batch in takewhile(lambda x: x[1] >= once.version, logged) if batch == once.version
+    ]
+    # Leaving out the batch's files is not enough once somebody has compacted them with others.
+    older = lake.dataset(table, version=own[0] - 1) if own else None
+    return lake.dataset(table, without=once) if older is None else older
+
+
+def _splits(files: Files) -> list[Split]:
+    """Files in parts that workers take."""
+    splits: list[Split] = []
+    for path, rows in files:
+        splits += [Split(path, 0, rows)] if rows <= _SPLIT_ROWS else _parts(path, rows)
+    return splits
+
+
+def _parts(path: str, rows: int) -> list[Split]:
+    """The parts of a large file: row groups that follow one another."""
+    with parquet_file(path) as file:
+        groups = [file.metadata.row_group(x) for x in range(file.metadata.num_row_groups)]
+    if sum(x.num_rows for x in groups) != rows:
+        return [Split(path, 0, rows)]
+    parts: list[Split] = []
+    for group in groups:
+        last = parts[-1] if parts else None
+        if last is not None and last.rows + group.num_rows <= _SPLIT_ROWS:
+            parts[-1] = Split(path, last.start, last.rows + group.num_rows)
+        else:
+            parts.append(Split(path, middle_of(group) if parts else 0, group.num_rows))
+    return parts
+
+
+# MERGED pending_requests:
+# What new messages ask for, read within this process: no stream has to start for it.
+#
+# Most batches are read so before a stream would have seen their first message.
+
+
+FEW_MESSAGES: Final = 200_000
+"""So many are read here even if other machines could do it."""
+FEW_REQUESTS: Final = 100_000
+"""More distinct ones are left to Spark, whoever has found them."""
+
+
+def few_requests(lake: Lake, run: Run) -> list[Request] | None:
+    """The distinct requests of the messages that no batch before the run's has taken.
+
+    Args:
+        lake: the lake.
+        run: a run that has begun.
+
+    Returns:
+        The requests in order; None where there are many, or messages for more cores than this
+        process has, or only a stream can tell.
+    """
+    is_plain = lake.backend.shows_files and not (run.resumed or run.is_by_key or lake.left_out)
+    if not is_plain or unreadable(lake.path(MESSAGES.name), MESSAGES):
+        return None
+    before, upto = taken_before(lake, run), newest(lake)
+    if before is None or upto is None or before.table_id not in ("", upto.table_id):
+        return None
+    files = new_files(lake.path(MESSAGES.name), before.version, upto.version)
+    if files is None:
+        return None
+    if sum(rows for _, rows in files.appended) > FEW_MESSAGES and not has_all_cores(lake.spark):
+        return None
+    splits = [Split(path, 0, rows) for path, rows in files.appended]
+    try:
+        return _distinct(splits, run.pins, cores(lake.spark))
+    except (SplitError, OSError):
+        return None
+
+
+def _distinct(
+    splits: Sequence[Split], pins: Sequence[SnapshotRef], threads: int
+) -> list[Request] | None:
+    """The distinct requests of splits in order; None where they are many."""
+    requests = Requests.under(pins)
+    numbers: set[int] = set()
+    with ThreadPoolExecutor(threads) as pool:
+        for of_split in pool.map(partial(_requests, requests), splits):
+            numbers |= of_split
+            if len(numbers) > FEW_REQUESTS:
+                pool.shutdown(cancel_futures=True)
+                return None
+    return sorted(requests.of(numbers), key=lambda x: x.in_order)
+
+
+def _requests(requests: Requests, split: Split) -> set[int]:
+    return requests_of([split], requests)
+
+
+# MERGED backlog:
+# The number of messages that are waiting to be routed.
+
+
+def count_backlog(lake: Lake) -> int | None:
+    """Count the messages that the next run would take; None if that is unknown."""
+    if not lake.exists(MESSAGES.name):
+        return None
+    try:
+        if not lake.exists(RUNS.name):
+            count: int | None = lake.read(MESSAGES.name).count()
+        elif not lake.exists(ROUTER_MEMORY.name):
+            count = _pending_in_format_1(lake)
+        else:
+            count = _pending_here(lake) if lake.uses_delta_rs else None
+            if count is None:  # with deletion vectors, for example, the files do not tell
+                count = _pending_by_history(lake)
+    except InputError:
+        return None  # the next run says why
+    return count
+
+
+def _pending_in_format_1(lake: Lake) -> int:
+    """Only Spark's checkpoint has the position in such a lake; subtract the runs' messages."""
+    done = lake.read(RUNS.name).where(F.col(c.STATUS) == DONE)
+    ((taken,),) = done.agg(F.sum("messages")).collect()
+    return max(0, lake.read(MESSAGES.name).count() - int(taken or 0))
+
+
+def _pending_here(lake: Lake) -> int | None:
+    with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
+        pending = pending_messages(lake, begin(lake), Path(scratch))
+    return None if pending is None else pending.rows
+
+
+def _pending_by_history(lake: Lake) -> int | None:
+    """The rows that writers say they have added since the last run."""
+    taken = taken_before(lake, begin(lake))
+    if taken is None:
+        return None
+    if taken.version == NOTHING:
+        return lake.read(MESSAGES.name).count()
+    since = commits_after(lake, MESSAGES.name, taken.version)
+    counts = [None] if since is None else [x.new_rows for x in since]
+    return None if None in counts else sum(filter(None, counts))

@@ -1,0 +1,201 @@
+"""The Spark stream of new messages."""
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import LostMessagesError
+from clwl_spark.filesystem import files
+from clwl_spark.filesystem.files import is_file, parquet_file, parquet_source
+from clwl_spark.filesystem.locations import name_of
+from clwl_spark.pipeline.ledger.progress import newest, taken_by_batch
+from clwl_spark.pipeline.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
+from clwl_spark.pipeline.ledger.runs import written_end
+from clwl_spark.store.delta_log import Commit
+from clwl_spark.store.history import commits_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import active_files, newest_version
+from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.tables import columns as c
+
+# MERGED message_files:
+# Files of messages that Delta's log has and the disk has not, or not whole.
+
+
+def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
+    """The first file of messages that is gone or damaged, as an error; None = there is none.
+
+    Args:
+        lake: the lake.
+        reads: whether the rows of all files are read, where the files' ends tell nothing; there may
+            be terabytes of them.
+    """
+    data_files = _files(lake)
+    for why_unreadable in (_why_by_its_end, _why_by_its_rows) if reads else (_why_by_its_end,):
+        for path, rows in data_files:
+            why = why_unreadable(path, rows)
+            if why:
+                return gone(lake, path, why)
+    return None
+
+
+def first_missing(data_files: Sequence[tuple[str, int]]) -> str | None:
+    """The path of the first of files, (path, rows) each, that is not there; None = all are.
+
+    A table may have many files, and most are there.
+    """
+    return files.first_missing([path for path, _ in data_files])
+
+
+def gone(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:
+    """A file of messages that the table has by its log cannot be read.
+
+    Args:
+        lake: the lake.
+        path: of the file.
+        why: gone or damaged.
+    """
+    name = name_of(path)
+    return LostMessagesError(
+        f"the data file {name} of the messages table in lake {lake.root} is {why}. Restore it "
+        "from a backup. To discard its messages instead, delete the file and remove it from the "
+        "Delta log (FSCK REPAIR TABLE in Spark, or DeltaTable.repair() in Python)"
+    )
+
+
+def _why_by_its_end(path: str, rows: int) -> str:
+    """What is wrong with a file, as its end tells, which one that was cut has not; '' = nothing."""
+    if not is_file(path):
+        return "gone"
+    with suppress(OSError, pa.ArrowException):
+        return "" if pq.read_metadata(parquet_source(path)).num_rows == rows else "damaged"
+    return "damaged"
+
+
+def _why_by_its_rows(path: str, rows: int) -> str:
+    """The same, once all of it is read."""
+    with suppress(OSError, pa.ArrowException), parquet_file(path) as file:
+        return "" if sum(x.num_rows for x in file.iter_batches()) == rows else "damaged"
+    return "damaged"
+
+
+def _files(lake: Lake) -> Sequence[tuple[str, int]]:
+    """(path, rows) of the files of messages; none where the log does not say it."""
+    folder = lake.path(MESSAGES.name)
+    version = newest_version(folder)
+    return (None if version is None else active_files(folder, version)) or []
+
+
+# MERGED new_messages:
+# The stream of the messages that a run of Spark's takes, whatever commit brought them.
+
+
+ANY_AGE: Final = {
+    "spark.databricks.delta.vacuum.enforceTimeTravelWithinDeletedFileRetentionDuration": "false"
+}
+"""The version before a batch may be weeks old, and has all of its files."""
+MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+"""By which every engine tells a new row from one that was routed."""
+_GONE: Final = re.compile(r"FILE_NOT_EXIST\b|FILE_NOT_FOUND|DIFFERENT_DELTA_TABLE")
+_NEEDS_NEW_STREAM: Final = re.compile(
+    "DELTA_STREAMING_INCOMPATIBLE_SCHEMA_CHANGE|DELTA_SCHEMA_CHANGED|DELTA_MISSING_FILES"
+)
+"""A stream cannot pass a commit that drops, renames or retypes a column. When it resumes, it also
+reads the commits of its last batch, which log cleanup may have removed. A new one starts later."""
+_ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
+
+
+def needs_keys(lake: Lake, run: Run) -> bool:
+    """Whether a stream that goes on from what is taken would not find all new rows.
+
+    That happens after a commit that may mix old and new rows (`Commit.hides_rows`), and when the
+    table was recreated, its log has lost commits, or new files were compacted and vacuumed.
+    `is_mended_by_keys` handles the cases that only Spark can see.
+
+    Args:
+        lake: the lake.
+        run: commits up to its `upto` are looked at; all new ones where that is not known.
+    """
+    if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
+        return False
+    upto = run.upto or newest(lake)
+    return upto is not None and _is_other(lake, run.taken, upto)
+
+
+def _is_other(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
+    """Whether the table is something else than what was taken with appends after it."""
+    if taken.version == UNKNOWN or taken.table_id != upto.table_id:
+        return True
+    commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
+    if commits is None or any(x.hides_rows for x in commits):
+        return True
+    if not _may_be_vacuumed(commits):
+        return False
+    added = lake.backend.appended_files(MESSAGES.name, taken.version, upto.version)
+    return first_missing(added) is not None
+
+
+def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
+    return any(x.new_rows == 0 for x in commits)
+
+
+def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
+    """Whether a stream failed on missing commits or files, or on a change of the schema.
+
+    Not so where the batch has begun to write: it has to keep the messages that it had.
+    """
+    if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
+        return False
+    needs_new = _NEEDS_NEW_STREAM.search(str(error)) is not None
+    if not (needs_new or _GONE.search(str(error))) or written_end(lake, run) is not None:
+        return False
+    if needs_new:
+        return True
+    unseen = (
+        None if lake.backend.shows_files else commits_after(lake, MESSAGES.name, run.taken.version)
+    )
+    return needs_keys(lake, run) or _may_be_vacuumed(unseen or ())
+
+
+def has_lost_its_end(lake: Lake, run: Run) -> bool:
+    """Whether a killed batch may have written rows, and a stream would take more than it did."""
+    return run.upto is not None and run.upto not in (taken_by_batch(lake, run), newest(lake))
+
+
+def by_key(lake: Lake, run: Run, operator: str) -> Run:
+    """A run that has written nothing, with a checkpoint that begins with the rows of new keys."""
+    keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
+    return replace(keyed, taken=replace(run.taken or IntakeMark(), version=UNKNOWN))
+
+
+def new_messages(lake: Lake, run: Run) -> DataFrame:
+    """A stream for the run's checkpoint. Grain: one row a message.
+
+    By key, its first batch is the whole table without what batches before have routed or rejected:
+    the same rows whenever it is tried, whatever a killed run has written since. A restatement
+    reads its period instead, and not as a stream.
+    """
+    if run.restates is not None and run.upto is not None:
+        return lake.read_period(MESSAGES.name, run.restates, run.upto.version)
+    if run.taken is None or not run.begins_checkpoint:
+        return lake.stream(MESSAGES.name, is_early=run.batch_id <= 1)
+    if not run.is_by_key:
+        return lake.stream(MESSAGES.name, run.taken.version)
+    before = zip(_ROUTED, run.keys_as_of, strict=True)
+    routed, rejected = (lake.frame_as_of(*x).select(*MESSAGE_KEY) for x in before)
+    return with_new_keys(lake.stream(MESSAGES.name), routed.union(rejected))
+
+
+def with_new_keys(rows: DataFrame, known: DataFrame) -> DataFrame:
+    """Return the rows whose message key is not in `known`."""
+    keys = known.select(*(F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY))
+    key_columns = {x: F.col(x) for x in MESSAGE_KEY} | {c.QMGR: F.make_valid_utf8(c.QMGR)}
+    is_same = [x.eqNullSafe(F.col(f"routed_{name}")) for name, x in key_columns.items()]
+    return rows.join(keys, is_same, "left_anti")

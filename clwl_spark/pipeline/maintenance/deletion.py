@@ -1,0 +1,226 @@
+"""Drop a snapshot, or expire old messages."""
+
+from collections.abc import Iterator
+from contextlib import nullcontext
+from datetime import UTC, datetime
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.hops.migration import later_hops
+from clwl_spark.pipeline.hops.state import HopLog, finished_batch
+from clwl_spark.pipeline.intake.pending import count_backlog
+from clwl_spark.pipeline.intake.stream import with_new_keys
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.ledger.staleness import (
+    dropped_reason,
+    forget,
+    record,
+    recorded,
+    stale_causes,
+)
+from clwl_spark.pipeline.maintenance.compaction import is_running
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes
+from clwl_spark.pipeline.snapshots.listing import snapshots_of
+from clwl_spark.pipeline.snapshots.write import DROPPED, first_used, refuse_followed, withdraw
+from clwl_spark.settings import duration, moment
+from clwl_spark.snapshots.catalog import require_snapshots, snapshot_catalog
+from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    DATA_CHANGES,
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    RUNS,
+    SNAPSHOTS,
+    TABLES,
+    TOPIC_CONFLICTS,
+    TOPIC_COSTS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
+from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
+from clwl_spark.tables.timestamps import DAY, micros, moment_at
+
+# MERGED dropping:
+# A snapshot taken out of the lake, with all its rows.
+
+
+DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *OF_SNAPSHOTS)
+
+
+def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
+    """Delete a snapshot, and mark the outcomes that depend on it as stale. It can be retried.
+
+    Its plans stay, because outcomes refer to them until they are restated.
+
+    Args:
+        lake: where it is.
+        snapshot_id: the snapshot.
+
+    Returns:
+        The snapshots that were made of it; they keep their rows.
+
+    Raises:
+        MissingSnapshotError: there is no such snapshot.
+        LakeStateError: a timeline follows it, or an unfinished run is using it.
+        LakeBusyError: a routing run did not finish in time.
+    """
+    require_snapshots(lake, snapshot_id)
+    refuse_followed(lake, snapshot_id)
+    with exclusively(lake, PATIENCE):
+        _refuse_unfinished(lake, snapshot_id)
+        if (since := _stale_since(lake, snapshot_id)) is not None:
+            record(lake, ChangeKind.STALE, since, dropped_reason(snapshot_id))
+        existing = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
+        lake.create(existing)  # those of an earlier version get what they lack
+        withdraw(lake, frozenset({snapshot_id}), DROPPED)
+        for table in existing:
+            lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
+    heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
+    return sorted(x[c.SNAPSHOT_ID] for x in heads if x[c.BASE] == snapshot_id)
+
+
+def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
+    """Return the snapshot's start, unless no outcome can depend on it."""
+    head = next(x for x in snapshot_catalog(lake).ordered if x.snapshot_id == snapshot_id)
+    if head.valid_from is None or not lake.count(RUNS.name):
+        return None
+    start = moment_at(head.valid_from)
+    if not head.is_valid:
+        # Once its row is gone, nothing else shows that the restatement is still due.
+        return start if any(x.since == start for x in stale_causes(lake)) else None
+    if first_used(lake, frozenset({snapshot_id})):
+        return start
+    if snapshot_id not in lake.steps():
+        return None
+    # Messages under a snapshot of a timeline may have the plan of an earlier one.
+    outcomes = lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id])
+    return None if outcomes.isEmpty() else start
+
+
+def _refuse_unfinished(lake: Lake, snapshot_id: str) -> None:
+    runs = lake.read_or_empty(RUNS.name).where(F.col("finished_at").isNull()).collect()
+    if any(snapshot_id in snapshots_of(lake, x.asDict()) for x in runs):
+        raise LakeStateError(
+            f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
+            "nothing was deleted. Run `clwl route` to finish it first."
+        )
+
+
+# MERGED expiry:
+# Retention: delete the rows of old puts, and keep what routing needs to continue.
+
+
+_EXPIRED_BY: Final = {
+    # Messages go first: a message without an outcome could be routed a second time.
+    "messages": c.PUT_TIME,
+    "repeated_puts": c.PUT_TIME,
+    "observed_routes": c.PUT_TIME,
+    "observed_counts": "from_time",
+    "outcomes": c.PUT_TIME,
+    "rejected_messages": c.PUT_TIME,
+    "hops": c.PUT_TIME,
+    "saved_states": NEXT_PUT_TIME,
+    "hop_saved_states": NEXT_PUT_TIME,
+}
+
+
+def read_expiry(given: str) -> datetime:
+    """Return the start of the UTC day that a date, or an age such as 90d, falls on.
+
+    Raises:
+        UsageError: it is neither.
+    """
+    try:
+        if "-" in given:
+            time = moment(given if ":" in given else f"{given}T00:00:00Z")
+        else:
+            time = datetime.now(UTC) - duration(given)
+    except (UsageError, OverflowError) as error:
+        raise UsageError(
+            f"--expire-before {given!r} is not valid. Specify a date such as 2026-06-30, or an "
+            "age such as 90d"
+        ) from error
+    return moment_at(micros(time) // DAY * DAY)
+
+
+def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, int]:
+    """Delete the rows of the puts before a time, and return their number by table.
+
+    Raises:
+        LakeBusyError: a routing run did not finish in time.
+        LakeStateError: later outcomes still depend on those puts.
+    """
+    with nullcontext() if dry_run else exclusively(lake, PATIENCE):
+        counts = {x: count for x in _tables(lake) if (count := _count_before(*x, before))}
+        if counts:
+            _refuse_unsettled(lake, before)
+        if counts and not dry_run:
+            for here, table in counts:
+                here.check_deletable([table])
+            lake.check_writable([DATA_CHANGES.name], deletes=True)
+            earlier = recorded(lake, ChangeKind.EXPIRED)
+            if all(x.put_time < before for x in earlier):
+                record(lake, ChangeKind.EXPIRED, before, "clwl maintain --expire-before")
+                forget(lake, earlier)
+            forget(lake, [x for x in recorded(lake, ChangeKind.EARLY) if x.put_time < before])
+            for here, table in counts:
+                here.delete_before(table, _EXPIRED_BY[table], micros(before))
+    return {here.name_of(table): count for (here, table), count in counts.items()}
+
+
+def _tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
+    lakes = [lake, *later_hops(lake)]
+    for table in _EXPIRED_BY:
+        own = (x for x in lakes if x is lake or x.name_of(table) != table)
+        yield from ((x, table) for x in own if x.exists(table))
+
+
+def _count_before(lake: Lake, table: str, before: datetime) -> int:
+    return _before(lake, table, before).count()
+
+
+def _before(lake: Lake, table: str, before: datetime) -> DataFrame:
+    return lake.read(table).where(F.col(_EXPIRED_BY[table]) < F.lit(before))
+
+
+def _refuse_unsettled(lake: Lake, before: datetime) -> None:
+    """Every put moves the round robin, so none may expire before it has been routed correctly."""
+    log = HopLog.of(lake)
+    command = f"route --hops {log.limit}" if log.depth else "route"
+    stale = [x for x in all_stale_causes(lake) if x.since < before]
+    if is_running(lake) or recorded(lake, ChangeKind.RESTATING):
+        why = "a routing run has not finished"
+    elif _has_unrouted(lake, before) or (log.depth and _has_unfollowed(lake, log, before)):
+        why = "some of those messages are not routed yet"
+    elif stale:
+        why, command = f"their outcomes are stale ({stale[0].reason})", "restate"
+    else:
+        return
+    raise LakeStateError(
+        f"cannot expire the data before {before:%Y-%m-%d}: {why}. Run `clwl {command}` first"
+    )
+
+
+def _has_unrouted(lake: Lake, before: datetime) -> bool:
+    if count_backlog(lake) == 0:
+        return False
+    waiting = _before(lake, MESSAGES.name, before)
+    for table in (x.name for x in (OUTCOMES, REJECTED_MESSAGES) if lake.exists(x.name)):
+        waiting = with_new_keys(waiting, _before(lake, table, before))
+    return not waiting.isEmpty()
+
+
+def _has_unfollowed(lake: Lake, log: HopLog, before: datetime) -> bool:
+    if any(x.oldest < micros(before) for x in log.after(finished_batch(lake))):
+        return True
+    hops = _before(lake, HOPS.name, before)
+    is_cut_off = (F.col(HOP) < log.limit) & F.col(ENDS).isin([x.value for x in CUT_OFF])
+    if not hops.where(is_cut_off).isEmpty():
+        return True
+    return hops.where(F.col(HOP) == 1).count() < _count_before(lake, OUTCOMES.name, before)

@@ -1,0 +1,282 @@
+"""Outcomes written by Arrow: a Parquet file for each split of messages, in the split's order.
+
+What an outcome says beyond its message repeats a lot, so it is written as dictionaries of the
+answers' words, and only message_id, put_seq and put_time are read again.
+"""
+
+import uuid
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import chain
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.parquet as pq
+from numpy.typing import NDArray
+
+from clwl_spark.filesystem.files import parquet_sink, size_of
+from clwl_spark.filesystem.locations import joined
+from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, Split, read_split
+from clwl_spark.routing.answers import ANSWER_SCHEMA, with_words
+from clwl_spark.routing.blocks import GATHERED_ROWS, PAYLOAD, from_ipc
+from clwl_spark.routing.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ROW, unpack_outcomes
+from clwl_spark.store.commits import DataFile
+from clwl_spark.tables import MESSAGES, OUTCOMES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import moment_text
+
+NAME: Final = "name"
+ROW_GROUP: Final = 1_000_000
+_OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME))
+_SKIPPED_BY: Final = [x for x in OUTCOMES.skipped_by if x in ANSWER_SCHEMA.names]
+PARQUET_SETTINGS: Final = {
+    **{f"parquet.enable.dictionary#{x}": "false" for x in _OF_MESSAGES.names},
+    **{
+        f"parquet.column.statistics.enabled#{x}": "false"
+        for x in OUTCOMES.names
+        if x not in OUTCOMES.skipped_by
+    },
+}
+"""Session settings that make Spark's Parquet writer skip the same work as `_writer`."""
+_MILLISECOND: Final = timedelta(milliseconds=1)
+_LAST: Final = datetime.max.replace(tzinfo=UTC)
+
+
+@dataclass(frozen=True, slots=True)
+class SplitAnswers:
+    """What a split's messages were answered, in the order of the split.
+
+    Attributes:
+        rows: (outcomes,) row of the split, ascending.
+        code: (outcomes,) row of `answers`.
+        late: (outcomes,) out_of_order.
+        answers: answers (`ANSWER_SCHEMA`); some were not given.
+        snapshot: (outcomes,) the snapshot in force; None = the answer says it.
+    """
+
+    rows: NDArray[np.int32]
+    code: NDArray[np.int32]
+    late: NDArray[np.bool_]
+    answers: pa.Table
+    snapshot: pa.Array | None = None
+
+
+def write_blocks(
+    folder: str, run_id: str, batches: Iterator[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """Write a task's blocks of the spark engine to one file in `folder`; runs in `mapInArrow`.
+
+    Grain: one row per block in, one row (name) out; none for a task without blocks.
+    """
+    groups = (_with_run(x, run_id) for x in _row_groups(unpack_outcomes(batches)))
+    first = next(groups, None)
+    if first is None:
+        return
+    name = f"part-{uuid.uuid4()}.snappy.parquet"
+    with _writer(Path(folder, name), first.schema) as writer:
+        for group in chain([first], groups):
+            writer.write_table(group)
+    yield pa.record_batch({NAME: [name]})
+
+
+def _with_run(rows: pa.Table, run_id: str) -> pa.Table:
+    same = pa.DictionaryArray.from_arrays(np.zeros(rows.num_rows, np.int8), [run_id])
+    return rows.append_column(c.RUN_ID, same)
+
+
+def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+    """Join tables into row groups with one dictionary per column, which Parquet then reuses."""
+    waiting: list[pa.Table] = []
+    rows = 0
+    for table in tables:
+        waiting.append(table)
+        rows += table.num_rows
+        if rows >= GATHERED_ROWS:
+            yield pa.concat_tables(waiting).combine_chunks()
+            waiting, rows = [], 0
+    if waiting:
+        yield pa.concat_tables(waiting).combine_chunks()
+
+
+def answered(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
+    """Put the answers of a split's blocks into the order of the split."""
+    rows, codes, late, answers, snapshots = [], [], [], [], []
+    first = 0
+    for block in blocks:
+        data, own_answers = from_ipc(block[DATA]), from_ipc(block[ANSWERS])
+        of_block = from_ipc(block[PAYLOAD])[SPLIT_ROW].to_numpy()
+        rows.append(of_block[data[ROW].to_numpy()])
+        codes.append(data[ANSWER].to_numpy() + np.int32(first))
+        late.append(data[c.OUT_OF_ORDER].to_numpy())
+        answers.append(own_answers)
+        snapshots += [data[c.SNAPSHOT_ID]] if c.SNAPSHOT_ID in data.column_names else []
+        first += own_answers.num_rows
+    row = np.concatenate(rows)
+    order = _order(row, split.rows)
+    return SplitAnswers(
+        row[order],
+        np.concatenate(codes)[order],
+        np.concatenate(late)[order],
+        pa.concat_tables(answers).unify_dictionaries(),
+        _concatenated(snapshots).take(pa.array(order)) if snapshots else None,
+    )
+
+
+def _concatenated(words: Sequence[pa.ChunkedArray]) -> pa.Array:
+    """Words of dictionaries, one behind the other."""
+    chunks = pa.chunked_array([y for x in words for y in x.chunks])
+    return chunks.unify_dictionaries().combine_chunks()
+
+
+def _order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
+    """The order of the rows; where each of `total` rows is there once, without sorting."""
+    if len(rows) == total:
+        at = np.full(total, -1, dtype=np.int64)
+        at[rows] = np.arange(total)
+        if at.min(initial=0) >= 0:
+            return at
+    return np.argsort(rows, kind="stable")
+
+
+def write_file(
+    parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str, run_id: str
+) -> DataFile:
+    """Write a file of outcomes, those of one split behind the other's.
+
+    Args:
+        parts: splits, one at least, and what their messages were answered.
+        folder: of the table.
+        name: of the file; what is there under it is written over.
+        run_id: the run that routed them.
+    """
+    statistics = _Statistics()
+    writer: pq.ParquetWriter | None = None
+    with parquet_sink(folder, name) as sink:
+        for split, answers in parts:
+            for rows in _split_outcomes(split, answers, statistics):
+                table = _with_run(rows, run_id)
+                writer = writer or _writer(sink, table.schema)
+                writer.write_table(table, row_group_size=ROW_GROUP)
+        if writer is not None:
+            writer.close()
+    return DataFile(name, size_of(joined(folder, name)), statistics.to_json())
+
+
+def described(file: Path) -> DataFile:
+    """Describe a local file of outcomes, hops or messages for the Delta log, from its footer."""
+    statistics, footer = _Statistics(), pq.read_metadata(file)
+    schema = OUTCOMES.arrow([x for x in OUTCOMES.skipped_by if x in footer.schema.names])
+    for group in map(footer.row_group, range(footer.num_row_groups)):
+        columns = {
+            x.path_in_schema: x.statistics for x in map(group.column, range(group.num_columns))
+        }
+        spans = {x: columns[x] for x in schema.names}
+        if not all(x is not None and x.has_min_max and not x.null_count for x in spans.values()):
+            return DataFile(file.name, file.stat().st_size, {"numRecords": footer.num_rows})
+        statistics.add(pa.table({x: [y.min, y.max] for x, y in spans.items()}, schema))
+    return DataFile(
+        file.name, file.stat().st_size, statistics.to_json() | {"numRecords": footer.num_rows}
+    )
+
+
+def _split_outcomes(
+    split: Split, part: SplitAnswers, statistics: "_Statistics"
+) -> Iterator[pa.Table]:
+    """Rows of `outcomes`, in the order of the split."""
+    columns = {x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
+    first = 0
+    for batch in read_split(split, _OF_MESSAGES, ROW_GROUP):
+        low, high = np.searchsorted(part.rows, [first, first + batch.num_rows])
+        of_messages = _taken(batch, part.rows[low:high] - first)
+        first += batch.num_rows
+        statistics.add(of_messages)
+        rows = _outcomes(of_messages, columns, part.code[low:high], part.late[low:high])
+        if part.snapshot is not None:
+            own = part.snapshot.slice(low, high - low)
+            rows = rows.set_column(rows.schema.get_field_index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, own)
+            words = own.unique().dictionary.take(own.unique().indices)
+            statistics.add(pa.table({c.SNAPSHOT_ID: words}))
+        yield rows
+    given = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
+    skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or part.snapshot is None]
+    statistics.add(with_words(part.answers.select(skipped_by).take(pa.array(given))))
+
+
+def _writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
+    """A writer of Parquet as Spark reads it; Arrow's own schema is left out."""
+    return pq.ParquetWriter(
+        sink,
+        schema,
+        compression="snappy",
+        store_schema=False,
+        use_dictionary=[x for x in schema.names if x not in _OF_MESSAGES.names],
+        write_statistics=list(OUTCOMES.skipped_by),
+    )
+
+
+def _taken(batch: pa.RecordBatch, rows: NDArray[np.int32]) -> pa.RecordBatch:
+    """The batch's messages, one for each outcome."""
+    whole = len(rows) == batch.num_rows and bool(np.all(np.diff(rows) == 1))
+    return batch if whole else batch.take(pa.array(rows))
+
+
+def _outcomes(
+    of_messages: pa.RecordBatch,
+    answers: Mapping[str, pa.Array],
+    code: NDArray[np.int32],
+    late: NDArray[np.bool_],
+) -> pa.Table:
+    """Rows of `outcomes`, strings of the answers as dictionaries."""
+    codes = pa.array(code)
+    columns = {name: of_messages[name] for name in _OF_MESSAGES.names}
+    columns |= {name: column.take(codes) for name, column in answers.items()}
+    columns[c.OUT_OF_ORDER] = pa.array(late)
+    return pa.table({name: columns[name] for name in ROUTED_COLUMNS})
+
+
+class _Statistics:
+    """Delta's statistics of a file, for the columns that readers skip files by."""
+
+    def __init__(self) -> None:
+        """Nothing was written yet."""
+        self._rows = 0
+        self._least: dict[str, Any] = {}
+        self._greatest: dict[str, Any] = {}
+
+    def add(self, rows: pa.RecordBatch | pa.Table) -> None:
+        """Take columns of what is written into account; those of messages count its rows."""
+        names = rows.schema.names
+        if c.PUT_SEQ in names:
+            self._rows += rows.num_rows
+        for name in (x for x in OUTCOMES.skipped_by if x in names and rows.num_rows):
+            span = pc.min_max(rows[name]).as_py()
+            self._least[name] = min(span["min"], self._least.get(name, span["min"]))
+            self._greatest[name] = max(span["max"], self._greatest.get(name, span["max"]))
+
+    def to_json(self) -> dict[str, Any]:
+        """The document of the log."""
+        greatest = dict(self._greatest)
+        if c.PUT_TIME in greatest:
+            last = min(greatest[c.PUT_TIME], _LAST - _MILLISECOND)
+            greatest[c.PUT_TIME] = last + _MILLISECOND
+        return {
+            "numRecords": self._rows,
+            "minValues": {name: _statistic(x) for name, x in self._least.items()},
+            "maxValues": {name: _statistic(x) for name, x in greatest.items()},
+            "nullCount": dict.fromkeys(self._least, 0),
+        }
+
+
+def _statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column has)
+    """A value as Delta's statistics say it: moments to the millisecond, the rest of it cut off.
+
+    Of the last millisecond nothing is, since there is none after it that could be said.
+    """
+    if isinstance(value, datetime):
+        unit = "microseconds" if value == _LAST else "milliseconds"
+        return moment_text(value, unit)
+    return value

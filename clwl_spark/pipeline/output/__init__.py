@@ -1,1 +1,0 @@
-"""Write outcomes as files of a lake's table."""

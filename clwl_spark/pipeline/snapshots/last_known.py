@@ -1,0 +1,84 @@
+"""Keep the definitions of queue managers that did not answer, so that a gap deletes nothing.
+
+A full repository that answered knows better than the earlier snapshot. In its clusters, objects
+get the attributes that it shows, and objects that it no longer shows are dropped. Status and the
+queue manager's own view of the cluster are never kept: they are unknown.
+"""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from pyspark.sql import functions as F
+
+from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies, rows_in
+from clwl_spark.snapshots.default_view import is_shown
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
+from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.snapshots.qmgr_rows import EVERYBODY, OF, TEXT_OF, by_table, owned_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import columns as c
+
+_ADVERTISED: Final = {"cluster_channels": c.CHANNEL, "queues": c.QUEUE, "topics": c.TOPIC}
+"""Tables of objects that full repositories show -> the column of their names."""
+
+_Values = Mapping[str, Any]
+_Key = tuple[object, ...]
+
+
+def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]:
+    """Write each gap's definitions in a snapshot to the folder, and return whose were found."""
+    files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
+    clusters, shown = _repository_views(replies)
+    earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
+    wanted = F.col(TEXT_OF).isin(*files) & F.col(OF).isin(*DEFINING_TABLES)
+    for qmgr, table, row in owned_rows(lake, snapshot_id).where(wanted).collect():
+        earlier.setdefault(qmgr, []).append((table, json.loads(row)))
+    kept = []
+    for qmgr, rows in earlier.items():
+        if current := list(_still_true(rows, clusters, shown)):
+            kept.append(qmgr)
+            head = f"{LAST_KNOWN} {json.dumps(snapshot_id)}.\n"
+            for number, text in enumerate(texts_of(qmgr, by_table(current))[0], 1):
+                name = f"{files[qmgr]}~last-known{number if number > 1 else ''}.mqsc"
+                (replies.folder / name).write_text(head + text, encoding="utf-8")
+    return sorted(kept)
+
+
+def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values]]:
+    """Return the clusters whose full repository answered, and what it shows of the gaps."""
+    gaps = {x.qmgr for x in replies.gaps}
+    clusters: set[object] = set()
+    shown: dict[_Key, _Values] = {}
+    for result in (x for x in replies.answered if x.repository_for):
+        clusters.update(result.repository_for)
+        for row in rows_in(replies.folder / result.file):
+            values = row.values
+            is_wanted = (
+                values.get(c.QMGR) in gaps and values.get(c.CLUSTER) in result.repository_for
+            )
+            if is_wanted and row.table in _ADVERTISED:
+                # A cluster display has no RNAME; the reader fills in a placeholder.
+                known = {x: y for x, y in values.items() if y is not None and row.knows(x)}
+                kept = {x: y for x, y in known.items() if x not in (c.OBSERVER, c.RNAME)}
+                shown[_key(row.table, values)] = kept
+    return clusters, shown
+
+
+def _still_true(
+    rows: Sequence[tuple[str, dict[str, Any]]], clusters: set[object], shown: Mapping[_Key, _Values]
+) -> Iterator[tuple[str, dict[str, Any]]]:
+    for table, row in rows:
+        if row.get(c.OBSERVER, EVERYBODY) != EVERYBODY:
+            continue
+        if table == "listeners":
+            yield table, {**row, c.STATUS: None}
+        elif table not in _ADVERTISED or row[c.CLUSTER] not in clusters:
+            yield table, row
+        elif _key(table, row) in shown and not is_shown(row.get(c.SOURCE)):
+            yield table, {**row, **shown[_key(table, row)]}
+
+
+def _key(table: str, row: _Values) -> _Key:
+    return table, row[c.QMGR], row[_ADVERTISED[table]], row[c.CLUSTER]

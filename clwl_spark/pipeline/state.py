@@ -1,0 +1,259 @@
+"""The stored routing state: the tables `router_memory` and `saved_states`."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+
+from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.routing.history import (
+    FORM,
+    NO_PUT_SEQ,
+    RoutingState,
+    Span,
+    chosen_channels,
+    from_bytes,
+    from_state,
+    history_table,
+    is_damaged,
+    position_of,
+    table_of,
+    to_bytes,
+)
+from clwl_spark.routing.history import VERSION as STATE_VERSION
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
+from clwl_spark.tables import BALANCE_HISTORY, ROUTER_MEMORY, RUNS, SAVED_STATES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import AFTER_SEQ, FIRST_PUT_TIME
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+# MERGED memory_table:
+# The table `router_memory`: what the queue managers remember after the last routed batch.
+#
+# Every engine begins a batch with it and writes it after the batch's other tables, so a lake may
+# change its engine from batch to batch, and a lost checkpoint of Spark's is no loss. A batch that
+# is
+# routed again begins with the version of the table that it began with before.
+
+
+VERSION: Final = "version"
+PAYLOAD: Final = "payload"
+_BATCH: Final = "batch_id"
+
+
+def memory_frame(lake: Lake, run: Run) -> DataFrame:
+    """The table before the run's batch."""
+    rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
+    return rows if isinstance(rows, DataFrame) else frame_from_arrow(lake.spark, rows)
+
+
+def remembers_before(lake: Lake, run: Run) -> bool:
+    """Whether any queue manager remembers something before the run's batch."""
+    rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
+    return not rows.isEmpty() if isinstance(rows, DataFrame) else rows.num_rows > 0
+
+
+def memories_before(lake: Lake, run: Run) -> dict[str, bytes]:
+    """What each queue manager remembers before the run's batch (`history.to_bytes`).
+
+    Raises:
+        LakeStateError: a row was written by a version of this package that is not known.
+    """
+    return memories_in(rows_before(lake, run))
+
+
+def memories_as_of(lake: Lake, version: int) -> dict[str, bytes]:
+    """Return the states in a version of the table."""
+    return memories_in(_rows_as_of(lake, version))
+
+
+def rows_before(lake: Lake, run: Run) -> pa.Table:
+    """The rows of the table before the run's batch."""
+    return _rows_as_of(lake, run.memory_version)
+
+
+def _rows_as_of(lake: Lake, version: int) -> pa.Table:
+    rows = lake.rows_as_of(ROUTER_MEMORY.name, version)
+    return rows.toArrow() if isinstance(rows, DataFrame) else rows
+
+
+def current_rows(lake: Lake) -> pa.Table:
+    """The rows of the table as it is; none where it is not there.
+
+    Raises:
+        LakeStateError: a row was written by a version of this package that is not known.
+    """
+    table = lake.in_memory(ROUTER_MEMORY.name)
+    _refuse_other_forms(table)
+    return table
+
+
+def damaged_memories(lake: Lake) -> dict[int, set[str]]:
+    """Queue managers whose memory is not as it was written, by the batch that wrote it, in order.
+
+    Raises:
+        LakeStateError: a row was written by a version of this package that is not known.
+    """
+    damaged: dict[int, set[str]] = defaultdict(set)
+    for row in current_rows(lake).to_pylist():
+        if is_damaged(row[PAYLOAD]):
+            damaged[row[_BATCH]].add(row[c.QMGR])
+    return dict(sorted(damaged.items()))
+
+
+def memories_in(table: pa.Table) -> dict[str, bytes]:
+    """What rows of the table say that queue managers remember (`history.to_bytes`).
+
+    Raises:
+        LakeStateError: a row was written by a version of this package that is not known.
+    """
+    _refuse_other_forms(table)
+    return dict(zip(table[c.QMGR].to_pylist(), table[PAYLOAD].to_pylist(), strict=True))
+
+
+def _refuse_other_forms(table: pa.Table) -> None:
+    other = {x for x in table[VERSION].to_pylist() if x != FORM}
+    if other:
+        raise LakeStateError(
+            f"the saved routing state (table {ROUTER_MEMORY.name}) is in format version "
+            f"{min(other)}, but this release of clwl uses version {FORM}. Use the clwl release "
+            "that routed the lake"
+        )
+
+
+def memory_rows(lake: Lake, batch_id: int, memories: Mapping[str, bytes]) -> pa.Table:
+    """Rows of the table, by queue manager in order."""
+    return _rows(batch_id, memories).cast(lake.arrow_schema(ROUTER_MEMORY.name))
+
+
+def _rows(batch_id: int, memories: Mapping[str, bytes]) -> pa.Table:
+    """Rows of the table, by queue manager in order."""
+    rows = [(qmgr, batch_id, FORM, memories[qmgr]) for qmgr in sorted(memories)]
+    return table_of(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
+
+
+def history_of(lake: Lake, memories: Mapping[str, bytes]) -> pa.Table:
+    """Rows of `balance_history` that memories say."""
+    columns = lake.arrow_schema(BALANCE_HISTORY.name)
+    chosen = [history_table(x, chosen_channels(from_bytes(y, x))) for x, y in memories.items()]
+    return pa.concat_tables([columns.empty_table(), *(x.cast(columns) for x in chosen)])
+
+
+def unpack_memories(data: bytes) -> dict[str, bytes]:
+    """The memories of a routed block of them, by queue manager."""
+    return from_state("", STATE_VERSION, data)
+
+
+def memory_batches(batch_id: int, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """One row per routed block of memories in, one row of the table per queue manager out."""
+    for batch in batches:
+        for data in batch.column(0):
+            yield from _rows(batch_id, unpack_memories(data.as_py())).to_batches()
+
+
+# MERGED saved_states:
+# The table `saved_states`: each sender's routing state at the end of each day of its puts.
+#
+# A restatement starts from these states, so its cost does not depend on the lake's age. Each state
+# records the `Span` of puts since the previous one. Together with `router_memory` they form a chain
+# per sender, which shows the put times that follow any state without reading a message.
+
+
+POSITION_COLUMNS: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
+
+
+class Position(NamedTuple):
+    """A sender's state: its highest put_seq, and the puts since the previous state."""
+
+    put_seq: int
+    span: Span
+
+
+ORIGIN: Final = Position(NO_PUT_SEQ, Span())
+"""Before a sender's first put."""
+Chain = Sequence[Position]
+"""A sender's states in order, from ORIGIN to the current one."""
+
+
+def chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
+    """Return the chain of each sender. `current` defaults to the table `router_memory`."""
+    rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
+    return chains_of(rows, memories_in(current_rows(lake)) if current is None else current)
+
+
+def chains_of(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
+    """Return the chain of each sender, given its saved rows and its current state."""
+    numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in POSITION_COLUMNS)
+    saved: dict[str, set[Position]] = defaultdict(set)
+    for qmgr, put_seq, *span in zip(rows[c.QMGR].to_pylist(), *numbers, strict=True):
+        saved[qmgr].add(Position(put_seq, Span(*span)))
+    found: dict[str, Chain] = {}
+    for qmgr, payload in current.items():
+        now = Position(*position_of(payload, qmgr))
+        found[qmgr] = [ORIGIN] if now.put_seq == NO_PUT_SEQ else _chain(saved[qmgr], now)
+    return found
+
+
+def _chain(saved: Iterable[Position], now: Position) -> Chain:
+    """Follow the links back. A restatement can reopen a day, which supersedes its saved state."""
+    chain = [now]
+    for state in sorted(saved, reverse=True):
+        if state.put_seq <= chain[-1].span.after:
+            chain.append(state)
+    return [ORIGIN, *reversed(chain)]
+
+
+def last_before(chain: Chain, time: int, put_seq: int | None = None) -> int:
+    """Return the index of the last state with only puts before a time, and below a put_seq."""
+    fitting = (
+        at
+        for at, x in enumerate(chain)
+        if x.span.newest < time and (put_seq is None or x.put_seq < put_seq)
+    )
+    return max(fitting, default=0)
+
+
+def earliest_after(chain: Chain, at: int) -> int:
+    """Return the earliest put_time routed after a state: LAST if none was, FIRST if unknown."""
+    times = (y.span.oldest if y.span.after == x.put_seq else FIRST for x, y in pairwise(chain[at:]))
+    return min(times, default=LAST)
+
+
+def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, bytes]:
+    """Read the saved states with these (qmgr, put_seq)."""
+    wanted = set(positions)
+    states = dict.fromkeys((x for x, y in wanted if y == NO_PUT_SEQ), to_bytes(RoutingState()))
+    if put_seqs := sorted({x for _, x in wanted} - {NO_PUT_SEQ}):
+        names = (c.QMGR, c.PUT_SEQ, PAYLOAD)
+        rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names).to_pylist()
+        states |= {x[c.QMGR]: x[PAYLOAD] for x in rows if (x[c.QMGR], x[c.PUT_SEQ]) in wanted}
+    return states
+
+
+def initial_states(lake: Lake) -> dict[str, bytes]:
+    """Return the states that were imported before the lake's first batch."""
+    first = lake.in_memory(RUNS.name, "batch_id", [0], names=["memory_version"])[0].to_pylist()
+    return memories_as_of(lake, first[0]) if any(first) else {}
+
+
+def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
+    """Return each sender's state before a batch: the current one, unless the batch restates."""
+    current = memories_before(lake, run)
+    return current if run.restates is None else current | _rewound(lake, run.restates, current)
+
+
+def _rewound(lake: Lake, period: Period, current: Mapping[str, bytes]) -> dict[str, bytes]:
+    if period.since is None:
+        return states_at(lake, ((x, NO_PUT_SEQ) for x in current)) | initial_states(lake)
+    stragglers, positions = dict(period.stragglers), []
+    for qmgr, chain in chains(lake, current).items():
+        put_seq = stragglers.get(qmgr, chain[last_before(chain, period.since)].put_seq)
+        if put_seq != chain[-1].put_seq:
+            positions.append((qmgr, put_seq))
+    return states_at(lake, positions)

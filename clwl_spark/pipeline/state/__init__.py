@@ -1,1 +1,0 @@
-"""The routing state in a lake's tables."""

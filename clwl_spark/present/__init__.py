@@ -1,1 +1,0 @@
-"""What people look at: the report, and ready questions in SQL."""

@@ -1,1 +1,0 @@
-"""Results as text for a terminal or a `repr`, for studies that have no renderer of their own."""

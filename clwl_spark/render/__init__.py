@@ -1,0 +1,1 @@
+"""Output: terminal text, HTML, diagrams, SQL views and metrics."""

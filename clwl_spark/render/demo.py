@@ -1,0 +1,54 @@
+"""The demo's screen: the verdict on the traffic, one explained put and one reviewed change."""
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from rich.console import RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.analyses.explain.explain import Explanation
+from clwl_spark.analyses.review.result import Review
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.hops.dispositions import amount
+from clwl_spark.render.explain import routes_table
+from clwl_spark.render.terminal import counted
+from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.tables import columns as c
+
+
+def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
+    """Yield the verdict and the counts of the document that the explorer shows."""
+    yield Text("Do the sample estate's messages arrive?", "bold")
+    verdict = Verdict(traffic["verdict"])
+    yield from verdict_lines(Assessment(verdict, traffic["verdict_text"], traffic["assumption"]))
+    totals = {x["disposition"].replace("_", " "): x["messages"] for x in traffic["dispositions"]}
+    text = f"  Messages: {', '.join(f'{amount(y)} {x}' for x, y in totals.items())}"
+    if round(sum(totals.values())) > traffic["outcomes"]:
+        text += f" ({counted(traffic['outcomes'], 'put')}, and their copies)"
+    yield text
+    if rejected := sum(traffic["rejected"].values()):
+        yield f"  Not routed: {counted(rejected, 'rejected record')}"
+
+
+def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
+    """Yield where a put goes, and the rule that eliminates each other candidate."""
+    plan = explanation.plan
+    yield Text(f"\nWhere does a put to {plan[c.OBJECT_NAME]} on {plan[c.QMGR]} go?", "bold")
+    yield from verdict_lines(explanation.assessment)
+    yield Padding(routes_table(explanation), (0, 0, 0, 2))
+    for x in explanation.candidates:
+        if x[c.ELIMINATED_BY] is not None:
+            yield f"  Not {x[c.CHANNEL]}, by rule {x[c.ELIMINATED_BY]}: {x['why']}"
+
+
+def review_parts(review: Review, script: str, qmgr: str) -> Iterator[RenderableType]:
+    """Yield the verdict on a script, with the line that causes it and the fix."""
+    yield Text(f"\nIs it safe to run {script} on {qmgr} tonight?", "bold")
+    yield from verdict_lines(review.assessment)
+    if worst := review.worst:
+        for x in worst.causes[:1]:
+            yield f"  {Path(x.file).name}:{x.line}: {x.difference or x.written}"
+        if worst.fix:
+            yield f"  Fix: {worst.fix}"

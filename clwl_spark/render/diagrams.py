@@ -1,0 +1,435 @@
+"""The explorer's diagrams: paths, the map of flows and the map of clusters."""
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
+from math import cos, isfinite, pi, sin
+from statistics import fmean
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.mq.algorithm.rules import SAME_ROUTE
+from clwl_spark.mq.vocabulary import Algorithm, PlanKind, Via
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow, Step
+from clwl_spark.paths.model import Ending, Hop, Put
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, topic_string
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import Disposition
+from clwl_spark.text.lists import listed
+
+# MERGED path_diagram:
+# Describe flows as a diagram: a box for each hop, and an arrow for each route.
+
+
+def state_of(ending: Ending) -> str:
+    """Return `harm`, `unknown`, `ok`, or `warn` for messages that nobody receives."""
+    if ending.is_harm or ending.is_unknown:
+        return "harm" if ending.is_harm else "unknown"
+    return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
+
+
+def diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
+    """Return the `nodes` and `edges` of some flows, each weighted with its share."""
+    drawing, is_publication = _Drawing(paths.ladder.semantics.algorithm), False
+    for flow, share in flows:
+        drawing.add(flow, share)
+        is_publication |= flow.is_publication
+    return {
+        "is_publication": is_publication,
+        "nodes": [x | {"endings": drawing.endings_at(x["id"])} for x in drawing.nodes.values()],
+        "edges": [*drawing.edges.values()],
+    }
+
+
+class _Drawing:
+    def __init__(self, algorithm: Algorithm) -> None:
+        self.nodes: dict[Put, Row] = {}
+        self.edges: dict[Hashable, Row] = {}
+        self._algorithm = algorithm
+        self._endings: dict[int, dict[Ending, float]] = defaultdict(lambda: defaultdict(float))
+
+    def add(self, flow: Flow, weight: float) -> None:
+        steps = {x.hop.place: x for x in flow.steps}
+        for place, step in steps.items():
+            self._node(place).update(_decision(step.hop, self._algorithm), is_reached=True)
+        found: dict[Ending, dict[int, float]] = defaultdict(lambda: defaultdict(float))
+        for step, visits in zip(flow.steps, flow.visits, strict=True):
+            for ending, node, share in self._connect(step, weight * visits, steps):
+                found[ending][node] += share
+        # The flow decides which endings exist and their shares. The steps only locate them.
+        for ending, share in flow.endings.items():
+            nodes = found.get(ending, {})
+            total = sum(nodes.values())
+            if not total or not isfinite(total):
+                hops = flow.path_to(ending)
+                nodes, total = {self._node(hops[-1].place if hops else flow.put)["id"]: 1.0}, 1.0
+            for node, part in nodes.items():
+                self._endings[node][ending] += weight * share * part / total
+
+    def _connect(
+        self, step: Step, visits: float, steps: Mapping[Put, Step]
+    ) -> list[tuple[Ending, int, float]]:
+        """Add the arrows out of a step, and return its endings with their nodes and shares."""
+        place, endings = step.hop.place, []
+        source = self._node(place)["id"]
+        for x in step.transfers:
+            share, link, to = visits * x.share, x.crossing and x.crossing.link, x.to
+            if link and x.ending and x.ending.qmgr != place.qmgr:
+                to = Put(x.ending.qmgr, x.ending.queue)
+                self._node(to)["is_reached"] |= not x.wait
+            target = self._node(to)["id"] if to else source
+            if ending := x.wait or x.ending:
+                endings.append((ending, source if x.wait else target, share))
+            elif to and to in steps:
+                refusals = ((y.ending, y.share) for y in steps[to].transfers)
+                endings += [
+                    (x.fallback.applied_to(y), target, share * part)
+                    for y, part in refusals
+                    if y and y.disposition == Disposition.REFUSED
+                ]
+            if to:
+                is_unsure = x.crossing and (x.crossing.is_assumed or x.crossing.doubts)
+                edge: Row = {
+                    "from": source,
+                    "to": target,
+                    "channel": link.channel if link else "",
+                    "subscription": x.subscription.sub_name if x.subscription else "",
+                    "state": "harm" if x.wait else "unknown" if is_unsure else "ok",
+                }
+                edge = self.edges.setdefault((*edge.values(),), edge | {"share": 0.0})
+                edge["share"] = (edge["share"] or 0) + share if isfinite(share) else None
+        return endings
+
+    def _node(self, place: Put) -> Row:
+        names = {"id": len(self.nodes), "qmgr": place.qmgr, "target": place.target}
+        return self.nodes.setdefault(
+            place,
+            names | {"is_reached": False, "resolves_to": "", "decision": "", "eliminated": []},
+        )
+
+    def endings_at(self, node: int) -> list[Row]:
+        return [
+            x.to_json() | {"share": round(share, 9), "state": state_of(x)}
+            for x, share in self._endings[node].items()
+        ]
+
+
+def _decision(hop: Hop, algorithm: Algorithm) -> Row:
+    """Describe how a queue manager resolves a put's name and chooses its routes."""
+    plan, place = hop.plan, hop.place
+    name, qmgr = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR]
+    resolved = Put("", name or "", "" if qmgr == place.qmgr else qmgr or "")
+    is_same = name == place.object_name and resolved.object_qmgr in ("", place.object_qmgr)
+    is_redirected = name == place.object_name
+    target = f"on {resolved.object_qmgr}" if is_redirected else resolved.target
+    whys = reasons_why(hop.candidates, place.qmgr, place.via, algorithm)
+    chosen = {x[c.DEST_QMGR] for x in hop.routes}
+    losers: dict[tuple[int, str], list[str]] = defaultdict(list)
+    for row, why in zip(hop.candidates, whys, strict=True):
+        # A gateway's channel in its other cluster was never a real alternative.
+        is_foreign = row[c.DEST_QMGR] in chosen and not row[c.CHANNEL_SHARED]
+        if why and row[c.ELIMINATED_BY] != SAME_ROUTE and not is_foreign:
+            losers[row[c.ELIMINATED_BY], why].append(row[c.DEST_QMGR])
+    return {
+        "resolves_to": "" if is_same or not name else target,
+        "decision": _choice(hop),
+        "eliminated": [
+            {"rule": rule, "why": why, "qmgrs": listed(x)} for (rule, why), x in losers.items()
+        ],
+    }
+
+
+def _choice(hop: Hop) -> str:
+    plan, routes = hop.plan, [x.route for x in hop.branches if x.route]
+    if plan[c.REASON]:
+        return ""
+    if topic_string(plan) is not None:
+        is_hosted = any(x.to for x in hop.branches)
+        return "Sent through a topic host" if is_hosted else "One copy for each subscription"
+    if plan[c.KIND] == PlanKind.XMITQ:
+        return f"Transmission queue {plan[c.XMITQ]}"
+    if len(routes) > 1:
+        weights = [str(x[c.CLWLWGHT]) for x in routes]
+        how = f"by CLWLWGHT {' : '.join(weights)}" if len({*weights}) > 1 else "with equal weights"
+        return f"Balanced {how}"
+    return "The only route" if routes and not routes[0][c.IS_LOCAL] else "Local queue"
+
+
+# MERGED flow_map:
+# Describe many flows as one map with three columns: senders, queues and hosts.
+#
+# The map stays readable at any size. Each column names its worst and busiest nodes, and combines
+# the
+# others by cluster.
+
+
+Weighted = Sequence[tuple[Flow, float]]
+"""Flows, each with its number of messages."""
+
+MOST_NODES: Final = 12
+"""So many nodes of a column fit on a laptop's screen."""
+_MOST_CLUSTERS: Final = 4
+_STATES: Final = ("harm", "unknown", "warn", "ok")
+_DIGITS: Final = 6
+
+
+class _Node(NamedTuple):
+    """A sender, a queue, or a host with one disposition. A group has a cluster but no name."""
+
+    name: str
+    object_type: str = ""
+    disposition: str = ""
+    state: str = ""
+    cluster: str = ""
+
+
+class _Stream(NamedTuple):
+    nodes: tuple[_Node, _Node, _Node]
+    amount: float
+    before: float = 0.0
+
+
+def flow_map(
+    network: Network, flows: Weighted, before: Weighted = (), most: int = MOST_NODES
+) -> Row:
+    """Return the `columns`, the `links` between them, and the total of each disposition.
+
+    Args:
+        network: gives the clusters of the queue managers.
+        flows: what to draw. Each copy of a publication counts as a message.
+        before: the same flows before a change. Each host then has its earlier amount too.
+        most: the size above which a column is shortened.
+    """
+    streams = [*_streams(flows), *(_Stream(x.nodes, 0.0, x.amount) for x in _streams(before))]
+    cluster_of = _clusters(network, streams)
+    shown = [_shortened(streams, at, cluster_of, most) for at in range(3)]
+    columns: list[dict[_Node, Row]] = [{}, {}, {}]
+    for at, (column, nodes) in enumerate(zip(columns, shown, strict=True)):
+        for node in nodes.values():
+            empty = {"id": f"{at}.{len(column)}", "size": 0, "amount": 0.0, "before": 0.0}
+            column.setdefault(node, node._asdict() | empty)["size"] += 1
+    links: dict[tuple[str, ...], float] = defaultdict(float)
+    totals: dict[tuple[str, str], float] = defaultdict(float)
+    for x in streams:
+        sender, queue, host = (columns[at][shown[at][node]] for at, node in enumerate(x.nodes))
+        for row in (sender, queue, host):
+            row["amount"] = round(row["amount"] + x.amount, 2 * _DIGITS)
+            row["before"] = round(row["before"] + x.before, 2 * _DIGITS)
+        if x.amount:
+            result = (host["disposition"], host["state"])
+            totals[result] += x.amount
+            links[sender["id"], queue["id"], *result] += x.amount
+            links[queue["id"], host["id"], *result] += x.amount
+
+    def rows(amounts: Iterable[tuple[Sequence[str], float]], *keys: str) -> list[Row]:
+        ordered = sorted(amounts, key=lambda x: (_STATES.index(x[0][-1]), -x[1], x[0]))
+        return [dict(zip(keys, x, strict=True), amount=round(y, _DIGITS)) for x, y in ordered]
+
+    return {
+        "columns": [[*x.values()] for x in columns],
+        "links": rows(links.items(), "from", "to", "disposition", "state"),
+        "totals": rows(totals.items(), "disposition", "state"),
+        "flow_count": len({(x.put.qmgr, x.put.target, x.put.object_type) for x, _ in flows}),
+        "has_before": bool(before),
+    }
+
+
+def _streams(flows: Weighted) -> Iterator[_Stream]:
+    for flow, messages in flows:
+        put, problems = flow.put, flow.problems
+        is_unsure = flow.assumed or any(x.is_unknown and x not in flow.endings for x in problems)
+        failed_copies = ((x, y) for x, y in flow.streamed.items() if x in problems)
+        for ending, share in (*flow.endings.items(), *failed_copies):
+            state = state_of(ending)
+            state = "unknown" if is_unsure and state == "ok" else state
+            host = _Node(ending.qmgr, "", ending.disposition.value, state)
+            nodes = (_Node(put.qmgr), _Node(put.object_name, put.object_type), host)
+            yield _Stream(nodes, share * messages)
+
+
+def _clusters(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
+    """Return a function that gives a node one cluster. That of a queue is its busiest host's."""
+    network.prefetch({x.nodes[at].name for x in streams for at in (0, 2)})
+    hosts = {x.nodes[1]: x.nodes[2] for x in sorted(streams, key=lambda x: (x.amount, x.nodes))}
+    return lambda node: min(network.snapshot.clusters(hosts.get(node, node).name), default="")
+
+
+def _shortened(
+    streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], most: int
+) -> dict[_Node, _Node]:
+    """Return, from top to bottom, each node of a column and the node or group that shows it."""
+    sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
+    for x in streams:
+        # A host that a change relieves is as interesting as one that it loads.
+        sizes[x.nodes[column]][_STATES.index(x.nodes[2].state)] += x.amount + x.before
+    ranked = sorted(sizes, key=lambda x: ([-round(y, _DIGITS) for y in sizes[x]], x))
+    if len(ranked) <= most:
+        return {x: x for x in ranked}
+    # Many senders can hold messages for one cause. They must leave room for the busiest hosts.
+    lesser = {*[x for x in ranked if x.state not in ("", "ok")][most // 3 :]}
+    ranked.sort(key=lambda x: x in lesser)
+    clusters = {x: cluster_of(x) if x.state in ("", "ok") else "" for x in ranked}
+    by_cluster: dict[str, float] = defaultdict(float)
+    for node in (x for x in ranked if clusters[x]):
+        by_cluster[clusters[node]] += sum(sizes[node])
+    kept = sorted(by_cluster, key=lambda x: -by_cluster[x])[:_MOST_CLUSTERS]
+    groups = {
+        x: _Node("", "", x.disposition, x.state, clusters[x] if clusters[x] in kept else "")
+        for x in ranked
+    }
+    # Every group needs a line, so name as many nodes as leave room for the groups of the rest.
+    named = next((n for n in range(most, 0, -1) if n + _count(groups, ranked[n:]) <= most), 0)
+    rest = sorted(ranked[named:], key=lambda x: (not groups[x].cluster, groups[x]))
+    members = defaultdict(list)
+    for node in rest:
+        members[groups[node]].append(node)
+    shown = {x: x for x in ranked[:named]}
+    shown |= {x: groups[x] if members[groups[x]][1:] else x for x in rest}
+    return dict(sorted(shown.items(), key=lambda x: _STATES.index(x[0].state or "ok")))
+
+
+def _count(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
+    return len({groups[x] for x in nodes})
+
+
+def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
+    """Return how a cluster queue's messages are divided among its instances, and why.
+
+    Each instance has its share, the weights of the channels that are chosen, and the rules that
+    eliminate it, each with the senders that apply it unless all do.
+    """
+    hops: dict[Put, Hop] = {}
+    amounts: dict[Put, float] = defaultdict(float)
+    for flow, messages in flows:
+        for hop, visits in zip(flow.hops, flow.visits, strict=True):
+            is_chosen = hop.place.via == Via.CLUSTER and all(x[c.IS_LOCAL] for x in hop.routes)
+            is_choice = (hop.plan[c.KIND], hop.plan[c.RESOLVED_OBJECT]) == (PlanKind.QUEUE, name)
+            if is_choice and not is_chosen:
+                hops[hop.place] = hop
+                amounts[hop.place] += messages * min(visits, 1.0)
+    received: dict[str, float] = defaultdict(float)
+    weights: dict[str, set[tuple[str, int]]] = defaultdict(set)
+    losses: dict[str, dict[tuple[int, str], set[str]]] = defaultdict(lambda: defaultdict(set))
+    for place, hop in hops.items():
+        for x in hop.routes:
+            received[x[c.DEST_QMGR]] += amounts[place] * (x[EXPECTED_SHARE] or 0.0)
+            if not x[c.IS_LOCAL]:
+                weights[x[c.DEST_QMGR]].add((x[c.CHANNEL], x[c.CLWLWGHT]))
+        chosen = {x[c.DEST_QMGR] for x in hop.routes}
+        whys = reasons_why(hop.candidates, place.qmgr, place.via, algorithm)
+        for x, why in zip(hop.candidates, whys, strict=True):
+            if why and x[c.DEST_QMGR] not in chosen:
+                losses[x[c.DEST_QMGR]][x[c.ELIMINATED_BY], why].add(place.qmgr)
+    total, every = sum(amounts.values()) or 1.0, {x.qmgr for x in hops}
+    return [
+        {
+            c.QMGR: host,
+            "amount": round(received[host], _DIGITS),
+            "share": round(received[host] / total, _DIGITS),
+            "channels": [{c.CHANNEL: x, c.CLWLWGHT: y} for x, y in sorted(weights[host])],
+            "eliminated": [
+                {"rule": rule, "why": why, "senders": "" if senders == every else listed(senders)}
+                for (rule, why), senders in sorted(losses[host].items(), key=lambda x: -len(x[1]))
+            ],
+        }
+        for host in sorted({*received, *losses}, key=lambda x: (-round(received[x], _DIGITS), x))
+    ]
+
+
+# MERGED map_layout:
+# Lay out the explorer's map like a Venn diagram, in pixels at normal zoom.
+#
+# Queue managers that are in the same clusters form a group. Groups stand side by side, so that a
+# gateway is between its clusters and inside the outlines of both. Within a group they stand on a
+# ring, where no channel hides another.
+
+
+_Group = tuple[str, ...]
+
+_SPACING: Final = 92
+_LEAST_RADIUS: Final = 150
+_SIDE: Final = 130
+_TOP: Final = 80
+_STAGGER: Final = 26
+_SMALL_GROUP: Final = 4
+_ASPECT: Final = 1.9
+
+
+def layout(
+    clusters: Mapping[str, Sequence[str]], centre: str | None = None
+) -> tuple[dict[str, Row], list[Row]]:
+    """Return the position of each queue manager, and the rectangles around the clusters.
+
+    Args:
+        clusters: the clusters of each queue manager.
+        centre: a queue manager to place in the middle of its ring, or at the left of a small one.
+    """
+    groups: dict[_Group, list[str]] = {}
+    for qmgr in sorted(clusters, key=lambda x: (x != centre, x)):
+        groups.setdefault(tuple(clusters[qmgr]), []).append(qmgr)
+    order = _cluster_order(list(groups))
+    positions: dict[str, Row] = {}
+    spans: dict[_Group, tuple[float, float]] = {}
+    left = 0.0
+    for group in sorted(groups, key=lambda x: (fmean(map(order.index, x)) if x else -1, x)):
+        ring = _ring(groups[group], centre)
+        xs = [x for x, _ in ring.values()]
+        shift = left + _SIDE - min(xs)
+        positions |= {name: {"x": round(x + shift), "y": round(y)} for name, (x, y) in ring.items()}
+        spans[group] = (left, left := max(xs) + shift + _SIDE)
+    reach = max((abs(x["y"]) for x in positions.values()), default=0)
+    # A wide map is scaled down to fit the screen, which leaves height to spread out in.
+    stretch = min(2, max(1, (left / _ASPECT / 2 - _TOP) / (reach or 1)))
+    positions = {name: x | {"y": round(x["y"] * stretch)} for name, x in positions.items()}
+    return positions, _outlines(order, spans, reach * stretch + _TOP)
+
+
+def _cluster_order(groups: Sequence[_Group]) -> list[str]:
+    """Order the clusters so that overlapping ones are close together."""
+    names = sorted({x for group in groups for x in group})
+    overlapping = {x: {z for group in groups if x in group for z in group} for x in names}
+    names.sort(key=lambda x: len(overlapping[x]))
+    order: list[str] = []
+    for start in (x for x in names if x not in order):  # Breadth first, from the end of a chain.
+        found = [start]
+        for name in found:
+            found += [x for x in names if x in overlapping[name] and x not in found]
+        order += found
+    return order
+
+
+def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, float]]:
+    has_hub = centre in names and len(names) > _SMALL_GROUP + 1
+    shells = [names[:1], names[1:]] if has_hub else [names]
+    radius = max(_LEAST_RADIUS * (1.2 if has_hub else 1), len(names) * _SPACING / (2 * pi))
+    angles = {x: 2 * pi * at / len(shells[-1]) for at, x in enumerate(shells[-1]) if names[1:]}
+    unit = {name: (cos(x), sin(x)) for name, x in angles.items()}
+    if len(names) == 2:  # noqa: PLR2004 (a pair stands upright, to leave the width to others)
+        unit = {name: (0, x * -0.7) for name, (x, _) in unit.items()}
+    width = 0.45 if len(names) <= _SMALL_GROUP else 1.7 if has_hub else 1.15
+    points = {name: unit.get(name, (0, 0)) for name in names}
+    return {name: (-x * radius * width, y * radius) for name, (x, y) in points.items()}
+
+
+def _outlines(
+    order: Sequence[str], spans: Mapping[_Group, tuple[float, float]], reach: float
+) -> list[Row]:
+    """Draw a rectangle around each run of a cluster's groups. Overlapping ones differ in height."""
+    outlines: list[Row] = []
+    levels: dict[_Group, set[int]] = {x: set() for x in spans}
+    for cluster in order:
+        for is_inside, adjacent in groupby(spans, key=lambda group: cluster in group):
+            if not is_inside:
+                continue
+            run = list(adjacent)
+            level = min(set(range(len(order))).difference(*(levels[x] for x in run)))
+            for group in run:
+                levels[group].add(level)
+            left, right = spans[run[0]][0] + 10 - 4 * level, spans[run[-1]][1] - 10 + 4 * level
+            half = reach + level * _STAGGER
+            box = {"x": left, "y": -half, "width": right - left, "height": 2 * half}
+            outlines.append({"cluster": cluster} | {x: round(y) for x, y in box.items()})
+    return outlines

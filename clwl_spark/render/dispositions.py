@@ -1,0 +1,29 @@
+"""The final dispositions of many messages, for a terminal."""
+
+from collections.abc import Iterator
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, amount
+from clwl_spark.render.terminal import Listing, counted
+
+
+def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[RenderableType]:
+    """Yield the messages by disposition, and then the largest problems."""
+    if not counts.totals:
+        return
+    heading = "expected messages" if counts.is_expected else "messages"
+    rows = [(x.value.replace("_", " "), amount(y)) for x, y in counts.totals.items()]
+    yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
+    problems = [
+        (
+            amount(n) if n else "",
+            ": ".join(filter(None, (x.phrase if n else "not confirmed", x.detail))),
+        )
+        for x, n in counts.problems[:limit]
+    ]
+    if problems and counts.problems[1:]:  # The verdict describes a single one.
+        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
+    if limit and (more := counts.problems[limit:]):
+        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")

@@ -1,0 +1,196 @@
+"""An explanation for a terminal: what the request resolves to, the candidates, the routes."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.text import Text
+
+from clwl_spark.analyses.explain.explain import Explanation
+from clwl_spark.analyses.explain.wording import verdict_text
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via, reason_text
+from clwl_spark.paths.put_plans import topic_string
+from clwl_spark.render.terminal import Listing
+from clwl_spark.render.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+
+_LEGEND: Final = (
+    "rank: CLWLRANK, prty: CLWLPRTY, net: NETPRTY\n"
+    "rank and prty show the channel's (or queue manager alias's) value / the queue's value"
+)
+_BINDS: Final = {
+    Bind.ON_OPEN.value: "MQ chooses a route once per open",
+    Bind.ON_GROUP.value: "MQ chooses a route once per message group",
+    Bind.NOT_FIXED.value: "MQ chooses a route for each message",
+}
+_LONG_RUN: Final = "Shares are long-run averages."
+_DEFBINDS: Final = {
+    DefBind.OPEN.value: Bind.ON_OPEN.value,
+    DefBind.NOTFIXED.value: Bind.NOT_FIXED.value,
+    DefBind.GROUP.value: Bind.ON_GROUP.value,
+}
+
+
+def headline(explanation: Explanation) -> str:
+    """One sentence: what the request resolves to, or the reason that it ends with."""
+    plan = explanation.plan
+    target = _name(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
+    verb = "publishes to" if plan[c.OBJECT_TYPE] == ObjectType.TOPIC else "puts to"
+    via = " (over a cluster channel)" if plan[c.VIA] == Via.CLUSTER else ""
+    start = f"{plan[c.QMGR]} {verb} {target}{via}: "
+    if plan[c.REASON] != 0:
+        verdict = explanation.assessment.summary
+        cause = "".join(f" - {x.text}" for x in explanation.causes if x.text not in verdict)
+        return f"{start}fails with {reason_text(plan[c.REASON])}{cause}"
+    if plan.get(c.TOPICSTR) is not None:
+        start += f"publishes to {plan[c.TOPICSTR]}: "
+    return start + _destination(explanation)
+
+
+def render(explanation: Explanation) -> RenderableType:
+    """The whole explanation, for a terminal of 100 columns or more."""
+    plan = explanation.plan
+    parts: list[RenderableType] = [*verdict_lines(explanation.assessment), Text()]
+    parts.append(Text(headline(explanation), style="bold"))
+    parts += [Text(line) for line in cause_lines(explanation)]
+    parts.append(Text(_way(plan), style="dim"))
+    parts += [Text(words, style="dim") for words in explanation.notes]
+    details = tuple(x.detail for x in explanation.flow.endings if x.is_harm)  # shown below
+    warnings = (x for x in explanation.warnings if not x.endswith(details))
+    parts += [Text(f"warning: {words}", style="yellow") for words in warnings]
+    if explanation.candidates:
+        parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
+    if explanation.routes:
+        parts += [Text(), routes_table(explanation), Text(_bound(explanation), style="dim")]
+        parts += [Text(line, style="dim") for line in _rounding(explanation.routes)]
+    if _ends_elsewhere(explanation):
+        parts += [Text(), dispositions_table(explanation.flow)]
+        parts += map(Text, problem_lines(explanation.flow))
+    if explanation.fix_check:
+        parts += [Text(), Text(explanation.fix_check.text)]
+    return Group(*parts)
+
+
+def _ends_elsewhere(explanation: Explanation) -> bool:
+    """Whether the first hop does not already show how the messages end."""
+    flow = explanation.flow
+    if explanation.plan[c.REASON]:
+        return any(x.is_unknown for x in flow.endings)
+    shown = {(x[c.DEST_QMGR], x[c.DEST_OBJECT]) for x in explanation.routes}
+    shown.add((flow.put.qmgr, explanation.plan[c.RESOLVED_OBJECT]))
+    return bool(flow.problems) or any((x.qmgr, x.queue) not in shown for x in flow.endings)
+
+
+def cause_lines(explanation: Explanation) -> Iterator[str]:
+    """Yield what the headline leaves out: routes that fail, the message's fate, and the fix."""
+    for cause in explanation.causes:
+        if explanation.plan[c.REASON] == 0:
+            yield f"some routes fail with {reason_text(cause.reason)}: {cause.text}"
+        yield from cause.advice
+
+
+def share_text(route: Row) -> str:
+    """Format a route's share, with the reason code if puts that take the route fail."""
+    fails = f" (fails: {route[c.PUT_REASON]})" if route.get(c.PUT_REASON) else ""
+    return f"{route['expected_share']:.1%}{fails}"
+
+
+def _name(name: str, qmgr: str) -> str:
+    return f"{name} on {qmgr}" if qmgr else name
+
+
+def _destination(explanation: Explanation) -> str:
+    plan = explanation.plan
+    name, qmgr = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR]
+    is_topic = topic_string(plan) is not None
+    if plan[c.KIND] == PlanKind.LOCAL:
+        return "stays on this queue manager" if is_topic else f"the local queue {name}"
+    if plan[c.KIND] == PlanKind.XMITQ:
+        end = f" for {name} on {qmgr}" if qmgr else f" for {name}"
+        return f"transmission queue {plan[c.XMITQ]}{end}; no workload balancing"
+    count = len(explanation.routes)
+    routes = "1 route" if count == 1 else f"{count} routes"
+    if plan[c.KIND] == PlanKind.TOPIC and plan["choices"] > 1:
+        return f"topic {name}, a copy to each of {plan['choices']} queue managers"
+    kind = {PlanKind.QUEUE: "cluster queue", PlanKind.TOPIC: "topic"}.get(plan[c.KIND])
+    what = f"{kind} {name}" if kind else f"{name} on queue manager {qmgr}"
+    return f"{what}, {routes} from {len(explanation.candidates)} candidates"
+
+
+def _way(plan: Row) -> str:
+    """Snapshot, and the names passed where there is more than the one asked for."""
+    path = plan[c.RESOLUTION_PATH] or []
+    passed = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
+    return f"snapshot {plan[c.SNAPSHOT_ID]}{passed}"
+
+
+def _candidates_table(explanation: Explanation) -> Listing:
+    rows, numbers = [], ("rank", "prty", "net")
+    for row in explanation.candidates:
+        survives = row[c.ELIMINATED_BY] is None
+        cells = (
+            _destination_of(row),
+            row[c.CHANNEL],
+            _clusters(row),
+            f"{row[c.CHANNEL_RANK]}/{row[c.QUEUE_RANK]}",
+            f"{row[c.CHANNEL_PRTY]}/{row[c.QUEUE_PRTY]}",
+            str(row[c.NETPRTY]),
+            row[c.STATUS],
+            verdict_text(row, row["why"]),
+        )
+        rows.append([Text(x or "", "green" if survives else "") for x in cells])
+    headings = ("destination", "channel", "cluster", *numbers, "status", "verdict")
+    return Listing(headings, rows, numbers)
+
+
+def _destination_of(row: Row) -> str:
+    if row[c.IS_LOCAL]:
+        return f"{row[c.DEST_QMGR]} (local)"
+    return f"{row[c.DEST_QMGR]} (alias)" if row[c.IS_ALIAS] else str(row[c.DEST_QMGR])
+
+
+def _clusters(row: Row) -> str:
+    """The cluster, or both where instance and channel differ."""
+    if row[c.INSTANCE_CLUSTER] == row[c.CHANNEL_CLUSTER]:
+        return str(row[c.CHANNEL_CLUSTER])
+    return f"{row[c.INSTANCE_CLUSTER]}/{row[c.CHANNEL_CLUSTER]}"
+
+
+def routes_table(explanation: Explanation) -> Listing:
+    """List the routes with their shares."""
+    rows = [
+        (
+            share_text(route),
+            _destination_of({**route, c.IS_ALIAS: False}),
+            route[c.CHANNEL],
+            route[c.CLUSTER],
+            route[c.XMITQ] or "-",
+            str(route[c.CLWLWGHT]),
+        )
+        for route in explanation.routes
+    ]
+    headings = ("share", "route", "channel", "cluster", "transmission queue", "weight")
+    return Listing(headings, rows, ("share", "weight"))
+
+
+def _rounding(routes: Iterable[Row]) -> Iterator[str]:
+    """Yield a note if integer division keeps the shares from being in the ratio of the weights."""
+    weights = {route[c.CLWLWGHT] for route in routes if 0 < route["expected_share"] < 1}
+    if len({weight * (1000 // weight) for weight in weights if weight}) > 1:
+        yield (
+            "Shares only approximate the weights, because MQ rounds 1000 / CLWLWGHT down.\n"
+            "(Each message adds that amount to its channel's counter; the lowest counter is next.)"
+        )
+
+
+def _bound(explanation: Explanation) -> str:
+    """How often the choice is made."""
+    if all(route[c.IS_LOCAL] for route in explanation.routes):
+        return "Only the local queue remains, so there is no workload balancing or binding."
+    if topic_string(explanation.plan) is not None:
+        return f"MQ chooses routes for each publication. {_LONG_RUN}"
+    bind = explanation.request.bind
+    given = f"DEFBIND({explanation.plan[c.BIND_DEFAULT]})" if bind == Bind.AS_Q_DEF else bind
+    option = _DEFBINDS[explanation.plan[c.BIND_DEFAULT]] if bind == Bind.AS_Q_DEF else bind
+    return f"{given}: {_BINDS[option]}. {_LONG_RUN}"

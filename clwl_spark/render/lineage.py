@@ -1,0 +1,150 @@
+"""What a command reads and writes, told to a lineage server by OpenLineage.
+
+Where events go is the client's to know: `OPENLINEAGE_URL`, `OPENLINEAGE_CONFIG` or its other
+variables, or a file `openlineage.yml`.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+import structlog
+
+from clwl_spark.filesystem.locations import is_uri
+from clwl_spark.spark.conf import setting
+from clwl_spark.store.creation import TableAccess, noted
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.local_reads import newest_version
+from clwl_spark.store.spark_tables import BUILT_IN
+from clwl_spark.tables import TABLES
+from clwl_spark.version import __version__
+
+if TYPE_CHECKING:
+    from openlineage.client.event_v2 import RunState
+
+_NAMESPACE: Final = "clwl"
+_PRODUCER: Final = "urn:clwl-spark:"
+_SCHEMES: Final = {"s3a": "s3", "s3n": "s3", "abfs": "abfss", "wasb": "wasbs"}
+"""OpenLineage has one scheme for each kind of store."""
+_BUCKETS: Final = ("s3", "gs", "wasbs", "abfss")
+
+
+@contextmanager
+def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]:
+    """Tell that a command has begun, and how it ended, with the tables that it read and wrote.
+
+    A server that cannot be told keeps nobody from working: it is a line in the log.
+
+    Args:
+        command: the job's name.
+        lake: whose tables they are.
+        reads: names of the tables whose rows it is going to read; the end tells of more.
+
+    Raises:
+        ImportError: the client is not installed.
+    """
+    emitter = _Emitter(command, lake, tuple(dict.fromkeys(reads)))
+    emitter.start()
+    with noted() as used:
+        try:
+            yield
+        except BaseException as error:
+            # A signal ends a command with what is no Exception.
+            emitter.end("FAIL" if isinstance(error, Exception) else "ABORT", used)
+            raise
+    emitter.end("COMPLETE", used)
+
+
+class _Emitter:
+    """The events of one run of a command."""
+
+    def __init__(self, command: str, lake: Lake, reads: tuple[str, ...]) -> None:
+        from openlineage.client import OpenLineageClient  # noqa: PLC0415  (5 s that few want)
+        from openlineage.client.uuid import generate_new_uuid  # noqa: PLC0415
+
+        self._client = OpenLineageClient()
+        self._run_id = str(generate_new_uuid())
+        self._job = command
+        self._lake = lake
+        self._reads = reads
+        self._before = _versions(lake)
+        self._server = _catalog_server(lake) if lake.in_catalog else ""
+
+    def start(self) -> None:
+        self._emit("START", self._reads, ())
+
+    def end(self, state: str, used: TableAccess) -> None:
+        lake, after = self._lake, _versions(self._lake)
+        new = [x for x, version in after.items() if version != self._before.get(x)]
+        # Spark's commits are not told from those of other writers.
+        written = [x for x in new if not lake.is_embedded or lake.path(x) in used.written]
+        read = [x for x in after if lake.uses_delta_rs and lake.path(x) in used.read]
+        self._emit(state, dict.fromkeys([*self._reads, *read]), written)
+        self._client.close()
+
+    def _emit(self, state: str, read: Iterable[str], written: Iterable[str]) -> None:
+        from openlineage.client import event_v2 as ol  # noqa: PLC0415
+
+        kind: RunState = ol.RunState[state]
+        event = ol.RunEvent(
+            eventType=kind,
+            eventTime=datetime.now(UTC).isoformat(),
+            run=ol.Run(runId=self._run_id),
+            job=ol.Job(namespace=_NAMESPACE, name=self._job),
+            producer=_PRODUCER + __version__,
+            inputs=[ol.InputDataset(*self._name(x)) for x in read if self._is(x)],
+            outputs=[ol.OutputDataset(*self._name(x)) for x in written],
+        )
+        try:
+            self._client.emit(event)
+        except Exception as error:  # noqa: BLE001  (whatever a transport raises)
+            logger: Any = structlog.get_logger()
+            why = (
+                f"the OpenLineage event could not be sent: {error}. The command continues; check "
+                "the OpenLineage server and its address"
+            )
+            logger.warning("lineage", untold=state, why=why)
+
+    def _name(self, table: str) -> tuple[str, str]:
+        return _dataset_name(self._lake, table, self._server)
+
+    def _is(self, table: str) -> bool:
+        """Whether a table is there; of a catalog's one that is read, it is taken for granted."""
+        return not self._lake.uses_delta_rs or self._before.get(table) is not None
+
+
+def _versions(lake: Lake) -> Mapping[str, int | None]:
+    """The newest version of each table, those of hops too; None = not there, or in a catalog."""
+    from clwl_spark.pipeline.hops.migration import later_hops  # noqa: PLC0415  (all of routing)
+
+    if not lake.uses_delta_rs:
+        return dict.fromkeys(TABLES)
+    names = dict.fromkeys(here.name_of(x) for here in (lake, *later_hops(lake)) for x in TABLES)
+    return {x: newest_version(lake.path(x)) for x in names}
+
+
+def _catalog_server(lake: Lake) -> str:
+    """Return host and port of the lake's catalog, or '' if the session's settings lack them."""
+    catalog = lake.root.partition(".")[0]
+    names = [f"spark.sql.catalog.{catalog}.uri", "spark.databricks.workspaceUrl"]
+    if catalog == BUILT_IN:
+        names = ["spark.hadoop.hive.metastore.uris", "hive.metastore.uris"]
+    uri = next(filter(None, (setting(lake.spark, x, "") for x in names)), "").partition(",")[0]
+    return urlsplit(uri if "//" in uri else f"//{uri}").netloc.rpartition("@")[2]
+
+
+def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
+    """Return a table's namespace and name as OpenLineage's "Naming Conventions" specify them."""
+    if lake.in_catalog:
+        catalog, _, schema = lake.root.partition(".")
+        kind, within = ("hive", schema) if catalog == BUILT_IN else ("unitycatalog", lake.root)
+        return f"{kind}://{server}" if server else kind, f"{within}.{table}"
+    place = lake.path(table)
+    if not is_uri(place):
+        return "file", place
+    parts = urlsplit(place)
+    scheme = _SCHEMES.get(parts.scheme, parts.scheme)
+    namespace = f"{scheme}://{parts.netloc}" if parts.netloc else scheme
+    return namespace, parts.path.strip("/") if scheme in _BUCKETS else parts.path

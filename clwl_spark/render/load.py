@@ -1,0 +1,39 @@
+"""The summary of a load."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from clwl_spark.render.terminal import Listing, count_table
+from clwl_spark.traffic.summary import LoadSummary
+
+MOST_SHOWN: Final = 20
+
+
+def load_table(summary: LoadSummary) -> Listing:
+    """What was loaded."""
+    rows = {
+        "files": summary.files,
+        "files already loaded": summary.known,
+        **summary.rows,
+        **({"  synthetic": summary.synthetic} if summary.synthetic else {}),
+        "rejected records": len(summary.rejects),
+    }
+    if summary.timeline is not None:
+        rows["snapshots"] = summary.timeline.snapshots
+        rows["  changed rows"] = summary.timeline.changes
+    document = summary.to_json()
+    rows |= {x: document[x] for x in ("from", "to") if document[x]}
+    return count_table("Loaded" if summary.written else "Nothing written", rows)
+
+
+def mapping_lines(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:
+    """Which field was taken for which column, each mapping once."""
+    by_mapping: dict[tuple[tuple[str, str], ...], str] = {}
+    for file, fields in mappings.items():
+        named = tuple((column, name) for column, name in fields.items() if column != name)
+        by_mapping.setdefault(named, file)
+    return [
+        f"{file}: " + ", ".join(f"{column} = {name}" for column, name in pairs)
+        for pairs, file in list(by_mapping.items())[:MOST_SHOWN]
+        if pairs
+    ]

@@ -1,0 +1,1 @@
+"""The HTML report on routed messages."""

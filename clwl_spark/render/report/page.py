@@ -1,0 +1,360 @@
+"""Build the report's single HTML file."""
+
+import json
+import re
+from base64 import b64encode
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, replace
+from enum import StrEnum
+from hashlib import sha256
+from html import escape
+from importlib.resources import files
+from shlex import quote
+from typing import Any, Final, TypeVar
+
+from clwl_spark.analyses.conform.causes import summary
+from clwl_spark.checks.findings import Finding, Impact, rank
+from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
+from clwl_spark.mq.vocabulary import ObjectType, RejectError
+from clwl_spark.pipeline.ledger.run_record import own_opens_notes
+from clwl_spark.render import conform
+from clwl_spark.render.report.data import (
+    ChannelStory,
+    Deviation,
+    FailedPuts,
+    ReportData,
+    TrafficShift,
+)
+from clwl_spark.render.terminal import printable
+from clwl_spark.render.wording import count, counted, named, percent, reason, request, way
+from clwl_spark.rows import Row
+
+# MERGED surprises:
+# What a reader may not expect, each in a sentence with its figures, most messages first.
+
+
+class SurpriseKind(StrEnum):
+    """What sort of surprise it is."""
+
+    FAILS = "FAILS"
+    REJECTED = "REJECTED"
+    DEVIATES = "DEVIATES"
+    HELD = "HELD"
+    AVOIDED = "AVOIDED"
+    MOVED = "MOVED"
+    IDLE = "IDLE"
+    LATE = "LATE"
+
+
+_Found = TypeVar("_Found", ChannelStory, FailedPuts)
+
+
+def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str = "") -> Finding:
+    """Build a finding about routed messages. The verdict comes from the dispositions, not these."""
+    return Finding(kind, "", about, text, "", Impact.RISK, confirm=ask, recorded=messages)
+
+
+def surprise_json(finding: Finding) -> dict[str, Any]:
+    """Return an element of `surprises` in the document of `clwl report --json`."""
+    values = (finding.kind, finding.object, finding.messages, finding.summary, finding.confirm)
+    return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
+
+
+def surprises(data: ReportData) -> list[Finding]:
+    """Return the findings at the first hop, those with the most messages first."""
+    ranked = sorted(_all(data), key=lambda x: (rank(x), x.summary))
+    place = data.head.place
+    return [
+        replace(x, confirm=f"{x.confirm} {place}") if x.confirm and place else x for x in ranked
+    ]
+
+
+def _all(data: ReportData) -> Iterator[Finding]:
+    newest = data.head.newest
+    yield from (_failing(_looked_up(x, newest)) for x in data.failures.rows)
+    yield from (_rejected(error, n) for error, n in data.failures.rejected.items())
+    yield from (_late(qmgr, n) for qmgr, n in data.failures.out_of_order.items())
+    yield from map(_deviating, data.deviations)
+    yield from map(_moved, data.moves)
+    yield from (_waiting(_looked_up(x, newest)) for x in data.held)
+    yield from (_kept_from(_looked_up(x, newest)) for x in data.avoided)
+    yield from (_idle(_looked_up(x, newest)) for x in data.idle)
+
+
+def _looked_up(finding: _Found, newest: str) -> _Found:
+    """Without the snapshot where a command looks at it anyhow."""
+    return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
+
+
+def _failing(failure: FailedPuts) -> Finding:
+    name = request(failure.object_name, failure.object_qmgr)
+    which = (
+        f"All {counted(failure.messages, 'message')}"
+        if failure.messages == failure.asked > 1
+        else "The only message"
+        if failure.asked == 1
+        else f"{count(failure.messages)} of {counted(failure.asked, 'message')}"
+    )
+    return _surprise(
+        SurpriseKind.FAILS,
+        name,
+        failure.messages,
+        f"{which} put on {named(failure.qmgr)} to {name} failed with {reason(failure.reason)}.",
+        _explain(failure, failure.object_qmgr, failure.snapshot_id),
+    )
+
+
+_REJECTED: Final = {
+    RejectError.NO_QMGR: "qmgr is missing",
+    RejectError.NO_PUT_SEQ: "put_seq is missing",
+    RejectError.NO_PUT_TIME: "put_time is missing",
+    RejectError.UNKNOWN_OBJECT_TYPE: "object_type is not QUEUE or TOPIC",
+    RejectError.NO_OBJECT: "object_name is missing",
+    RejectError.UNKNOWN_BIND: "bind is not a valid MQ bind option",
+    RejectError.UNKNOWN_VIA: "via is not LOCAL or CLUSTER",
+    RejectError.BAD_NUMBER: "put_seq or open_id is not a 64-bit integer",
+    RejectError.BAD_PUT_TIME: "put_time is not a valid timestamp in the years 1 to 9999",
+    RejectError.NOT_UTF8: "a name is not valid UTF-8",
+    RejectError.NO_SNAPSHOT: "no valid snapshot was in effect at put_time",
+    RejectError.DUPLICATE: "qmgr, put_seq and message_id match an already routed message",
+}
+
+
+def why_rejected(error: str) -> str:
+    """An error of rejected_messages in words; blank = it is not one of this package's."""
+    return _REJECTED[RejectError(error)] if error in list(RejectError) else ""
+
+
+def _rejected(error: str, messages: int) -> Finding:
+    why = why_rejected(error)
+    verb = "was" if messages == 1 else "were"
+    sentence = f"{counted(messages, 'message')} {verb} rejected with {named(error)}"
+    return _surprise(
+        SurpriseKind.REJECTED,
+        named(error),
+        messages,
+        f"{sentence}: {why}." if why else f"{sentence}.",
+    )
+
+
+def _late(qmgr: str, messages: int) -> Finding:
+    return _surprise(
+        SurpriseKind.LATE,
+        named(qmgr),
+        messages,
+        f"{counted(messages, 'outcome')} on {named(qmgr)} arrived out of order. A higher put_seq "
+        "had already been routed, so the predicted destination may differ from the real one.",
+    )
+
+
+def _deviating(deviation: Deviation) -> Finding:
+    name = named(deviation.object_name)
+    return _surprise(
+        SurpriseKind.DEVIATES,
+        name,
+        deviation.misplaced,
+        f"{way(deviation.dest_qmgr, deviation.channel)} received {percent(deviation.share)} of the "
+        f"puts from {named(deviation.qmgr)} to {name}; {percent(deviation.expected)} was expected. "
+        f"The difference is {count(deviation.misplaced)} of "
+        f"{counted(deviation.messages, 'message')}.",
+        _explain(deviation),
+    )
+
+
+def _moved(move: TrafficShift) -> Finding:
+    name = named(move.object_name)
+    return _surprise(
+        SurpriseKind.MOVED,
+        name,
+        move.moved,
+        f"Under snapshot {named(move.snapshot_id)}, {count(move.moved)} of "
+        f"{counted(move.messages, 'message')} that {named(move.qmgr)} put to {name} changed "
+        f"route. The share of {way(move.dest_qmgr, move.channel)} went from "
+        f"{percent(move.before)} to {percent(move.after)}.",
+        _explain(move, snapshot_id=move.snapshot_id),
+    )
+
+
+def _waiting(story: ChannelStory) -> Finding:
+    channel = named(story.channel)
+    return _surprise(
+        SurpriseKind.HELD,
+        channel,
+        story.messages,
+        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} had to wait for "
+        f"{channel} to {named(story.dest_qmgr)}, which was down. Most were put to "
+        f"{_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
+    )
+
+
+def _kept_from(story: ChannelStory) -> Finding:
+    channel, dest = named(story.channel), named(story.dest_qmgr)
+    because = {
+        PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
+        RESUMED: f"{dest} is suspended (rule 7)",
+    }.get(
+        story.rule or 0,
+        f"it is {named(story.status)} and another channel has a better status (rule {story.rule})",
+    )
+    return _surprise(
+        SurpriseKind.AVOIDED,
+        channel,
+        story.messages,
+        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} could not use "
+        f"{channel} to {dest} because {because}. Most were put to {_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
+    )
+
+
+def _idle(story: ChannelStory) -> Finding:
+    return _surprise(
+        SurpriseKind.IDLE,
+        named(story.channel),
+        story.messages,
+        f"{named(story.channel)} to {named(story.dest_qmgr)} carried nothing from "
+        f"{named(story.qmgr)}, although it was a valid route for "
+        f"{counted(story.messages, 'message')}. Most were put to {_request_text(story)}.",
+        _explain(story, story.object_qmgr, story.snapshot_id),
+    )
+
+
+def _request_text(story: ChannelStory) -> str:
+    return request(story.object_name, story.object_qmgr)
+
+
+def _explain(
+    finding: Deviation | TrafficShift | ChannelStory | FailedPuts,
+    object_qmgr: str = "",
+    snapshot_id: str = "",
+) -> str:
+    """The command that explains such a put; blank where a name cannot be copied as it is shown."""
+    names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
+    if any(name and named(name, len(name)) != name for name in names):
+        return ""
+    words = ["clwl explain --from", quote(finding.qmgr), "--object", quote(finding.object_name)]
+    if object_qmgr.strip():
+        words += ["--object-qmgr", quote(object_qmgr)]
+    if finding.object_type == ObjectType.TOPIC:
+        words += ["--object-type TOPIC"]
+    if snapshot_id:
+        words += ["--snapshot", quote(snapshot_id)]
+    return " ".join(words)
+
+
+# MERGED page:
+# Build the report's one file from the explorer's scripts and styles, and saved documents.
+
+
+_STATIC: Final = files("clwl_spark") / "web" / "static"
+_IMPORT: Final = re.compile(r'^(import .* from ")\./(.*)(";)$', re.MULTILINE)
+_ENTRY: Final = "report.js"
+
+
+def page(title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = "") -> str:
+    """Return the HTML file. Its security policy lets it run its own scripts and load nothing.
+
+    Args:
+        title: the page's title.
+        documents: what the explorer would request, by path and query.
+        lead: the paragraphs that are shown where scripts do not run, as in a mail preview.
+        html: a last section, which the caller has escaped.
+    """
+    style = (_STATIC / "explorer.css").read_text(encoding="utf-8")
+    modules = json.dumps({"imports": _modules()})
+    start = f'import "clwl/{_ENTRY}";'
+    policy = (
+        f"default-src 'none'; script-src data: {_hashed(modules)} {_hashed(start)}; "
+        f"style-src {_hashed(style)}; img-src data:; base-uri 'none'; form-action 'none'"
+    )
+    # Without a "<", no name can end the script element.
+    saved = json.dumps(documents, default=str, separators=(",", ":")).replace("<", "\\u003c")
+    icon = _data_url("image/svg+xml", (_STATIC / "icon.svg").read_text(encoding="utf-8"))
+    paragraphs = "".join(f"<p>{escape(printable(x))}</p>" for x in lead)
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="{policy}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{escape(printable(title))}</title>
+<link rel="icon" href="{icon}">
+<style>{style}</style>
+<script type="importmap">{modules}</script>
+<script type="module">{start}</script>
+</head>
+<body class="report">
+<header><span class="brand"><img src="{icon}" alt="" width="24" height="24">clwl</span>
+<h1>{escape(printable(title))}</h1></header>
+<main>
+<div id="summary">{paragraphs}<p class="muted">The map and the tables need JavaScript.</p></div>
+<div id="content"></div>
+<div id="stage" hidden><section id="panel" aria-label="Causes" tabindex="0"></section>
+<section id="canvas" aria-label="Map"></section></div>
+<div id="page"></div>
+{html}
+</main>
+<script type="application/json" id="saved">{saved}</script>
+</body>
+</html>
+"""
+
+
+def _modules() -> dict[str, str]:
+    """Return an import map with the report's script and those that it imports.
+
+    A browser does not import files from a page on disk, and a data URL has no relative paths.
+    """
+    names, urls = [_ENTRY], {}
+    for name in names:
+        source = _STATIC.joinpath(*name.split("/")).read_text(encoding="utf-8")
+        names += sorted({x[2] for x in _IMPORT.finditer(source)}.difference(names))
+        urls[f"clwl/{name}"] = _data_url("text/javascript", _IMPORT.sub(r"\1clwl/\2\3", source))
+    return urls
+
+
+def _data_url(media_type: str, text: str) -> str:
+    return f"data:{media_type};base64,{b64encode(text.encode()).decode()}"
+
+
+def _hashed(text: str) -> str:
+    return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
+
+
+def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: str) -> Row:
+    """Return what only the report shows: its period, and the shares and rules of the first hop."""
+    head = data.head
+    return {
+        "head": asdict(head),
+        "warning": warning,
+        "notes": [*own_opens_notes(head.own_opens)],
+        "surprises": [*map(surprise_json, surprises)],
+        "shares": [*map(asdict, data.shares)],
+        "pairs": data.pairs,
+        "rules": _rules(data),
+        "publications": [*map(asdict, data.publications)],
+    }
+
+
+def _rules(data: ReportData) -> list[Row]:
+    """Return the candidates that each step of the algorithm eliminates, and those that remain."""
+    left = data.funnel.candidates
+    rows = [{"rule": "all candidates", "eliminated": None, "remaining": left}]
+    for numbers in ORDER[data.head.algorithm]:
+        first = BY_NUMBER[numbers[0]]
+        span = "-".join(map(str, dict.fromkeys((numbers[0], numbers[-1]))))
+        name = first.name if first.number == EXIT else f"{span} {first.step or first.name}"
+        gone = sum(data.funnel.eliminated.get(x, 0) for x in numbers)
+        rows.append({"rule": name, "eliminated": gone, "remaining": (left := left - gone)})
+    return rows if data.funnel.candidates else []
+
+
+def conformity_section(data: ReportData) -> str:
+    """Return the comparison with MQ's own records, as `clwl conform --html` shows it."""
+    if not data.conformity:
+        return ""
+    lead = escape(printable(summary(data.conformity)))
+    return (
+        f'<details id="conformity"><summary><strong>Predicted and observed routes</strong>: {lead}'
+        f"</summary>{conform.parts(data.conformity)}</details>"
+    )

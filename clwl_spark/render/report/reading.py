@@ -1,0 +1,260 @@
+"""Read a lake into the report's records."""
+
+from collections import Counter
+from collections.abc import Callable
+from shlex import quote
+from typing import Any, Final
+
+from pyspark.sql import Window
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.conform.conform import conform
+from clwl_spark.analyses.conform.match import ALL
+from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.pipeline.hops.dispositions import count_dispositions
+from clwl_spark.pipeline.ledger.run_record import own_opens
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.render.report import routes as steps
+from clwl_spark.render.report.aggregate import (
+    COUNT,
+    FIRST,
+    OUT_OF_ORDER,
+    Aggregate,
+    aggregated,
+    expected_ways,
+    moment_of,
+    publications,
+)
+from clwl_spark.render.report.data import (
+    FailedPuts,
+    Failures,
+    FlowSeries,
+    Head,
+    ReportData,
+    SnapshotUse,
+)
+from clwl_spark.render.report.routes import busiest_objects, deviations, moves, shares
+from clwl_spark.routing.hops import paths_by_snapshot
+from clwl_spark.routing.options import RouteOptions
+from clwl_spark.rows import Row
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.frames import greatest_by
+from clwl_spark.spark.parallel import run_parallel
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import OBSERVED_ROUTES, REJECTED_MESSAGES, SNAPSHOTS
+from clwl_spark.tables import columns as c
+
+# MERGED traffic:
+# Sums of the aggregate: the head, the busiest puts, the flows over time, and the failures.
+
+
+TOP_DESTINATIONS: Final = 7
+TOP_FAILURES: Final = 20
+TOP_SENDERS: Final = 20
+_ALL: Final = "in_all"
+_VALID: Final = "valid"
+
+
+def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse, ...]:
+    """The snapshots of the outcomes, in order of validity."""
+    valid = lake.read_or_empty(SNAPSHOTS.name).select(
+        c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_VALID)
+    )
+    rows = (
+        aggregate.rows.where(F.col(c.SNAPSHOT_ID).isNotNull())
+        .groupBy(c.SNAPSHOT_ID)
+        .agg(F.sum(COUNT).alias(COUNT), F.min(FIRST).alias(FIRST))
+        .join(valid, c.SNAPSHOT_ID, "left")
+        .orderBy(F.coalesce(_VALID, FIRST), c.SNAPSHOT_ID)
+        .collect()
+    )
+    return tuple(SnapshotUse(x[c.SNAPSHOT_ID], moment_of(x[_VALID]), x[COUNT]) for x in rows)
+
+
+def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
+    """How many outcomes there are, and how many of them have a reason."""
+    failing = F.when(F.col(c.REASON) != 0, F.col(COUNT)).otherwise(0)
+    ((outcomes, failed),) = aggregate.rows.agg(
+        F.sum(COUNT).alias(COUNT), F.sum(failing).alias("failed")
+    ).collect()
+    return outcomes, failed
+
+
+def busiest_puts(aggregate: Aggregate, most: int) -> tuple[dict[str, Any], ...]:
+    """Return the combinations of sender and object that have the most outcomes."""
+    put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
+    puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
+    return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(most).collect())
+
+
+def timeline(aggregate: Aggregate) -> FlowSeries:
+    """Messages per bucket and destination; the busiest destinations are told apart."""
+    in_all: Counter[str] = Counter()
+    for (_, dest), count in aggregate.over_time.items():
+        in_all[dest] += count
+    busiest = sorted(in_all, key=lambda name: (-in_all[name], name))[:TOP_DESTINATIONS]
+    counts: Counter[tuple[int, str | None]] = Counter()
+    for (bucket, dest), count in aggregate.over_time.items():
+        counts[bucket, dest if dest in busiest else None] += count
+    return FlowSeries(aggregate.width, tuple(busiest), dict(counts))
+
+
+def failures(lake: TableSource, aggregate: Aggregate, failed: int) -> Failures:
+    """Reasons by request, errors of rejected messages, and who put out of order."""
+    request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+    most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
+    by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(F.sum(COUNT).alias(COUNT), most)
+    all_puts = F.sum(COUNT).over(Window.partitionBy(*request))
+    rows = (
+        by_reason.withColumn(_ALL, all_puts)
+        .where(F.col(c.REASON) != 0)
+        .orderBy(F.desc(COUNT), *request, c.REASON)
+        .limit(TOP_FAILURES)
+        .collect()
+    )
+    top_failures = tuple(
+        FailedPuts(
+            row[c.QMGR], row[c.OBJECT_NAME], row[c.OBJECT_QMGR], row[c.REASON], row[COUNT],
+            row[_ALL], row[c.OBJECT_TYPE], row[c.SNAPSHOT_ID] or "",
+        )
+        for row in rows
+    )  # fmt: skip
+    others = failed - sum(x.messages for x in top_failures)
+    return Failures(top_failures, others, _rejected(lake), _out_of_order(aggregate))
+
+
+def _rejected(lake: TableSource) -> dict[str, int]:
+    """Rejected messages by error, the most first."""
+    errors = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
+    counts = (
+        lake.read_or_empty(REJECTED_MESSAGES.name)
+        .groupBy(errors)
+        .agg(F.count(F.lit(1)).alias(COUNT))
+    )
+    return {x[c.ERROR]: x[COUNT] for x in counts.orderBy(F.desc(COUNT), c.ERROR).collect()}
+
+
+def _out_of_order(aggregate: Aggregate) -> dict[str, int]:
+    """Messages out of order by the queue manager that they were put on, the most first."""
+    late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
+    counts = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
+    top = counts.orderBy(F.desc(OUT_OF_ORDER), c.QMGR).limit(TOP_SENDERS)
+    return {x[c.QMGR]: x[OUT_OF_ORDER] for x in top.collect()}
+
+
+# MERGED reading:
+# From a lake to what a report says of it.
+#
+# The outcomes are read twice; all else is made of their sums, and only small results are collected.
+
+
+_DEFAULTS: Final = RouteOptions()
+LISTED_PUTS: Final = 100
+LOOKED_INTO: Final = 10
+"""Queue managers whose first disagreement is explained; clwl conform does more of them."""
+_OF_HEAD: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
+
+
+def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
+    """Sum up what was routed.
+
+    Args:
+        lake: with outcomes; its session is used as it is.
+        options: how it was routed, for its exit and `binding_ttl`; the semantics are the lake's.
+
+    Raises:
+        MissingLakeError: there are neither outcomes nor messages.
+        NothingRoutedError: there are no outcomes yet.
+    """
+    aggregate = aggregated(lake)
+    ladder = RuleSet(semantics_of(lake), load_exit(options.exit_function))
+    # Each is a row of small questions about few rows: while one is planned, another one runs.
+    parts: list[Callable[[], Row]] = [
+        lambda: _path_fields(lake, aggregate, ladder),  # the longest
+        lambda: _count_fields(lake, aggregate),
+        lambda: _plan_fields(lake, aggregate),
+        lambda: _share_fields(lake, aggregate),
+        lambda: {"conformity": _recorded(lake, options)},
+    ]
+    sections = run_parallel(lake.spark, lambda part: part(), parts)
+    fields = {name: value for part in sections for name, value in part.items()}
+    head = Head(
+        lake=lake.root,
+        own_opens=own_opens(lake),
+        newest=latest_snapshot(lake),
+        place=f"{lake.option} {quote(lake.root)}",
+        first=aggregate.first,
+        last=aggregate.last,
+        messages=fields["routed"] + fields["rejected"],
+        **{name: fields[name] for name in _OF_HEAD},
+    )
+    shown = {name: fields[name] for name in fields if name not in (*_OF_HEAD, "routed")}
+    return ReportData(head, **shown)
+
+
+def _path_fields(lake: Lake, aggregate: Aggregate, ladder: RuleSet) -> Row:
+    """Return the parts that share the path engine's plans."""
+    paths_of, newest = paths_by_snapshot(lake, ladder), latest_snapshot(lake)
+    return {
+        "paths": paths_of(newest) if newest else None,
+        "dispositions": count_dispositions(lake, ladder, paths_of=paths_of),
+        "publications": publications(aggregate, paths_of),
+    }
+
+
+def latest_snapshot(lake: Lake) -> str:
+    """Return the name of the latest valid snapshot, or an empty string."""
+    valid = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
+    return snapshot_catalog(lake).chosen(None) if valid else ""
+
+
+def _recorded(lake: Lake, options: RouteOptions) -> Conformity | None:
+    """Predictions beside records of where messages went, where there are any."""
+    if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
+        return None
+    return conform(lake, ALL, LOOKED_INTO, options.binding_ttl)
+
+
+def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
+    """What the sums say by themselves."""
+    outcomes, failed = outcome_counts(aggregate)
+    used, missing = snapshots_used(lake, aggregate), failures(lake, aggregate, failed)
+    return {
+        "outcomes": outcomes,
+        "failed": failed,
+        "rejected": sum(missing.rejected.values()),
+        "snapshots": used,
+        "failures": missing,
+        "moves": moves(aggregate, used),
+        "timeline": timeline(aggregate),
+        "puts": busiest_puts(aggregate, LISTED_PUTS),
+    }
+
+
+def _plan_fields(lake: Lake, aggregate: Aggregate) -> Row:
+    """What the plans say of the messages."""
+    plans = steps.ladder(lake, aggregate)
+    holding, waiting = steps.holding_channels(lake, aggregate, plans)
+    return {
+        "routed": steps.messages_routed(plans),
+        "algorithm": semantics_of(lake).algorithm,
+        "idle": steps.idle_channels(plans),
+        "avoided": steps.avoided_channels(plans),
+        "held": holding,
+        "waiting": waiting,
+        "funnel": steps.funnel(plans),
+    }
+
+
+def _share_fields(lake: Lake, aggregate: Aggregate) -> Row:
+    """Which way the messages went, against what is expected."""
+    way_shares = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
+    busiest, pairs, paired = busiest_objects(way_shares)
+    return {
+        "shares": busiest,
+        "pairs": pairs,
+        "paired": paired,
+        "deviations": deviations(way_shares),
+    }

@@ -1,0 +1,169 @@
+"""Views, simulated knowledge and costs for a reader."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.analyses.repository.knowledge import Knowledge
+from clwl_spark.analyses.repository.model import Cluster
+from clwl_spark.analyses.repository.view import GONE, OBJECT_TABLES, RepositoryView
+from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import KEYWORDS, default_of
+from clwl_spark.render.snapshots import attribute_text
+from clwl_spark.render.terminal import Listing
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import moment_text
+
+MOST: Final = 40
+"""Rows of a table; `--json` has all of them."""
+
+
+_TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
+_BOOLEANS: Final = {"true": True, "false": False}
+
+
+def render_view(view: RepositoryView) -> RenderableType:
+    """A view of a lake, for a terminal of 100 columns or more."""
+    roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
+    others = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
+    eyes = {True: "its own view", False: "the full repositories' view"}
+    source = " and ".join(eyes[x] for x in sorted({y == view.qmgr for y in others}, reverse=True))
+    headline = (
+        f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
+        f"{moment_text(view.at, 'seconds')}"
+    )
+    parts: list[RenderableType] = [
+        Text(headline, style="bold"),
+        Text(
+            f"snapshot {view.snapshot_id}" + (f", based on {source}" if source else ""), style="dim"
+        ),
+    ]
+    for headings, rows in (
+        ("kind, name, queue manager, cluster, seen as", map(_seen, view.known)),
+        ("not seen, name, queue manager, cluster, why", map(_not_seen, view.missing)),
+        ("out of date, name, queue manager, cluster, differs, since", map(_differs, view.stale)),
+    ):
+        parts += _titled(headings, list(rows))
+    parts += [
+        Text(
+            f"{commands.command('REFRESH', 'CLUSTER', row['cluster'] or ...)} would send at most "
+            f"{row['at_once']:,} "
+            f"messages immediately, and {row['total']:,} in total to rebuild the repository",
+            style="dim",
+        )
+        for row in view.refresh
+    ]
+    return Group(*parts)
+
+
+def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
+    """What queue managers know at the end of a simulation."""
+    parts: list[RenderableType] = [
+        Text(f"cluster {cluster.name} at {moment_text(cluster.now, 'seconds')}", style="bold")
+    ]
+    for knowledge in views:
+        role = "full" if knowledge.full else "partial"
+        parts.append(Text(f"{knowledge.qmgr}, {role} repository", style="bold"))
+        for headings, rows in (
+            (
+                "kind, name, queue manager, source, published, expires",
+                map(_simulated, knowledge.known),
+            ),
+            (
+                "not known, name, queue manager, why, where to check",
+                map(_unknown, knowledge.missing),
+            ),
+            ("out of date, name, queue manager, change, age", map(_outdated, knowledge.stale)),
+        ):
+            parts += _titled(headings, list(rows))
+        parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MOST]]
+    counts = ", ".join(f"{count:,} {kind}" for kind, count in sorted(cluster.sent.items()))
+    parts.append(Text(f"repository messages sent: {counts}", style="dim"))
+    return Group(*parts)
+
+
+def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
+    """Messages of REFRESH CLUSTER by size of the cluster."""
+    headings = {
+        "qmgrs": "queue managers",
+        "client": "unused, one",
+        "client_on_all": "unused, all",
+        "server": "used, one",
+        "server_on_all": "used, all",
+        "pubsub": "pub/sub, one",
+        "pubsub_on_all": "pub/sub, all",
+    }
+    cells = [[f"{row[name]:,}" for name in headings] for row in rows]
+    table = Listing([*headings.values()], cells, headings.values())
+    subtitle = (
+        f"{full} full repositories; each partial repository hosts {queues} queues and uses "
+        f"{queues}.\nunused, used: no other partial repository uses its queues, or all of them "
+        "do.\npub/sub: like unused, but the cluster has a cluster topic."
+    )
+    return Group(
+        Text(
+            "Messages sent by REFRESH CLUSTER on one partial repository, or on all of them",
+            style="bold",
+        ),
+        Text(subtitle, style="dim"),
+        Padding(table, (1, 0, 0, 0)),
+    )
+
+
+def _titled(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType]:
+    """A table of these rows with a line above, and below it how many are not shown."""
+    if not rows:
+        return []
+    more = [f"and {len(rows) - MOST:,} more: see --json"] if rows[MOST:] else []
+    return ["", Listing(headings.split(", "), rows[:MOST]), *more]
+
+
+def _seen(row: Row) -> tuple[str, ...]:
+    table, words = _TABLES[row["kind"]], []
+    for name, text in row["attributes"].items():
+        default = default_of(table, name)
+        value = _BOOLEANS[text] if isinstance(default, bool) and text else text
+        if text and (str(value) != str(default) or name in (c.QTYPE, c.DEFBIND, c.CLROUTE)):
+            words.append(attribute_text(table, name, int(text) if type(default) is int else value))
+    shown_as = " ".join(words)
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], shown_as
+
+
+def _not_seen(row: Row) -> tuple[str, ...]:
+    last = f" (last seen {row['last_seen']})" if row["last_seen"] else ""
+    where = row.get("stopped") or ""
+    stopped = (
+        f"; check the channels {where}" if where.startswith("between") else where and f"; {where}"
+    )
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], row["text"] + last + stopped
+
+
+def _differs(row: Row) -> tuple[str, ...]:
+    keywords = (KEYWORDS[_TABLES[row["kind"]]].get(x, "TYPE") for x in row["differs"])
+    what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
+    age = _age(row["age_seconds"])
+    since = f"{row['since']}, {'at least ' if row['at_least'] else ''}{age}"
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], what, since
+
+
+def _simulated(row: Row) -> tuple[str, ...]:
+    how = str(row["how"]).lower().replace("_", " ")
+    return row["kind"], row["name"], row["qmgr"], how, row["published"], row["expires"] or "-"
+
+
+def _unknown(row: Row) -> tuple[str, ...]:
+    return row["kind"], row["name"], row["qmgr"], row["text"], row["stopped"]
+
+
+def _outdated(row: Row) -> tuple[str, ...]:
+    owner = "deleted by owner" if row["defined"] is None else "altered by owner"
+    return row["kind"], row["name"], row["qmgr"], owner, _age(row["age_seconds"])
+
+
+def _age(seconds: int) -> str:
+    return str(timedelta(seconds=seconds)).removesuffix(", 0:00:00")

@@ -1,0 +1,391 @@
+"""A review for a terminal, as JUnit XML and as Markdown."""
+
+import re
+import shlex
+import textwrap
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from rich.text import Text
+
+from clwl_spark.analyses.review.result import ACCEPT_FILE, BackOut, Kind, Review, opened_name
+from clwl_spark.checks.findings import Cause, Finding
+from clwl_spark.filesystem.git import SourceLinks
+from clwl_spark.paths.put_plans import listed
+from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.render.terminal import printable
+from clwl_spark.render.verdicts import verdict_lines
+
+# MERGED review:
+# A review for a terminal and as JUnit XML, and the texts that all formats share.
+
+
+LIMIT: Final = 3
+"""Findings that each section describes in full by default."""
+
+_HEADINGS: Final[dict[str, str]] = {
+    Kind.STOPPED: "Messages that stop arriving",
+    Kind.DIVERTED: "Messages that end on a different queue",
+    Kind.CHANNEL: "Channels that may not start",
+    Kind.UNCONFIRMED: "Flows that cannot be followed",
+    Kind.UNREADABLE: "Changed lines that could not be read",
+    Kind.NO_READER: "Queues that nothing reads",
+    Kind.SHIFTED: "Shares that shift",
+    Kind.SINGLE_POINT: "New single points of failure",
+    Kind.ASSERTION: "Assertions",
+    Kind.REPAIRED: "Flows that are repaired",
+    Kind.REJECTED: "Commands that MQ would reject",
+    Kind.RESET: "Attributes that are silently reset",
+    Kind.ORDER: "Steps after which messages fail",
+    Kind.NOT_CHECKED: "Changes that could not be checked",
+    Kind.GATE: "Quality gates that fail",
+}
+_SCREEN: Final = 30
+"""A report with more lines describes only its first finding in full."""
+BRIEF_PER_FULL: Final = 4
+"""Findings that get one line, for each that --limit describes in full."""
+
+
+def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
+    """Yield the report for a terminal. The finding that the verdict states is not repeated."""
+    yield from verdict_lines(review.assessment)
+    sections = [*_sections(review, limit)]
+    is_crowded = limit <= LIMIT < len(review.concerns)
+    if is_crowded := is_crowded and sum(len(x) + 2 for _, x in sections) > _SCREEN:
+        sections = [*_sections(review, limit, is_crowded=True)]
+    for at, (heading, lines) in enumerate(sections):
+        if heading:
+            yield Text(heading if is_crowded and at > 1 else f"\n{heading}", style="bold")
+        yield from (Text(f"  {printable(x)}") for x in lines)
+    hint = f" For details, add --limit {len(review.concerns)}." if is_crowded else ""
+    yield Text(f"\n{totals(review)}{hint}", style="dim")
+
+
+def review_junit(review: Review) -> str:
+    """Return one test case for the verdict, and one for each finding."""
+    assessment = review.assessment
+    suite = ET.Element("testsuite", name="clwl review")
+    _add_case(
+        suite,
+        review,
+        assessment.verdict,
+        ("verdict", "the change is safe"),
+        [assessment.summary, *review.notes],
+    )
+    for x in review.concerns:
+        case = _add_case(
+            suite,
+            review,
+            x.verdict,
+            (str(x.kind), x.summary),
+            [x.summary, *_details(x, len(x.causes) + len(x.safe_order), set())],
+        )
+        if x.causes and x.causes[0].line:
+            case.attrib |= {"file": _for_xml(x.causes[0].file), "line": str(x.causes[0].line)}
+    counts = {
+        "tests": "testcase",
+        "failures": "*/failure",
+        "errors": "*/error",
+        "skipped": "*/skipped",
+    }
+    suite.attrib |= {name: str(len(suite.findall(path))) for name, path in counts.items()}
+    root = ET.Element("testsuites", suite.attrib)
+    root.append(suite)
+    ET.indent(root)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
+
+
+def refusal_junit(problem: str, notes: Sequence[str]) -> str:
+    """Return one test case with an error, for a review that could not run."""
+    counts = {"name": "clwl review", "tests": "1", "failures": "0", "errors": "1", "skipped": "0"}
+    root = ET.Element("testsuites", counts)
+    suite = ET.SubElement(root, "testsuite", counts)
+    case = ET.SubElement(suite, "testcase", classname="review.verdict", name="the change is safe")
+    error = ET.SubElement(case, "error", message=_for_xml(problem))
+    error.text = "\n".join(map(_for_xml, "\n\n".join([problem, *notes]).split("\n")))
+    ET.indent(root)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
+
+
+def _add_case(
+    suite: ET.Element,
+    review: Review,
+    verdict: Verdict,
+    names: tuple[str, str],
+    lines: Sequence[str],
+) -> ET.Element:
+    case = ET.SubElement(suite, "testcase", classname=f"review.{names[0]}", name=_for_xml(names[1]))
+    if verdict == Verdict.OK:
+        body = ET.SubElement(case, "system-out")
+    else:
+        tag = "failure" if review.fails(verdict) else "skipped"
+        body = ET.SubElement(case, tag, message=_for_xml(f"{verdict}: {lines[0]}"))
+    body.text = "\n".join(map(_for_xml, lines))
+    return case
+
+
+def _for_xml(text: str) -> str:
+    return re.sub("[\ufffe\uffff]", "\ufffd", printable(text))
+
+
+def _sections(
+    review: Review, limit: int, *, is_crowded: bool = False
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield headings and their lines. The first has no heading, and continues the verdict."""
+    worst, said = review.worst, set[object]()
+    named = {*worst.causes} if worst else set()
+    yield "", [*_details(worst, limit, said)] if worst else []
+    groups: dict[str, list[Finding]] = {}
+    for x in sorted(review.concerns, key=lambda x: x.verdict == Verdict.OK):
+        if x is not worst:
+            groups.setdefault("Accepted" if x.accepted else _HEADINGS[x.kind], []).append(x)
+    for heading, concerns in groups.items():
+        # Leave most of the screen to the findings that fail the review.
+        is_aside = review.failed and concerns[0].verdict == Verdict.OK
+        size = max(limit // LIMIT, 1) if is_aside else limit
+        full = [] if is_crowded else concerns[:size]
+        lines = [
+            y for x in full for y in (x.summary, *(f"  {z}" for z in _details(x, limit, said)))
+        ]
+        briefs = _one_line_each(concerns[len(full) :], named)
+        yield (
+            heading,
+            [*lines, *first_lines(briefs, (limit if is_crowded else size) * BRIEF_PER_FULL)],
+        )
+    yield "Notes", [*review.notes]
+    if review.back_out:
+        yield "Back-out", back_out_lines(review.back_out, limit * BRIEF_PER_FULL)
+    if advice := accept_advice(review, limit):
+        yield "If this is intended", [f"Add {''.join(advice)}"]
+
+
+def back_out_lines(undo: BackOut, limit: int) -> list[str]:
+    """Return whether a back-out restores everything, and then what it does not undo."""
+    state = (
+        "Running them restores the definitions."
+        if undo.verified
+        else "They do NOT restore everything."
+    )
+    head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
+    return [head, *first_lines(undo.limits, limit)]
+
+
+def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
+    """Return the options that would accept the failing findings, and the rest of the sentence."""
+    failing = (x for x in review.concerns if review.fails(x.verdict))
+    if not (names := dict.fromkeys(name for x in failing for name in x.accept)):
+        return None
+    options = shlex.join(word for x in [*names][:limit] for word in ("--accept", x))
+    more = f" and so on for {len(names):,} names" if len(names) > limit else ""
+    return options, f"{more}, or list each name in {ACCEPT_FILE}."
+
+
+def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
+    """Name each finding by a command that is not in `named` yet, and add its commands to that."""
+    lines, repeats = [], []
+    for x in concerns:
+        new = [y for y in x.causes if y not in named]
+        named.update(new)
+        if x.causes and not new and x.verdict == Verdict.OK:
+            repeats.append(x.summary)
+        elif x.flows and x.causes:
+            first, *others = _cause_lines(new or x.causes)
+            more = f" and {len(others):,} more" if others else ""
+            count = f"{len(x.flows):,} flow{'s' if len(x.flows) > 1 else ''}"
+            lines.append(f"{first.partition(' instead of ')[0]}{more} ({count})")
+        else:
+            lines.append(": ".join([*(y.location for y in x.causes[:1] if y.file), x.summary]))
+    more = f" (and {len(repeats) - 1:,} more)" if repeats[1:] else ""
+    return [*lines, *(x + more for x in repeats[:1])]
+
+
+def _details(concern: Finding, limit: int, said: set[object]) -> Iterator[str]:
+    """Yield the lines that follow a finding's summary."""
+    yield from first_lines(_cause_lines(concern.causes), limit)
+    is_new = ("order", concern.safe_order) not in said
+    yield from (f"{label}: {text}" for label, text in facts(concern, said))
+    if is_new and concern.verdict != Verdict.OK:
+        steps = [f"{n}. {_cause_line(x)}" for n, x in enumerate(concern.safe_order, 1)]
+        yield from (f"  {x}" for x in first_lines(steps, limit * BRIEF_PER_FULL))
+
+
+def facts(concern: Finding, said: set[object]) -> Iterator[tuple[str, str]]:
+    """Yield labelled facts about a finding. `said` remembers the safe order, which all share."""
+    if concern.verdict != Verdict.OK and concern.flows:
+        names, sizes = listed(opened_name(x.put) for x in concern.flows), ", ".join(concern.sizes)
+        if len(concern.flows) > 1 or concern.messages:
+            yield "affects", f"puts on {listed(concern.senders)} to {names} ({sizes})"
+        if concern.path[1:]:
+            yield "path", " > ".join(concern.path)
+    order = ("order", concern.safe_order)
+    if concern.fix and not concern.accepted and order not in said:
+        yield "fix", concern.fix
+    if concern.safe_order:
+        said.add(order)
+
+
+def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
+    """Merge the causes that are one line of a script that several queue managers run."""
+    qmgrs: dict[Cause, list[str]] = {}
+    for x in causes:
+        qmgrs.setdefault(x.origin, []).append(x.qmgr)
+    return [x._replace(qmgr=listed(names)) for x, names in qmgrs.items()]
+
+
+def _cause_lines(causes: Sequence[Cause]) -> list[str]:
+    return [_cause_line(x) for x in distinct_causes(causes)]
+
+
+def _cause_line(cause: Cause) -> str:
+    qmgr = "" if cause.qmgr in cause.file else f"on {cause.qmgr}"
+    place = " ".join(filter(None, (cause.location, qmgr)))
+    return ": ".join(filter(None, (place, cause.difference or cause.written)))
+
+
+def first_lines(lines: Sequence[str], limit: int) -> list[str]:
+    """Return the first few lines, and one that counts the rest."""
+    more = [f"and {len(lines) - limit:,} more; use --limit or --json to see them"]
+    return [*lines[:limit], *more] if len(lines) > limit + 1 else [*lines]
+
+
+def totals(review: Review) -> str:
+    """Return the counts that end a report."""
+    changed = sum(x.is_changed for x in review.flows)
+    among = "" if review.is_exhaustive else " in those flows"
+    return (
+        f"Objects changed: {len(review.changes):,}. Flows changed: {changed:,} of "
+        f"{len(review.flows):,} compared. Earlier problems{among}, which do not count: "
+        f"{review.old_problems:,}."
+    )
+
+
+# MERGED review_comment:
+# A review as Markdown for a pull request: a short table, with the details folded away.
+#
+# Every word that is not plain English is inside a code span, where no markup or mention works.
+
+
+_LONGEST_COMMENT: Final = 60_000
+"""GitHub rejects a comment of more than 65,536 characters."""
+_LONGEST_TEXT: Final = 600
+_PLAIN: Final = re.compile(r"\(?([A-Z]?[a-z]+([-'][a-z]+)*|A|MQ|MQ's|MQSC|NOT|\d[\d,.]*%?)\)?")
+
+
+def review_markdown(review: Review, limit: int, links: SourceLinks) -> str:
+    """Return the comment. It lists fewer findings if it would otherwise be too long."""
+    rows = limit * BRIEF_PER_FULL
+    while True:
+        text = "\n\n".join(_parts(review, limit, rows, links)) + "\n"
+        if len(text) <= _LONGEST_COMMENT or rows == 1:
+            return text
+        limit, rows = max(limit // 2, 1), rows // 2
+
+
+def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
+    """Return the comment for a review that could not run. `notes` are files to save."""
+    problem = printable(problem)[: _LONGEST_COMMENT // 10]
+    lines = textwrap.wrap(problem, 100, break_long_words=False, break_on_hyphens=False)
+    texts = [("text", "\n".join(lines)), *(("yaml", printable(x, "\n")) for x in notes)]
+    blocks = (f"{_fence(x, 3)}{kind}\n{x}\n{_fence(x, 3)}" for kind, x in texts)
+    return "\n\n".join(["### MQ change review: NOT REVIEWED", *blocks]) + "\n"
+
+
+def _parts(review: Review, limit: int, rows: int, links: SourceLinks) -> Iterator[str]:
+    assessment = review.assessment
+    problems = [x for x in review.concerns if x.verdict != Verdict.OK]
+    others = [x for x in review.concerns if x.verdict == Verdict.OK]
+    yield f"### MQ change review: {assessment.verdict.upper()}"
+    if not problems:
+        yield _text(assessment.summary[0].upper() + assessment.summary[1:])
+    if main := problems or others:
+        yield from _table(main, 1, rows, links)
+    if advice := accept_advice(review, limit):
+        yield f"If this is intended, add {_code(advice[0])}{_text(advice[1])}"
+    if review.back_out:
+        yield f"**Back-out:** {_text(back_out_lines(review.back_out, rows)[0])}"
+    if main:
+        yield from _folded("Details", *_details__from_review_comment(main[:rows], 1, limit, links))
+    if problems and others:
+        first = len(problems[:rows]) + 1
+        yield from _folded(
+            f"For information ({len(others):,})",
+            *_table(others, first, rows, links),
+            *_details__from_review_comment(others[:rows], first, limit, links),
+        )
+    undone = back_out_lines(review.back_out, rows)[1:] if review.back_out else []
+    notes = [*first_lines(review.notes, rows * 2), *undone, totals(review)]
+    yield from _folded("Notes", "\n".join(f"- {_text(x)}" for x in notes))
+
+
+def _folded(title: str, *parts: str) -> list[str]:
+    return [f"<details><summary>{title}</summary>", *parts, "</details>"]
+
+
+def _table(findings: Sequence[Finding], first: int, rows: int, links: SourceLinks) -> Iterator[str]:
+    lines = ["| | Result | Where | Finding |", "|--:|---|---|---|"]
+    for number, x in enumerate(findings[:rows], first):
+        result = "accepted" if x.accepted else "note" if x.verdict == Verdict.OK else x.verdict
+        places = [*dict.fromkeys(_place(y, links) for y in distinct_causes(x.causes))]
+        where = " ".join([*places[:1], *([f"and {len(places) - 1:,} more"] if places[1:] else [])])
+        cells = (str(number), f"**{result}**", where, _text(x.summary.partition(": ")[0]))
+        lines.append("| " + " | ".join(y.replace("|", "\\|") for y in cells) + " |")
+    yield "\n".join(lines)
+    if rest := len(findings[rows:]):
+        yield f"There are {rest:,} more. Use `--limit` or `--json` to see them."
+
+
+def _details__from_review_comment(
+    findings: Sequence[Finding], first: int, limit: int, links: SourceLinks
+) -> Iterator[str]:
+    """Yield what the table leaves out, under the same numbers."""
+    said: set[object] = set()
+    for number, x in enumerate(findings, first):
+        why, causes = x.summary.partition(": ")[2], distinct_causes(x.causes)
+        lines = [f"Why: {_text(why)}"] if why else []
+        lines += (_cause(y, links) for y in causes[: limit + 1] if y.written or y.difference)
+        lines += [f"and {len(causes) - limit - 1:,} more"] if causes[limit + 1 :] else []
+        lines += (f"{label.capitalize()}: {_text(text)}" for label, text in facts(x, said))
+        if lines:
+            yield f"**Finding {number}**"
+            yield "\n".join(f"- {y}" for y in lines)
+
+
+def _cause(cause: Cause, links: SourceLinks) -> str:
+    texts = (cause.written and _code(cause.written), cause.difference and _text(cause.difference))
+    return f"{_place(cause, links)}: " + "<br>".join(filter(None, texts))
+
+
+def _place(cause: Cause, links: SourceLinks) -> str:
+    """Link to a cause's file and line, and name its queue manager if the file does not."""
+    place = cause.file and _code(cause._replace(removed=False).location)
+    if url := place and links.url(cause.file, cause.line, is_removed=cause.removed):
+        place = f"[{place}]({url})"
+    qmgr = "" if cause.qmgr in cause.file else f"on {_text(cause.qmgr)}"
+    return " ".join(filter(None, (place, "(removed)" if place and cause.removed else "", qmgr)))
+
+
+def _text(text: str) -> str:
+    """Put each run of words that are not plain English into a code span."""
+    parts = []
+    words = [(x, x.rstrip(",.;:")) for x in _shortened(text).split(" ")]
+    for is_plain, run in groupby(words, key=lambda x: not x[1] or bool(_PLAIN.fullmatch(x[1]))):
+        joined = " ".join(x for x, _ in run)
+        name = joined.rstrip(",.;:")
+        parts.append(joined if is_plain else _code(name) + joined[len(name) :])
+    return " ".join(parts)
+
+
+def _code(text: str) -> str:
+    text = _shortened(text)
+    ticks, pad = _fence(text, 1), " " if "`" in text else ""
+    return f"{ticks}{pad}{text}{pad}{ticks}"
+
+
+def _shortened(text: str) -> str:
+    return printable(text[: _LONGEST_TEXT - 4] + " ..." if text[_LONGEST_TEXT:] else text)
+
+
+def _fence(text: str, shortest: int) -> str:
+    return "`" * max([shortest, *(len(x) + 1 for x in re.findall("`+", text))])

@@ -1,0 +1,42 @@
+"""The summary of a routing run."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from rich.console import Group
+from rich.text import Text
+
+from clwl_spark.mq import vocabulary as v
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.render.terminal import Listing, count_table, counted
+
+
+def summary_table(summary: RunSummary) -> Group:
+    """A run's figures, the outcomes by reason."""
+    reasons = sorted((int(x), count) for x, count in summary.by_reason.items())
+    counts = {
+        "messages": summary.messages,
+        "outcomes": summary.outcomes,
+        **{f"  {v.reason_text(x)}": count for x, count in reasons},
+        "rejected": summary.rejected,
+        "out of order": summary.out_of_order,
+    }
+    speed = counted(round(summary.messages / max(summary.seconds, 1e-3)), "message")
+    cost = (
+        f"{summary.seconds:,.1f} seconds, {speed} per second; largest Python worker "
+        f"{summary.worker_peak_mib:,.0f} MiB"
+    )
+    return Group(count_table(f"Run {summary.run_id}", counts), Text(cost, "dim"))
+
+
+def hops_table(figures: Sequence[Mapping[str, Any]]) -> Listing:
+    """How many messages took each hop, and how their ways end there (`journeys.hop_figures`)."""
+    rows = [
+        (
+            str(row["hop"]),
+            f"{row['messages']:,}",
+            ", ".join(f"{end} {count:,}" for end, count in row["ends"].items()),
+        )
+        for row in figures
+    ]
+    return Listing(("hop", "messages", "result at this hop"), rows, ("hop", "messages"))

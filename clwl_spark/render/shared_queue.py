@@ -1,0 +1,77 @@
+"""A simulated queue-sharing group for a reader."""
+
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.analyses.shared_queue.simulation import HOW, Estimate, MemberResult, SharingResult
+from clwl_spark.render.terminal import Listing
+
+_MEANINGS: Final = {
+    "direct": (
+        "went straight to a waiting getter on the putting queue manager, with no notification"
+    ),
+    "local": "were retrieved on the putting queue manager before any notification arrived",
+    "notified": "were retrieved by a queue manager in response to a notification",
+    "pulled": "were retrieved by a getter that finished a message and found more on the queue",
+}
+_NOTHING: Final = 0.0005
+
+
+def headline(result: SharingResult) -> str:
+    """Who gets most, and how most messages are got."""
+    first = max(result.members, key=lambda member: member.share.mean)
+    how, part = max(zip(HOW, result.how, strict=True), key=lambda pair: pair[1].mean)
+    return (
+        f"{result.group.queue} in {result.group.name}: {first.qmgr} gets the largest share, "
+        f"{first.share.mean:.1%}; {part.mean:.1%} of all messages {_MEANINGS[how]}"
+    )
+
+
+def render(result: SharingResult) -> RenderableType:
+    """Shares per queue manager, how messages were got, notifications, for 100 columns or more."""
+    group = result.group
+    subtitle = (
+        f"{group.runs:,} runs of {group.messages:,} messages, seed {group.seed}; "
+        f"{group.confidence:.0%} confidence intervals; counts are per run"
+    )
+    parts: list[RenderableType] = [
+        Text(headline(result), style="bold"),
+        Text(subtitle, style="dim"),
+        Padding(_members(result), (1, 0, 1, 0)),
+    ]
+    for name, part in zip(HOW, result.how, strict=True):
+        if part.mean >= _NOTHING:
+            parts.append(Text(f"{part.mean:6.1%} {_MEANINGS[name]}"))
+    parts.append(
+        Text(
+            f"{result.transitions.mean:,.1f} transitions from empty to non-empty; "
+            f"{_counted(result.notifications)} notifications sent; average wait "
+            f"{result.waited_ms.mean:,.3f} ms; maximum queue depth {result.deepest.mean:,.1f}",
+            style="dim",
+        )
+    )
+    return Group(*parts)
+
+
+def _members(result: SharingResult) -> Listing:
+    numbers = ("getters", "share", "", *HOW, "notifications", "found empty")
+    return Listing(("queue manager", *numbers), [*map(_cells, result.members)], numbers)
+
+
+def _cells(member: MemberResult) -> list[str]:
+    return [
+        member.qmgr,
+        str(member.getters),
+        f"{member.share.mean:.1%}",
+        f"± {(member.share.high - member.share.mean):.2%}",
+        *(f"{part.mean:.1%}" for part in member.how),
+        _counted(member.notifications),
+        f"{member.empty_answers.mean:,.1f}",
+    ]
+
+
+def _counted(estimate: Estimate) -> str:
+    return f"{estimate.mean:,.1f} ± {estimate.high - estimate.mean:,.1f}"

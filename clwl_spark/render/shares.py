@@ -1,0 +1,190 @@
+"""Shares and insights for a terminal."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from rich.console import RenderableType
+
+from clwl_spark.analyses.insights import SENDERS, Insights
+from clwl_spark.analyses.shares.balance import Balance, alike
+from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE
+from clwl_spark.mq.algorithm.rules import BY_NUMBER
+from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, reason_text
+from clwl_spark.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.render.terminal import Listing
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+
+# MERGED shares:
+# The results of `shares` as text.
+
+
+_SHOWN: Final = 40
+
+
+def render(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
+    """Render each object's routes, then the totals."""
+    several = len(shares.requests) > 1
+    rows, parts = [], []
+    for request in shares.requests:
+        name = str(request[c.OBJECT_NAME])
+        if request[c.REASON] != 0:
+            text = REASON_TEXTS.get(request[c.REASON], "")
+            parts.append(f"{name} fails with {request[c.REASON]} {text}".rstrip())
+        elif not request["routes"]:
+            parts.append(f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}")
+        rows += [_route(name, route, several=several) for route in request["routes"]]
+    headings = ["object", "route", "channel", "weight", "step", "share"]
+    headings += ["if alone"] if several else []
+    numbers = {"weight", "step", "share", "if alone"}
+    title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
+    shown: list[RenderableType] = [title, *parts]
+    if rows:
+        shown += ["", Listing(headings, rows, numbers)]
+    if several:
+        shown += ["", _sums(shares.queue_managers, "queue manager")]
+        shown += ["", _sums(shares.channels, "channel")]
+    return [*shown, *_notes(shares)]
+
+
+def render_traffic(
+    snapshot_id: str, messages: float, queue_managers: Sequence[Row], channels: Sequence[Row]
+) -> Iterator[RenderableType]:
+    """Render the expected load of the busiest queue managers and channels."""
+    title = f"{messages:,.0f} messages on snapshot {snapshot_id}, by first hop"
+    for loads, heading in ((queue_managers, "queue manager"), (channels, "channel")):
+        rows = [
+            (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
+            for row in loads[:_SHOWN]
+        ]
+        headings = (heading, "expected messages", "share")
+        yield from (title, Listing(headings, rows, headings[1:]))
+        title = ""
+
+
+def _route(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
+    cells = (
+        name,
+        route[c.DEST_QMGR],
+        "(local)" if route[c.IS_LOCAL] else route[c.CHANNEL],
+        str(route[c.CLWLWGHT]),
+        str(route["step"]),
+        f"{route[SHARE]:.2%}",
+    )
+    return (*cells, f"{route[EXPECTED_SHARE]:.2%}") if several else cells
+
+
+def _sums(rows: Sequence[Row], grouping: str) -> RenderableType:
+    cells = [
+        (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
+        for row in sorted(rows, key=lambda row: -row[SHARE])
+    ]
+    return Listing((f"all, by {grouping}", "share"), cells, {"share"})
+
+
+def _notes(shares: Balance) -> list[RenderableType]:
+    """Point out equal effective weights, and shares that are estimates."""
+    notes: list[RenderableType] = []
+    weights = {
+        f"{x[c.CHANNEL]} ({x[c.CLWLWGHT]})": x[c.CLWLWGHT]
+        for request in shares.requests
+        for x in request["routes"]
+    }
+    notes += [
+        f"{', '.join(names)} have the same effective weight: MQ uses only the whole part of "
+        "1000 / CLWLWGHT"
+        for names in alike(weights)
+    ]
+    if not shares.is_exact:
+        notes.append(
+            "These shares are estimates: the round-robin cycle is too long to calculate exactly"
+        )
+    return notes
+
+
+# MERGED insights:
+# The result of `insights` as text.
+
+
+def parts(
+    findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
+) -> list[RenderableType]:
+    """Render one section per kind of finding, including the empty ones."""
+    put_columns = (c.QMGR, c.OBJECT_NAME)
+    rules = [{**row, "rule": _rule(row["rule"])} for row in findings.deciding]
+    idle = [row for row in findings.idle if not row["messages_decided"]]
+    other = "MQ 9" if algorithm is Algorithm.V7 else "MQ 7"
+    sections = (
+        ("Traffic decided by each rule", rules, ("rule", MESSAGES_OF, "requests"), ""),
+        (
+            "Attributes that are set but have no effect",
+            idle,
+            ("attribute", "set_on"),
+            _no_idle(findings.idle),
+        ),
+        (
+            "Queues that have several hosts but depend on one",
+            findings.illusions,
+            (*put_columns, "hosts", "why", MESSAGES_OF),
+            "none",
+        ),
+        (
+            "Queue managers whose view differs from the owners' definitions",
+            findings.views,
+            (c.OBSERVER, "table", "differs", "unknown", "absent"),
+            "none",
+        ),
+        (
+            f"Messages that the rules of {other} would route differently",
+            findings.releases,
+            (*put_columns, MESSAGES_OF, "moved"),
+            "none",
+        ),
+        (
+            f"Messages that {other} would balance differently over the same routes",
+            findings.balancing,
+            (*put_columns, MESSAGES_OF, "moved"),
+            f"none (checked the {SENDERS} queue managers with the most puts)",
+        ),
+    )
+    shown: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]
+    for title, rows, names, nothing in sections:
+        shown += _part(title, rows, names, nothing, limit)
+    if not all(x["is_exact"] for x in findings.balancing[:limit]):
+        shown.append("These are estimates: the round-robin cycle is too long to calculate exactly")
+    return shown
+
+
+def failing(findings: Insights, limit: int) -> list[RenderableType]:
+    """Render the requests that fail, if there are any."""
+    rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in findings.failing]
+    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGES_OF)
+    return _part("Messages that fail", rows, names, "", limit) if rows else []
+
+
+def _no_idle(attributes: Sequence[dict[str, Any]]) -> str:
+    if not attributes:
+        return "none; all attributes have MQ's defaults"
+    return "none; every attribute that is set affects routing"
+
+
+def _rule(number: int) -> str:
+    if not number:
+        return "none: balancing, or one destination"
+    return f"{number}: {BY_NUMBER[number].title}"
+
+
+def _part(
+    title: str, rows: Sequence[dict[str, Any]], names: Sequence[str], nothing: str, limit: int
+) -> list[RenderableType]:
+    if not rows:
+        return [f"\n{title}: {nothing}"]
+    more = f" (the first {limit} of {len(rows)})" if len(rows) > limit else ""
+    cells = [tuple(_cell(row[name]) for name in names) for row in rows[:limit]]
+    numbers = {x.replace("_", " ") for x in names if isinstance(rows[0][x], int | float)}
+    headings = [x.replace("_", " ") for x in names]
+    return [f"\n{title}{more}", Listing(headings, cells, numbers)]
+
+
+def _cell(value: object) -> str:
+    return f"{value:,.0f}" if isinstance(value, int | float) else str(value)

@@ -1,0 +1,208 @@
+"""Snapshots and their differences for a terminal."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from rich.text import Text
+
+from clwl_spark.mq.attributes import ATTRIBUTES, effective
+from clwl_spark.mq.attributes import Text as Syntax
+from clwl_spark.mq.commands import parameter, stored_parameter
+from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
+from clwl_spark.render.terminal import Listing, count_table, counted
+from clwl_spark.snapshots import diff as d
+from clwl_spark.snapshots.comparison import WRITABLE
+from clwl_spark.snapshots.definitions import value_text
+from clwl_spark.snapshots.qmgr_update import UNCOUNTED
+from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.tables import columns as c
+
+# MERGED snapshots:
+# Snapshots, and what was ingested, exported or generated.
+
+
+_CHANGES: Final = ("added", "removed", "changed")
+_LABELS: Final = {
+    "cluster_channels": "cluster_channels (CLUSRCVR)",
+    "cluster_senders": "cluster_senders (defined CLUSSDR)",
+    "views": "views (complete DISPLAY listings found)",
+}
+
+
+def ingest_table(summary: Mapping[str, Any]) -> Listing:
+    """Rows by table; of a change, what was added, removed and changed."""
+    if changes := summary["changes"]:
+        numbers: Sequence[str] = _CHANGES
+        rows = [(_label(x), *(f"{y[z]:,}" for z in _CHANGES)) for x, y in changes.items()]
+    else:
+        numbers = ("rows",)
+        rows = [(_label(x), f"{y:,}") for x, y in summary["rows"].items() if y]
+    rejects = counted(len(summary["rejects"]), "rejected record")
+    return Listing(
+        ("table", *numbers), rows, numbers, f"Snapshot {summary['snapshot_id']}: {rejects}"
+    )
+
+
+def _label(table: str) -> str:
+    return _LABELS.get(table, table)
+
+
+def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
+    """One line per snapshot; of its tables those that have rows."""
+    rows = [
+        (
+            entry.snapshot_id,
+            entry.to_json()["valid_from"] or "",
+            _status(entry),
+            f"{entry.base or ''}{' (changed since)' if entry.base_changed else ''}",
+            ", ".join(
+                f"{entry.rows[name]:,} {name.replace('_', ' ')}"
+                for name in WRITABLE
+                if entry.rows[name] and name not in UNCOUNTED
+            ),
+        )
+        for entry in entries
+    ]
+    headings = ("snapshot", "valid from", "status", "base", "rows")
+    return Listing(headings, rows, title=counted(len(entries), "snapshot"))
+
+
+def _status(entry: SnapshotEntry) -> str:
+    if entry.being_written:
+        return "being written"
+    replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
+    return f"{entry.status}{replaced}"
+
+
+def export_table(document: dict[str, Any]) -> Listing:
+    """Show what an export wrote."""
+    counts = {x.replace("_", " "): len(document[x]) for x in ("files", "left_out")}
+    folders = ", ".join(sorted({str(Path(path).parent) for path in document["files"]}))
+    title = f"Snapshot {document['snapshot_id']} as MQSC{folders and f', in {folders}'}"
+    return count_table(title, {**counts, "rows": document["rows"]})
+
+
+def generated_table(summary: dict[str, Any]) -> Listing:
+    """The summary as a table."""
+    counts = {x: summary[x] for x in ("snapshots", "qmgrs", "messages", "seconds")}
+    return count_table(f"Generated into {summary['lake']}", counts)
+
+
+# MERGED diff:
+# The differences between two snapshots, with MQSC's keywords and values.
+
+
+Change = Mapping[str, Any]
+
+OBJECTS_SHOWN: Final = 200
+_SUBJECTS: Final = {
+    "queue_managers": "QMGR",
+    "cluster_channels": "CHANNEL({channel}) CHLTYPE(CLUSRCVR)",
+    "cluster_senders": "CHANNEL({channel}) CHLTYPE(CLUSSDR)",
+    "message_channels": "CHANNEL({channel})",
+    "channel_status": "CHSTATUS({channel})",
+    "message_channel_status": "CHSTATUS({channel})",
+    "queues": "{qtype}({queue})",
+    "topics": "TOPIC({topic})",
+    "subscriptions": "SUB({sub_name})",
+    "listeners": "LISTENER({listener})",
+    "authorities": "AUTHREC PROFILE({profile}) OBJTYPE({objtype}) {entity_type}({entity})",
+    "views": "DISPLAY output of {table}",
+}
+_KEY_KEYWORDS: Final = {c.CHLTYPE: "CHLTYPE", c.CLUSTER: "CLUSTER", c.REMOTE_QMGR: "RQMNAME"}
+_OTHER_KEYWORDS: Final = {c.QTYPE: "TYPE", c.AUTHORITIES: "AUTHLIST", "other_qmids": "older QMID"}
+_NOT_MQSC: Final = {c.QUEUES_COMPLETE: "all queues listed", "whole": "complete"}
+_STYLES: Final = {d.ADDED: "green", d.REMOVED: "red", d.CHANGED: "yellow"}
+
+
+def render(difference: d.SnapshotDiff) -> Iterator[Text]:
+    """Yield the number of differences, and then each queue manager's."""
+    names, objects = f"{difference.before} and {difference.after}", by_object(difference.changes)
+    if not objects:
+        yield Text(f"{names} have the same topology")
+        return
+    kinds = Counter(x[0][d.CHANGE] for x in objects)
+    counts = ", ".join(f"{kinds[x]:,} {x.lower()}" for x in _STYLES if kinds[x])
+    yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
+    for at, (place, own) in enumerate(_by_place(objects[:OBJECTS_SHOWN]).items()):
+        yield Text(place if at else f"\n{place}", "bold")
+        yield from (Text("  ") + object_line(x) for x in own)
+    if more := len(objects[OBJECTS_SHOWN:]):
+        yield Text(f"and {more:,} more; --json lists them all")
+
+
+def by_object(changes: Iterable[Change]) -> list[list[Change]]:
+    """Group the changes of attributes by their object."""
+    objects: dict[object, dict[str, list[Change]]] = defaultdict(lambda: defaultdict(list))
+    for x in changes:
+        name = (x[d.TABLE], *(value for key, value in x[d.KEY].items() if key != c.CLUSTER))
+        objects[name][x[d.KEY].get(c.CLUSTER)].append(x)
+    return [x for rows in objects.values() for x in _with_moves([*rows.values()])]
+
+
+def _with_moves(rows: list[list[Change]]) -> list[list[Change]]:
+    """An object has a row per cluster. Turn one removed and one added row into a change."""
+    if sorted(x[0][d.CHANGE] for x in rows) != [d.ADDED, d.REMOVED]:
+        return rows
+    added, removed = sorted(rows, key=lambda x: x[0][d.CHANGE])
+    table, key = added[0][d.TABLE], added[0][d.KEY]
+    old, new = (
+        {c.CLUSTER: own[0][d.KEY][c.CLUSTER]} | {x[d.ATTRIBUTE]: x[side] for x in own}
+        for own, side in ((removed, d.OLD), (added, d.NEW))
+    )
+    moved = {d.TABLE: table, d.KEY: {**key, c.CLUSTER: ""}, d.CHANGE: d.CHANGED}
+    return [
+        [
+            {**moved, d.ATTRIBUTE: x, d.OLD: old.get(x), d.NEW: new.get(x)}
+            for x in old | new
+            if x and effective(table, x, old.get(x)) != effective(table, x, new.get(x))
+        ]
+    ]
+
+
+def place_of(change: Change) -> str:
+    """Name the object's queue manager, and the observer if the change is in one's own view."""
+    qmgr, observer = change[d.KEY].get(c.QMGR), change[d.KEY].get(c.OBSERVER, EVERYBODY)
+    if qmgr and observer not in (EVERYBODY, qmgr):
+        return f"{qmgr}, as {observer} sees it"
+    return str(qmgr or observer)
+
+
+def _by_place(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
+    places = defaultdict(list)
+    for x in sorted(objects, key=lambda x: place_of(x[0])):
+        places[place_of(x[0])].append(x)
+    return places
+
+
+def object_line(changes: Sequence[Change], where: str = "") -> Text:
+    """Describe the changes of one object. A new or removed one is shown without its defaults."""
+    table, key, kind = (changes[0][x] for x in (d.TABLE, d.KEY, d.CHANGE))
+    side = d.OLD if kind == d.REMOVED else d.NEW
+    values = {} if kind == d.CHANGED else {x[d.ATTRIBUTE]: x[side] for x in changes}
+    names = {**key, c.QTYPE: values.pop(c.QTYPE, "QUEUE")}
+    words = [_SUBJECTS[table].format_map({x: y or "' '" for x, y in names.items()})]
+    words += (parameter(y, key[x]) for x, y in _KEY_KEYWORDS.items() if key.get(x))
+    stated = (x for x in values if x and values[x] not in ("", effective(table, x, None)))
+    words += (attribute_text(table, x, values[x]) for x in stated)
+    text = " ".join(words) + where
+    if kind == d.CHANGED:
+        text += ": " + ", ".join(
+            " -> ".join(attribute_text(table, x[d.ATTRIBUTE], x[y]) for y in (d.OLD, d.NEW))
+            for x in changes
+        )
+    return Text.assemble((f"{kind.lower() + ':':9}", _STYLES[kind]), text)
+
+
+def attribute_text(table: str, column: str, value: object) -> str:
+    """Write a stored value as an MQSC parameter. Null becomes the value that it stands for."""
+    attribute, value = ATTRIBUTES.get(table, {}).get(column), effective(table, column, value)
+    if column in _NOT_MQSC:
+        return f"{'' if value else 'not '}{_NOT_MQSC[column]}"
+    if attribute and attribute.values is Syntax.NAME:
+        return parameter(attribute.keyword, value)
+    if attribute and attribute.keyword:
+        return stored_parameter(attribute.keyword, value_text(attribute, value))
+    return parameter(_OTHER_KEYWORDS.get(column, column.upper()), str(value or "").split(","))

@@ -1,0 +1,311 @@
+"""Tables and text for a terminal, which never break or execute a name."""
+
+import re
+import sys
+import unicodedata
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from rich.cells import cell_len
+from rich.console import Console, ConsoleOptions, Group, RenderableType
+from rich.padding import Padding
+from rich.segment import Segment
+from rich.text import Text
+
+# MERGED wrapping:
+# Wrap terminal text between words, so that names and commands can be copied.
+
+
+_VALUE: Final = r"\((?:'[^']*+'|\([^()]*+\)|[^()'])*+\)"
+_VERBS: Final = (
+    "ALTER|CLEAR|DEFINE|DELETE|DISPLAY|PING|REFRESH|RESET|RESOLVE|RESUME|SET|START|STOP|SUSPEND"
+)
+_WORD: Final = re.compile(
+    rf"""
+    \S*?\b(?:{_VERBS})(?:\ [A-Z][A-Z0-9]*+(?:{_VALUE}|\b))+(?:\ on\ \S)?\S*  # MQSC
+    | `clwl\ [^`]*+\S*
+    | \(?clwl\ [a-z-]+\ (?:\S+\ ){{0,2}}--[a-z].*  # Its arguments can reach to the end of the line.
+    | (?:[A-Z]\('[^']*+'|\S)++
+    """,
+    re.VERBOSE,
+)
+"""Text that stays on one line: a command, or a word with any quoted MQSC value in it."""
+_SCRIPT: Final = re.compile(r"^\s*(?:SELECT|FROM) |^\* | \+$")
+_INDENT: Final = re.compile(r" +[A-Za-z]+: +| *(?:- |\d+\. |\d+  )?")
+"""Leading blanks, with a list marker or an indented label."""
+
+
+def wrapped(text: str | Text, width: int) -> Iterator[Text]:
+    """Yield the lines of a text. A continuation keeps the indent of its line.
+
+    A name or a command that is wider than `width` gets a line of its own, and is never cut.
+    """
+    is_continued = False
+    for line in _lines__from_wrapping(text):
+        plain = line.plain
+        if cell_len(plain) <= width or is_continued or _SCRIPT.search(plain):
+            yield line
+        else:
+            yield from _wrapped_line(line, width)
+        is_continued = plain.endswith(" +")
+
+
+def widths(text: str | Text) -> tuple[int, int]:
+    """Return the width of a text's longest word, and of its longest line."""
+    lines = str(text).split("\n")
+    words = (word for line in lines for word in _WORD.findall(line))
+    return max(map(cell_len, words), default=0), max(map(cell_len, lines))
+
+
+def _lines__from_wrapping(text: str | Text) -> list[Text]:
+    own = Text(text) if isinstance(text, str) else text.copy()
+    own.expand_tabs(8)
+    return [*own.split(allow_blank=True)] if "\n" in own.plain else [own]
+
+
+def _wrapped_line(line: Text, width: int) -> Iterator[Text]:
+    plain, marker = line.plain, _INDENT.match(line.plain)
+    indent = marker.end() if marker else 0
+    breaks, used, end = [], indent, indent
+    for word in _WORD.finditer(plain, indent):
+        used += cell_len(plain[end : word.end()])
+        if used > width and end > indent:
+            breaks.append(word.start())
+            used = indent + cell_len(word[0])
+        end = word.end()
+    for at, part in enumerate(line.divide(breaks)):
+        part.rstrip()
+        part.pad_left(indent if at else 0)
+        yield part
+
+
+# MERGED listing:
+# Borderless tables that fit a terminal without breaking a name.
+
+
+Cell = str | Text
+
+_GAP: Final = "  "
+_READABLE: Final = 24
+"""Text is not wrapped into a narrower column."""
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """A table. Columns without a value are left out.
+
+    Text wraps between words. If that is not enough, the last column moves below its row. If the
+    others still do not fit, each row becomes a list of headings and values.
+
+    Attributes:
+        headings: one per column. If all are blank, there is no line of headings.
+        rows: the cells.
+        numbers: the headings of the columns that are aligned to the right.
+        title: a line above the table.
+    """
+
+    headings: Sequence[str]
+    rows: Sequence[Sequence[Cell]]
+    numbers: Collection[str] = ()
+    title: str | None = None
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Text]:
+        """Yield the lines to a console."""
+        return self.lines(options.max_width)
+
+    def lines(self, width: int) -> Iterator[Text]:
+        """Yield the lines for a terminal of this width."""
+        if self.title:
+            yield from wrapped(Text(self.title, "bold"), width)
+        used = [x for x in range(len(self.headings)) if any(row[x] for row in self.rows)]
+        if sizes := self._sizes(used, width):
+            yield from self._grid(sizes, width)
+        elif (sizes := self._sizes(used[:-1], width)) and not self._is_number(used[-1]):
+            yield from self._grid(sizes, width, below=used[-1])
+        else:
+            for row in self.rows:
+                yield from _record([self._field(row, x) for x in used if row[x]], width)
+
+    def _is_number(self, column: int) -> bool:
+        return self.headings[column] in self.numbers
+
+    def _sizes(self, columns: Sequence[int], width: int) -> dict[int, int]:
+        """Return the width of each column, or nothing if they cannot fit."""
+        least, sizes = {}, {}
+        for x in columns:
+            word, line = map(max, zip(*(widths(row[x]) for row in self.rows), strict=True))
+            heading_word, heading = widths(self.headings[x])
+            least[x] = max(word, heading_word, min(line, _READABLE))
+            sizes[x] = max(line, heading)
+        room = width - len(_GAP) * (len(columns) - 1)
+        if sum(least.values()) > room:
+            return {}
+        sizes = {x: min(y, room) for x, y in sizes.items()}
+        while sum(sizes.values()) > room:
+            shrinkable = (x for x in columns if sizes[x] > least[x])
+            sizes[max(shrinkable, key=lambda x: (self._is_number(x), sizes[x]))] -= 1
+        return sizes
+
+    def _grid(
+        self, sizes: Mapping[int, int], width: int, below: int | None = None
+    ) -> Iterator[Text]:
+        if any(x.strip() for x in self.headings):
+            yield from self._row([Text(x, "dim") for x in self.headings], sizes, is_heading=True)
+        for row in self.rows:
+            yield from self._row(row, sizes)
+            if below is not None and row[below]:
+                yield from wrapped(Text(_GAP) + self._field(row, below), width)
+
+    def _row(
+        self, row: Sequence[Cell], sizes: Mapping[int, int], *, is_heading: bool = False
+    ) -> Iterator[Text]:
+        cells = {x: [*wrapped(row[x], size)] for x, size in sizes.items()}
+        height = max(map(len, cells.values()))
+        for at in range(-height, 0) if is_heading else range(height):
+            line = Text()
+            for x, parts in cells.items():
+                part = parts[at] if -len(parts) <= at < len(parts) else Text()
+                blanks = " " * (sizes[x] - part.cell_len)
+                for piece in (blanks, part) if self._is_number(x) else (part, blanks):
+                    line.append(piece)
+                line.append(_GAP)
+            line.rstrip()
+            yield line
+
+    def _field(self, row: Sequence[Cell], column: int) -> Text:
+        heading = self.headings[column].strip()
+        return Text.assemble((heading and f"{heading}: ", "dim"), row[column])
+
+
+def _record(fields: Sequence[Text], width: int) -> Iterator[Text]:
+    """Put as many whole fields on each line as fit, and indent all lines but the first."""
+    lines = [*fields[:1]]
+    for field in fields[1:]:
+        joined = lines[-1] + _GAP + field
+        if joined.cell_len <= width:
+            lines[-1] = joined
+        else:
+            lines.append(Text(_GAP) + field)
+    for line in lines:
+        yield from wrapped(line, width)
+
+
+def count_table(title: str, counts: Mapping[str, object]) -> Listing:
+    """Return a table of labels and values, with thousands separators in numbers."""
+    rows = [(x, y if isinstance(y, str) else f"{y:,}") for x, y in counts.items()]
+    return Listing(("", " "), rows, (" ",), title)
+
+
+def counted(count: int, noun: str) -> str:
+    """Return a number with its unit, such as "1 queue" or "1,200 queues"."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+# MERGED printable:
+# Names as text that a page or a terminal shows as it is, whatever characters they hold.
+
+
+PIPED_WIDTH: Final = 160
+"""Of text that goes to no terminal."""
+_UNSHOWN: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
+"""Controls, marks that turn the direction of writing, halves of characters, separators of lines."""
+
+
+def printable(text: str, keep: str = "") -> str:
+    """A text without characters that show as nothing, or turn what stands beside them.
+
+    Args:
+        text: it.
+        keep: such characters that stay.
+    """
+    if text.isascii() and text.isprintable():
+        return text
+    return "".join(
+        "\ufffd" if unicodedata.category(x) in _UNSHOWN and x not in keep else x for x in text
+    )
+
+
+class SafeRenderable:
+    """A part of an answer, wrapped to the console's width, in which no name can control a terminal.
+
+    Print it with `crop=False`, because a name or a command can be wider than the console.
+    """
+
+    def __init__(self, part: RenderableType) -> None:
+        """Take a text or a `Listing`, or a `Group` or `Padding` of these."""
+        self._part = part
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
+        """Yield the printable lines."""
+        for line in _lines(self._part, options.max_width):
+            for text, style, _ in Text.assemble(line).render(console):
+                yield Segment(printable(text), style)
+            yield Segment.line()
+
+
+def _lines(part: RenderableType, width: int) -> Iterator[Text]:
+    if isinstance(part, Group):
+        for inner in part.renderables:
+            yield from _lines(inner, width)
+    elif isinstance(part, Padding):
+        lines = _lines(part.renderable, width - part.left)
+        yield from [Text()] * part.top
+        yield from (Text(" " * part.left) + x if x else x for x in lines)
+        yield from [Text()] * part.bottom
+    elif isinstance(part, Listing):
+        yield from part.lines(width)
+    elif isinstance(part, str | Text):
+        yield from wrapped(part, width)
+    else:
+        raise TypeError(f"{type(part).__name__} cannot be wrapped between words")
+
+
+def diagnostic(line: str) -> str:
+    """Return a printable line for standard error. It is wrapped only on a terminal."""
+    line = printable(line, "\t")
+    if not sys.stderr.isatty():
+        return f"{line}\n"
+    return "".join(f"{x}\n" for x in wrapped(line, Console(stderr=True).width))
+
+
+# MERGED document:
+# Any JSON document as text, for results without a renderer of their own.
+
+
+SHOWN_ROWS: Final = 15
+_ROWS: Final = "rows"
+
+
+def entries_of(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
+    """Flatten nested objects into dotted keys. Objects with the same keys become a list of rows."""
+    if not isinstance(document, dict):
+        yield path or _ROWS, document
+        return
+    shapes = {tuple(x) if isinstance(x, dict) else None for x in document.values()}
+    if path and len(shapes) == 1 and None not in shapes:
+        yield path, [{"name": name, **row} for name, row in document.items()]
+        return
+    for key, value in document.items():
+        yield from entries_of(value, f"{path}.{key}" if path else key)
+
+
+def document_parts(document: object) -> Iterator[RenderableType]:
+    """Show the document's single values, then the first rows of each of its tables."""
+    entries = [(x, y) for x, y in entries_of(document) if y not in (None, "")]
+    tables = {x: y for x, y in entries if y and isinstance(y, list) and isinstance(y[0], dict)}
+    yield from (f"{x}: {_cell(y) or 'none'}" for x, y in entries if x not in tables)
+    for name, rows in tables.items():
+        shown = rows[:SHOWN_ROWS]
+        columns = list(dict.fromkeys(x for row in shown for x in row if _cell(row[x])))
+        more = f" (the first {len(shown)} of {len(rows):,})" if len(rows) > len(shown) else ""
+        yield f"{name}{more}:"
+        yield Listing(columns, [[_cell(row.get(x)) for x in columns] for row in shown])
+
+
+def _cell(value: object) -> str:
+    if isinstance(value, dict):
+        return ", ".join(f"{x}={_cell(y)}" for x, y in value.items())
+    if isinstance(value, list):
+        return ", ".join(map(_cell, value))
+    return "" if value is None else str(value)

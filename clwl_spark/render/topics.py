@@ -1,0 +1,104 @@
+"""Cluster topics for a terminal: what each costs by either CLROUTE, and the conflicts."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.analyses.topics import STAYS, TopicCost, TopicDesign
+from clwl_spark.mq.vocabulary import ClusterRoute
+from clwl_spark.render.terminal import Listing
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.analyses import (
+    ATTRIBUTE,
+    CODE,
+    DIRECT_CHANNELS,
+    DIRECT_PROXIES,
+    HOST_CHANNELS,
+    HOST_PROXIES,
+    IS_HOST,
+    SUBSCRIBED,
+    VALUE,
+)
+
+SHOWN: Final = 20
+_ROUTES: Final = (ClusterRoute.DIRECT.value, ClusterRoute.TOPICHOST.value)
+_COSTS: Final = tuple(f"{route} {what}" for route in _ROUTES for what in ("proxies", "channels"))
+
+
+def headline(design: TopicDesign) -> str:
+    """One sentence: how many topics, and how many of them are defined in different ways."""
+    at_odds = {(row[c.CLUSTER], row[c.TOPIC]) for row in design.conflicts}
+    count = len(design.topics)
+    words = f"snapshot {design.snapshot_id}: {count or 'no'} cluster topic{'s'[: count != 1]}"
+    if at_odds:
+        words += f", {len(at_odds)} with conflicting definitions"
+    return words
+
+
+def render(design: TopicDesign) -> RenderableType:
+    """The whole answer, for a terminal of 100 columns or more."""
+    parts: list[RenderableType] = [Text(headline(design), style="bold")]
+    if design.conflicts:
+        parts.append(Padding(_conflicts_table(design.conflicts), (1, 0, 0, 0)))
+    if design.topics:
+        parts.append(Padding(_topics_table(design.topics), (1, 0, 0, 0)))
+        parts.append(Padding(_costs_table(design.costs), (1, 0, 0, 0)))
+    if design.scopes:
+        parts.append(Padding(_scopes_table(design.scopes), (1, 0, 0, 0)))
+    if len(design.costs) > SHOWN:
+        parts.append(Text(f"and {len(design.costs) - SHOWN:,} more rows: see --json"))
+    if design.sizes:
+        parts.append(Text("\nthe same topics in clusters of other sizes", style="dim"))
+        parts.append(_topics_table(design.sizes))
+    return Group(*parts)
+
+
+def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    cells = [
+        (
+            _with_zos_code(x[CODE]),
+            x[c.CLUSTER],
+            x[c.TOPIC],
+            x[c.QMGR],
+            f"{x[ATTRIBUTE]}({x[VALUE]})",
+        )
+        for x in rows
+    ]
+    return Listing(("message", "cluster", "topic", "queue manager", "attribute"), cells)
+
+
+def _with_zos_code(code: str) -> str:
+    """A message's number, with that on z/OS: AMQ9465 is CSQX465I there."""
+    return f"{code} (CSQX{code.removeprefix('AMQ9')}I)"
+
+
+def _topics_table(topics: Sequence[TopicCost]) -> Listing:
+    numbers = ("members", "hosts", "strings", *_COSTS)
+    cells = []
+    for topic in topics:
+        counts = [topic.members, topic.hosts, topic.strings]
+        counts += [x[route][0] for route in _ROUTES for x in (topic.proxies, topic.channels)]
+        names = (topic.cluster, topic.topic, topic.clroute)
+        cells.append((*names, *(f"{count:,}" for count in counts), topic.topicstr))
+    return Listing(("cluster", "topic", "CLROUTE", *numbers, "TOPICSTR"), cells, numbers)
+
+
+def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    """How far publications and subscriptions go, and the proxies that staying at home saves."""
+    numbers = ("subscribed", "kept local", *(f"saved {x}" for x in _ROUTES), "current proxies")
+    names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
+    counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
+    cells = [(*(x[y] for y in names), *(f"{x[y]:,}" for y in counts)) for x in rows[:SHOWN]]
+    return Listing(("cluster", "topic", "PUBSCOPE", "SUBSCOPE", *numbers), cells, numbers)
+
+
+def _costs_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    counts = (SUBSCRIBED, DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
+    numbers, cells = ("subscribed", *_COSTS), []
+    for row in rows[:SHOWN]:
+        qmgr = f"{row[c.QMGR]} (host)" if row[IS_HOST] else row[c.QMGR]
+        cells.append((row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[x]:,}" for x in counts)))
+    return Listing(("cluster", "topic", "queue manager", *numbers), cells, numbers)

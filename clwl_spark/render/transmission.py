@@ -1,0 +1,225 @@
+"""Transmission queues and their waiting messages for a terminal."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.analyses.reallocate.reallocate import ReallocationSummary
+from clwl_spark.analyses.separation import (
+    BESIDE,
+    CHANNELS,
+    NAMES,
+    NEXT_XMITQ,
+    ON_CHANNEL,
+    ON_XMITQ,
+    QUEUES,
+    XMITQS,
+    Separation,
+)
+from clwl_spark.analyses.xmitq.associations import Association, beside_sentences
+from clwl_spark.analyses.xmitq.switch import SwitchSummary
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.render.terminal import Listing
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import moment_at, moment_text
+
+# MERGED where:
+# The result of `where` as text.
+
+
+def render_message__from_where(message: Mapping[str, Any]) -> RenderableType:
+    """Render one message with its hops."""
+    put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
+    parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
+    word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
+    for hop in message["hops"]:
+        on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
+        parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{on}: {hop['way']}"))
+        parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))
+        parts += [Text(f"     fix: {x['fix']}") for x in hop["causes"]]
+        parts += [Text(f"     {x}", style="dim") for x in hop["notes"]]
+        parts += [Text(f"     warning: {x}", style="yellow") for x in hop["warnings"]]
+    for x in message.get("dispositions", ()):
+        label = f"expected ({x['share']:.0%})" if message["dispositions_expected"] else "final"
+        text = ": ".join(filter(None, (x["text"], x["detail"])))
+        parts.append(Text(f"  {label}, as of its put: {text}"))
+    return Group(*parts)
+
+
+# MERGED xmitq:
+# The results of `xmitq` as text.
+
+
+def render_channels(
+    qmgr: str, snapshot_id: str, channels: Sequence[Association]
+) -> list[RenderableType]:
+    """Render one row per channel and remote queue manager, followed by notes."""
+    title = f"Transmission queues of {qmgr}'s cluster-sender channels, snapshot {snapshot_id}"
+    headings = ("channel", "to", "now", "after the next start", "why")
+    return [
+        Listing(headings, [_cells(x) for x in channels], title=title),
+        *(x.text for x in channels if x.text is not None),
+        *beside_sentences((x.channel, x.beside) for x in channels),
+    ]
+
+
+def render_switch(summary: SwitchSummary, steps: Sequence[str]) -> list[RenderableType]:
+    """Render the steps of a switch and its message counts."""
+    return [*steps, _counts(summary), *([summary.note] if summary.note else [])]
+
+
+def _cells(x: Association) -> tuple[str, ...]:
+    switch = f"{x.next} (switch pending)" if x.pending else x.next
+    return x.channel, x.remote_qmgr, x.current or "(not known)", switch, x.why
+
+
+def _counts(summary: SwitchSummary) -> Listing:
+    names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
+    rows = [(name.replace("_", " "), f"{summary.figures[name]:,}") for name in names]
+    return Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")
+
+
+# MERGED reallocate:
+# The results of `reallocate` and `explain-reallocation` as text.
+
+
+_SHOWN = 20
+
+
+def events_table(summary: ReallocationSummary) -> Listing:
+    """List the latest events, followed by the totals."""
+    counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
+    numbers = [name.replace("_", " ") for name in counts]
+    rows = []
+    for x in summary.events[-_SHOWN:]:
+        what = x.event.what
+        at = moment_text(moment_at(what.at))
+        cells = (f"{x.counts[name]:,}" for name in counts)
+        rows.append((at, what.qmgr, what.channel, what.status, *cells))
+    if len(summary.events) > 1:
+        totals = summary.to_json()
+        cells = (f"{totals[name]:,}" for name in counts)
+        rows.append((f"{len(summary.events):,} events", "", "", "", *cells))
+    headings = ("at", "queue manager", "channel", "status", *numbers)
+    return Listing(headings, rows, numbers, "Reallocation of waiting messages")
+
+
+def notes(summary: ReallocationSummary) -> list[str]:
+    """Return the first events' notes, such as that no message was waiting."""
+    lines = [x.note for x in summary.events if x.note]
+    if len(lines) > _SHOWN:
+        lines = [
+            *lines[:_SHOWN],
+            f"and notes on {len(lines) - _SHOWN:,} more events; --json lists them all",
+        ]
+    return ["", *lines] if lines else []
+
+
+def render_message(story: Mapping[str, Any]) -> RenderableType:
+    """Render one message with its candidates at each event."""
+    head = f"{story['qmgr']}, put {story['put_seq']} to {story['object_name']}: {story['summary']}"
+    parts: list[RenderableType] = [Text(head, style="bold")]
+    for event in story["events"]:
+        where = f"{event['at']}  {event['from_channel']} {event['status']}: {event['outcome']}"
+        parts += [Text(""), Text(where), *(Text(f"  {words}") for words in event["words"])]
+        if event["candidates"]:
+            parts.append(_candidates(event["candidates"]))
+    return Group(*parts)
+
+
+def _candidates(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
+    cells = [(x["dest_qmgr"], x["channel"], x["status"], _verdict(x)) for x in rows]
+    return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
+
+
+def _verdict(row: Mapping[str, Any]) -> str:
+    if row["eliminated_by"] is None:
+        return "route"
+    return f"rule {row['eliminated_by']}: {row['why']}"
+
+
+# MERGED separation:
+# Who is behind whom, for a terminal.
+
+
+_NO_CHANNEL: Final = "(set by a definition)"
+
+
+def headline(separation: Separation) -> str:
+    """What was looked at, and how much of it there is."""
+    whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
+    channels = separation.lines_total
+    count = f"{channels:,} channel{'s'[: channels != 1]} on transmission queues"
+    more = (
+        f", showing the first {len(separation.lines):,}"
+        if separation.lines_total > len(separation.lines)
+        else ""
+    )
+    return f"{whose} {separation.snapshot_id}: {count}{more}"
+
+
+def render(separation: Separation) -> RenderableType:
+    """The whole answer."""
+    parts: list[RenderableType] = [Text(headline(separation), style="bold")]
+    if separation.lines:
+        parts.append(_lines_table(separation.lines, with_qmgr=not separation.qmgr))
+    if separation.queues:
+        parts += [
+            Text("\nQueues that share a channel or transmission queue", style="bold"),
+            _queues_table(separation.queues),
+        ]
+    elif not separation.qmgr and separation.lines:
+        parts.append(
+            Padding(
+                "Add --qmgr QM to see what each queue shares on one queue manager.", (1, 0, 0, 0)
+            )
+        )
+    return Group(*parts)
+
+
+def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
+    numbers = ("queues", "other queues")
+    rows = [
+        (
+            x[c.QMGR] if with_qmgr else "",
+            *(_xmitq(x), x[c.CHANNEL] or _NO_CHANNEL, x[c.DEST_QMGR]),
+            *(f"{x[QUEUES]:,}", f"{x[BESIDE]:,}", _names(x[NAMES], x[QUEUES])),
+        )
+        for x in lines
+    ]
+    head = ("queue manager", "transmission queue", "channel", "to", *numbers, "queue names")
+    return Listing(head, rows, numbers)
+
+
+def _xmitq(line: dict[str, Any]) -> str:
+    """The transmission queue, and the one that the channel goes to at its next start."""
+    if line[NEXT_XMITQ] == line[c.XMITQ]:
+        return str(line[c.XMITQ])
+    return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"
+
+
+def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
+    head = (
+        "queue",
+        "channel",
+        "transmission queue",
+        "shares a channel with",
+        "shares only a transmission queue with",
+    )
+    rows = [
+        (
+            *(x[c.QUEUE], ", ".join(x[CHANNELS]) or _NO_CHANNEL, ", ".join(x[XMITQS])),
+            *(_names(x[f"{where}_{NAMES}"], x[where]) for where in (ON_CHANNEL, ON_XMITQ)),
+        )
+        for x in queues
+    ]
+    return Listing(head, rows)
+
+
+def _names(names: Sequence[str], count: int) -> str:
+    """The names, and how many there are beyond them."""
+    more = f" and {count - len(names):,} more" if count > len(names) else ""
+    return f"{', '.join(names)}{more}" if names else "none"

@@ -1,0 +1,39 @@
+"""Verdicts and dispositions for a terminal."""
+
+from collections.abc import Container, Iterator
+from typing import Final
+
+from rich.text import Text
+
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import ranked
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.render.terminal import Listing
+
+_COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "green"}
+
+
+def verdict_lines(assessment: Assessment) -> Iterator[Text]:
+    """Yield the lines that every answer with a verdict starts with."""
+    yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
+    if assessment.assumption:
+        yield Text(assessment.assumption, style="dim")
+
+
+def dispositions_table(flow: Flow) -> Listing:
+    """Show how a flow's messages, or the copies of its publication, end."""
+    unit = "copies" if flow.is_publication else "share"
+    rows = [
+        (f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}", ending.phrase)
+        for ending, share in flow.ranked()
+    ]
+    return Listing((unit, "disposition"), rows, (unit,))
+
+
+def problem_lines(flow: Flow, shown: Container[tuple[str, int, str]] = ()) -> Iterator[str]:
+    """Yield the cause and the fix of each problem whose (qmgr, reason, object) is not `shown`."""
+    for ending, _ in ranked(flow.problems):
+        if (ending.qmgr, ending.reason, ending.object) in shown:
+            continue
+        yield f"{ending.phrase}: {ending.detail}"
+        yield f"  {'to find out' if ending.is_unknown else 'fix'}: {ending.fix}"

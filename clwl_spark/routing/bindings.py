@@ -1,0 +1,260 @@
+"""Which messages share one choice, and the routes that they are bound to.
+
+Only the bindings that a window of messages uses are unpacked, so `worker_memory_mib` limits them
+as it limits the window.
+
+Source: SEMANTICS 6, P15.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
+from typing import Any, Final
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
+from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
+from clwl_spark.routing.history import (
+    BINDINGS,
+    IDS,
+    PART_ROWS,
+    ROUTE,
+    Part,
+    Route,
+    StoredBindings,
+    as_tuples,
+    distinct,
+    id_ranges,
+    in_parts,
+)
+from clwl_spark.tables import columns as c
+
+_EFFECTIVE = np.array([NO_BINDING, BY_OPEN, NO_BINDING, BY_GROUP], dtype=np.int8)
+_SENDER: Final = "sender"
+_KEY: Final = (*IDS, c.OBJECT_NAME, c.OBJECT_QMGR)
+_KEYS: Final = pa.schema([(_SENDER, pa.int32()), *(BINDINGS.field(x) for x in _KEY)])
+BoundTo = tuple[NDArray[np.int64], NDArray[np.int64]]
+"""The route of each key, or NOT_CHOSEN, and its greatest put_time in microseconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class BindingRules:
+    """What messages are bound by, beside what each of them asks for.
+
+    Attributes:
+        ttl: `binding_ttl`, microseconds.
+        shares_null_opens: messages put ON_OPEN without an open_id share one open, which is kept;
+            else each is an open of its own.
+    """
+
+    ttl: int
+    shares_null_opens: bool = False
+
+
+class Bindings:
+    """The bindings of a bucket's queue managers during a batch."""
+
+    def __init__(
+        self,
+        plans: BucketPlans,
+        stored: Sequence[StoredBindings],
+        restored: Mapping[str, Sequence[Route]],
+        *,
+        shares_null_opens: bool,
+    ) -> None:
+        """Start with the bindings of earlier batches.
+
+        Args:
+            plans: of the queue managers.
+            stored: (senders,) their bindings.
+            restored: the routes of these bindings, as they were given to `read_facts`.
+            shares_null_opens: see `BindingRules`.
+        """
+        self._plans = plans
+        self._shares_null_opens = shares_null_opens
+        self._parts = [[*x.parts] for x in stored]
+        self._has_several = np.diff(plans.first_route[plans.first_choice]) > 1
+        self._keys = _KEYS.empty_table()
+        # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
+        own = np.diff(plans.first_own_route).tolist()
+        self._numbers = [
+            {route: number for number, route in enumerate(restored[qmgr], first)}
+            for qmgr, first in zip(plans.qmgrs, own, strict=True)
+        ]
+
+    def keys_of(
+        self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
+    ) -> tuple[NDArray[np.int32], list[int]]:
+        """Number the binding keys of the next window.
+
+        Args:
+            slices: the keys of the window's blocks.
+            plans: for each slice, (messages,) the index of each message's plan.
+
+        Returns:
+            (messages,) the index of each message's key, or NO_KEY if it always chooses. And for
+            each slice, how many messages with several routes are put ON_OPEN without an open_id
+            and are therefore separate opens.
+        """
+        kinds, own_opens = zip(*map(self._kinds, slices, plans), strict=True)
+        kind = np.concatenate(kinds)
+        result = np.full(len(kind), NO_KEY, dtype=np.int32)
+        self._keys = _KEYS.empty_table()
+        for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
+            bound = kind == by
+            if bound.any():
+                id_type = _KEYS.field(name).type
+                ids = pa.concat_arrays(
+                    [
+                        x[name].combine_chunks().filter(y == by).cast(id_type)
+                        for x, y in zip(slices, kinds, strict=True)
+                    ]
+                )
+                result[bound] = self._add_keys(name, ids, np.concatenate(plans)[bound])
+        return result, [*own_opens]
+
+    @contextmanager
+    def unpacked(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:
+        """Lend the bindings of a window to the kernel, and store them again afterwards.
+
+        Args:
+            key: (messages,) indexes from `keys_of`, in routing order, which is by sender.
+        """
+        route = np.full(self._keys.num_rows, NOT_CHOSEN, dtype=np.int64)
+        time = np.zeros(self._keys.num_rows, dtype=np.int64)
+        # In order of last use, which does not depend on where windows and batches end.
+        used = pd.unique(key[key != NO_KEY][::-1])[::-1] if len(route) else key[:0]
+        if len(used):
+            self._take_out(used, (route, time))
+        yield route, time
+        used = used[route[used] != NOT_CHOSEN]
+        if len(used):
+            self._put_back(self._keys.take(used), route[used], time[used])
+
+    def remaining(self, sender: int, oldest: int, *, continues: bool = False) -> StoredBindings:
+        """Return a queue manager's bindings whose last message is not before `oldest`.
+
+        Unless it `continues` to route, its bindings are released as they are copied.
+        """
+        parts = [*self._parts[sender]] if continues else self._parts[sender]
+        if not parts:
+            return StoredBindings()
+        least = max(oldest, np.iinfo(np.int64).min)
+        tables = (parts.pop(0).rows() for _ in range(len(parts)))
+        return StoredBindings(
+            in_parts(x.filter(pc.greater_equal(x[c.PUT_TIME], least)) for x in tables)
+        )
+
+    def _kinds(self, keys: pa.Table, plan: NDArray[np.int32]) -> tuple[NDArray[np.int8], int]:
+        """Return what binds each message of a slice, and the number of separate opens."""
+        bind = keys[c.BIND].to_numpy()
+        kind = np.where(bind == 0, self._plans.bind_default.take(plan), _EFFECTIVE.take(bind))
+        kind[self._plans.is_publication.take(plan)] = NO_BINDING
+        own_opens = 0
+        for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
+            if not keys[name].null_count or (by == BY_OPEN and self._shares_null_opens):
+                continue
+            lacks_id = kind == by
+            if keys[name].null_count < len(plan):
+                lacks_id &= keys[name].is_null().to_numpy(zero_copy_only=False)
+            if by == BY_OPEN:
+                own_opens = int(np.count_nonzero(self._has_several.take(plan[lacks_id])))
+            kind[lacks_id] = NO_BINDING
+        return kind, own_opens
+
+    def _add_keys(self, name: str, ids: pa.Array, plan: NDArray[np.int32]) -> NDArray[np.int64]:
+        """Add the distinct keys of some messages, and return the index of each message's key."""
+        request, requests = self._requests
+        values = ids.dictionary_encode(null_encoding="encode")
+        combined = values.indices.to_numpy().astype(np.int64) * requests.num_rows + request[plan]
+        codes, unique = pd.factorize(combined)
+        of_id, of_request = np.divmod(unique, requests.num_rows)
+        named = requests.take(of_request).append_column(name, values.dictionary.take(of_id))
+        first = self._keys.num_rows
+        self._keys = pa.concat_tables([self._keys, named], promote_options="default")
+        return np.asarray(first + codes, dtype=np.int64)
+
+    @cached_property
+    def _requests(self) -> tuple[NDArray[np.int64], pa.Table]:
+        """Return the index of each plan's (sender, object_name, object_qmgr), and those rows."""
+        names = self._plans.plans.select([c.OBJECT_NAME, c.OBJECT_QMGR])
+        rows = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
+        codes, first = distinct(rows)
+        return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
+
+    def _take_out(self, used: NDArray[np.int32], bound_to: BoundTo) -> None:
+        """Move the stored bindings of some keys into the kernel's arrays."""
+        keys = self._keys.take(used)
+        ranges, senders = id_ranges(keys), pc.unique(keys[_SENDER]).to_pylist()
+        places = [
+            (sender, at)
+            for sender in senders
+            for at, part in enumerate(self._parts[sender])
+            if part.may_have(ranges)
+        ]
+        if not places:
+            return
+        wanted = _joinable(keys, "key", used)
+        # Each join reads all wanted keys, so it gets about as many stored ones.
+        group: list[tuple[int, int]] = []
+        count = 0
+        for sender, at in places:
+            group.append((sender, at))
+            count += self._parts[sender][at].count
+            if count >= max(len(used), PART_ROWS) or (sender, at) == places[-1]:
+                self._take_out_of(group, wanted, bound_to)
+                group, count = [], 0
+        for sender in senders:
+            self._parts[sender] = [x for x in self._parts[sender] if x.count]
+
+    def _take_out_of(
+        self, places: Sequence[tuple[int, int]], wanted: pa.Table, bound_to: BoundTo
+    ) -> None:
+        tables = [self._parts[sender][at].rows() for sender, at in places]
+        counts = [x.num_rows for x in tables]
+        senders = np.repeat(np.array([x for x, _ in places], np.int32), counts)
+        rows = pa.concat_tables(tables).append_column(_SENDER, pa.array(senders))
+        stored = _joinable(rows, "row", np.arange(rows.num_rows))
+        both = stored.join(wanted, stored.column_names[:-1], join_type="inner", use_threads=False)
+        if not both.num_rows:
+            return
+        row, key = both["row"].to_numpy(), both["key"].to_numpy()
+        codes, routes = distinct(rows.select([_SENDER, *ROUTE]).take(row))
+        numbers = np.array([self._numbers[x[0]][x[1:]] for x in as_tuples(routes)])
+        bound_to[0][key], bound_to[1][key] = numbers[codes], rows[c.PUT_TIME].to_numpy()[row]
+        is_left = np.ones(rows.num_rows, dtype=np.bool_)
+        is_left[row] = False
+        masks = np.split(is_left, np.cumsum(counts)[:-1])
+        for (sender, at), table, mask in zip(places, tables, masks, strict=True):
+            if not mask.all():
+                self._parts[sender][at] = Part.of(table.filter(mask))
+
+    def _put_back(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
+        sender = keys[_SENDER].to_numpy()
+        ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
+        for start, end in pairwise([0, *ends.tolist(), len(sender)]):
+            owner = int(sender[start])
+            for first in range(start, end, PART_ROWS):
+                own = np.arange(first, min(first + PART_ROWS, end))
+                routes = self._plans.routes.take(self._plans.place_of(sender[own], route[own]))
+                cells = [*keys.select(_KEY).take(own).columns, *routes.columns, pa.array(time[own])]
+                self._parts[owner].append(Part.of(pa.Table.from_arrays(cells, schema=BINDINGS)))
+                numbers, at = np.unique(route[own], return_index=True)
+                found = zip(as_tuples(routes.take(at)), numbers.tolist(), strict=True)
+                self._numbers[owner].update(found)
+
+
+def _joinable(keys: pa.Table, name: str, numbers: NDArray[np.integer[Any]]) -> pa.Table:
+    """Return keys without nulls, which a join does not match, and with numbers as last column."""
+    columns = {x: keys[x] for x in (_SENDER, c.OBJECT_NAME, c.OBJECT_QMGR)}
+    for column, filler in zip(IDS, (0, b""), strict=True):
+        columns[column] = keys[column].fill_null(filler)
+        columns[f"has_{column}"] = keys[column].is_valid()
+    return pa.table({**columns, name: np.ascontiguousarray(numbers)})

@@ -1,0 +1,231 @@
+"""Which messages of a batch were routed before; no Spark.
+
+A message is known by (qmgr, put_seq, message_id). Without a message_id it is known by the other
+two: no message_id equals no message_id, and an empty one is none, as in the order of messages
+(SEMANTICS P25) and where rows are told from routed ones (`pending`). A message without one and a
+message with one are two.
+
+A duplicate was routed by an earlier batch, or comes after another one of its key in the order of
+its own batch (C2). The first can only be where its put_seq is not above the highest one that its
+queue manager remembers; whether it was routed is then looked up, once for all keys that a batch
+asks for, and the bucket that asked is routed once more. On the embedded engine, the keys wait in
+files in between, and a bucket reads only those of its current window. On Spark, they are
+joined to the messages.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+from typing import BinaryIO, Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+
+from clwl_spark.routing.blocks import KIND_REJECTS, WAS_ROUTED, from_ipc, to_ipc
+from clwl_spark.routing.output import KIND_ASKED, RoutedBlock
+from clwl_spark.routing.window import Payloads, Window, beside_equal
+from clwl_spark.tables import columns as c
+
+KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+TOLD: Final = "told"
+IS_TWICE: Final = "is_twice"
+ASKED: Final = pa.schema(
+    [
+        (c.QMGR, pa.string()),
+        (c.PUT_SEQ, pa.int64()),
+        (c.MESSAGE_ID, pa.binary()),
+        (IS_TWICE, pa.bool_()),
+    ]
+)
+"""Keys that a bucket asks for: whether they were routed, or (`IS_TWICE`) all that their messages
+say, since they are duplicates for sure."""
+_OF_ONE: Final = (c.PUT_SEQ, c.MESSAGE_ID)
+_AT: Final = "at"
+_ROUTED: Final = pa.schema(
+    [("sender", pa.int32()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SpilledKeys:
+    """Keys in a temporary file.
+
+    Attributes:
+        file: its path.
+        at: the byte at which they begin.
+        size: their bytes.
+        rows: their number.
+        low: their lowest put_seq.
+        high: their highest put_seq.
+    """
+
+    file: str
+    at: int
+    size: int
+    rows: int
+    low: int
+    high: int
+
+    @classmethod
+    def write(cls, keys: bytes, file: BinaryIO) -> "SpilledKeys":
+        """Append an Arrow stream of at least one key to a file."""
+        put_seq, at = from_ipc(keys)[c.PUT_SEQ].to_numpy(), file.tell()
+        file.write(keys)
+        return cls(file.name, at, len(keys), len(put_seq), int(put_seq.min()), int(put_seq.max()))
+
+    def read(self) -> pa.Table:
+        """Read the keys."""
+        with Path(self.file).open("rb") as file:
+            file.seek(self.at)
+            return from_ipc(file.read(self.size))
+
+
+RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
+"""The keys that earlier batches routed, by queue manager that asked. None = see `WAS_ROUTED`."""
+
+
+def by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
+    """What buckets are told: of each queue manager that asked, the keys that were routed.
+
+    Args:
+        suspects: rows of ASKED.
+        routed: those of KEY among them that earlier batches have routed.
+    """
+    names = pc.unique(suspects[c.QMGR]).sort()
+    codes = pc.index_in(routed[c.QMGR], names).to_numpy()
+    rows = routed.select(_OF_ONE).take(pa.array(np.argsort(codes, kind="stable")))
+    ends = np.cumsum(np.bincount(codes, minlength=len(names)))
+    starts = [0, *ends.tolist()]
+    return {
+        name: to_ipc(rows.slice(start, end - start).combine_chunks())
+        for name, (start, end) in zip(names.to_pylist(), pairwise(starts), strict=True)
+    }
+
+
+class DuplicateFilter:
+    """The duplicates of a bucket's batch, window after window.
+
+    Attributes:
+        is_asking: something has to be known before the bucket can be routed.
+        rows: of each block, how many of its messages are set aside.
+    """
+
+    def __init__(
+        self, qmgrs: Sequence[str], highest: Sequence[int], earlier: RoutedKeys | None
+    ) -> None:
+        """None yet.
+
+        Args:
+            qmgrs: (senders,) of the bucket.
+            highest: (senders,) put_seq that each remembers of earlier batches.
+            earlier: by queue manager, the keys that these routed; one that is not there
+                did not ask. None = duplicates are kept.
+        """
+        self._is_rejecting = earlier is not None
+        earlier = earlier or {}
+        self.is_asking = False
+        self.rows: Counter[int] = Counter()
+        self._qmgrs = pa.array(qmgrs, pa.string())
+        self._highest = np.array(highest, dtype=np.int64)
+        self._is_told = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
+        self._earlier = {at: earlier[x] for at, x in enumerate(qmgrs) if x in earlier}
+        self._pending: list[RoutedBlock] = []
+
+    def without(self, window: Window, payloads: Payloads) -> Window:
+        """The window's messages that are none; of the others is `said` what becomes of them."""
+        if not self._is_rejecting:
+            return window
+        late = window.put_seq <= self._highest[window.sender]
+        suspects = late | beside_equal(window)
+        if not suspects.any():
+            return window
+        at = np.flatnonzero(suspects)
+        suspected, late = window.taken(at), late[at]
+        ids = payloads.ids_of(suspected)
+        asking = late & ~self._is_told[suspected.sender]
+        if asking.any():
+            self._ask(suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False)
+        is_duplicate = _is_repeated(suspected, ids)
+        if None in self._earlier.values():
+            marks = payloads.passed_of(suspected, [c.MESSAGE_ID, WAS_ROUTED])
+            is_duplicate |= late & marks[WAS_ROUTED].to_numpy()
+        is_duplicate[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
+        self._set_aside(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
+        is_left = np.ones(len(window.put_seq), dtype=np.bool_)
+        is_left[at[is_duplicate]] = False
+        return window.taken(is_left)
+
+    def drain(self) -> list[RoutedBlock]:
+        """What is said of duplicates since it was asked for: questions alone, if there are some."""
+        blocks, self._pending = self._pending, []
+        return [x for x in blocks if x.kind == KIND_ASKED or not self.is_asking]
+
+    def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
+        """(messages,) whether an earlier batch has routed each."""
+        was_routed = np.zeros(len(ids), dtype=np.bool_)
+        routed = self._routed_near(window) if len(ids) else _ROUTED.empty_table()
+        if routed.num_rows:
+            cells = [pa.array(window.sender), pa.array(window.put_seq), ids]
+            keys = pa.Table.from_arrays(cells, schema=_ROUTED)
+            numbered = keys.append_column(_AT, pa.array(np.arange(len(ids))))
+            both = numbered.join(routed, _ROUTED.names, join_type="left semi", use_threads=False)
+            was_routed[both[_AT].to_numpy()] = True
+        return was_routed
+
+    def _routed_near(self, window: Window) -> pa.Table:
+        """Load the routed keys of a window's senders that are in its range of put_seq."""
+        low, high = int(window.put_seq.min()), int(window.put_seq.max())
+        tables = [_ROUTED.empty_table()]
+        for sender in np.unique(window.sender).tolist():
+            known = self._earlier.get(sender) or ()
+            for part in (x.read() for x in known if x.low <= high and low <= x.high):
+                put_seq = part[c.PUT_SEQ].to_numpy()
+                tables.append(_keys(sender, part.filter((put_seq >= low) & (put_seq <= high))))
+        return pa.concat_tables(tables)
+
+    def _set_aside(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
+        """Say which messages are set aside, or ask for what their blocks lack."""
+        for block in np.unique(window.block).tolist():
+            of_block = window.block == block
+            rows = window.row[of_block]
+            rejects = payloads.rows_of(block, rows)
+            if rejects is None:
+                self._ask(window.taken(of_block), ids.filter(pa.array(of_block)), is_twice=True)
+                continue
+            self.rows[block] += len(rows)
+            split = payloads.spool.blocks[block].split
+            self._pending.append(
+                RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(rejects), split=split)
+            )
+
+    def _ask(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
+        self.is_asking = True
+        count = len(ids)
+        cells = [
+            self._qmgrs.take(pa.array(window.sender)),
+            pa.array(window.put_seq),
+            ids,
+            pa.repeat(pa.scalar(is_twice), count),
+        ]
+        suspects = pa.Table.from_arrays(cells, schema=ASKED)
+        self._pending.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
+
+
+def _keys(sender: int, keys: pa.Table) -> pa.Table:
+    """Keys of a queue manager, with its place."""
+    senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
+    return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
+
+
+def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:
+    """(messages,) whether each has the key of the one before it: equal keys are side by side."""
+    code = ids.dictionary_encode().indices.to_numpy()
+    again = np.zeros(len(code), dtype=np.bool_)
+    again[1:] = code[1:] == code[:-1]
+    again[1:] &= window.put_seq[1:] == window.put_seq[:-1]
+    again[1:] &= window.sender[1:] == window.sender[:-1]
+    return again

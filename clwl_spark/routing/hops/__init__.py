@@ -1,1 +1,0 @@
-"""Follow one hop's outcomes to their dispositions, and to the messages of the next hop."""

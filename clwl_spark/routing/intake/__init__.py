@@ -1,1 +1,0 @@
-"""Reject invalid messages, and pack the others into blocks."""

@@ -1,0 +1,245 @@
+"""Ask the path engine what follows from the routes that routing chose.
+
+A *leg* is one put on one queue manager together with the route chosen for it. Millions of outcomes
+have only a few distinct legs, so each leg is evaluated once and joined back to its outcomes.
+"""
+
+from collections import ChainMap
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from clwl_spark.mq.algorithm.rules import deciding_rule
+from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via
+from clwl_spark.paths.engine import Paths, hop_of
+from clwl_spark.paths.flows import Step, Transfer, flow_of
+from clwl_spark.paths.model import MOST_HOPS, Ending, Hop, Put, refused, unknown
+from clwl_spark.paths.network import Network
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, topic_string
+from clwl_spark.paths.queues import as_nonpersistent, dead_lettering
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import Disposition, End
+
+SETTLED: Final = "S"
+"""The message has its disposition. Later hops show only where its route leads."""
+_SENT: Final = "C"
+_COPIED: Final = "P"
+"""Sent, after a subscriber on an earlier queue manager got a copy."""
+
+BINDING: Final = "binding"
+"""The deciding rule of a message whose route an earlier message fixed."""
+NO_STATUS: Final = "NO_STATUS"
+"""The cause of the doubt that records that a channel is only assumed to run."""
+CUT_OFF_CAUSES: Final = ("HOP_LIMIT", "LOOP")
+_START: Final = Put("", "")
+"""Stands for a leg in a flow, where the leg's own put would stand for all of its routes."""
+
+
+class Leg(NamedTuple):
+    """What decides how an outcome continues. The first fields are columns of `outcomes`.
+
+    Attributes:
+        bind: the message's bind option; None = AS_Q_DEF.
+        in_group: it belongs to a group.
+        nonpersistent: the message is known not to be persistent.
+        arrival: blank for a first put. Otherwise one of the letters above, then the channel.
+        msg_length: None if it is unknown, or below every MAXMSGL.
+    """
+
+    snapshot_id: str
+    plan_id: int
+    at_qmgr: str
+    reason: int
+    dest_qmgr: str | None
+    dest_object: str | None
+    channel: str | None
+    cluster: str | None
+    xmitq: str | None
+    is_local: bool
+    bound: bool
+    bind: str | None
+    in_group: bool
+    nonpersistent: bool
+    arrival: str
+    msg_length: int | None
+
+
+class LegEnding(NamedTuple):
+    """How a leg's message, or one subscriber's copy of it, ends. A doubt has no copies."""
+
+    ending: Ending
+    copies: float = 1.0
+    subscription: str | None = None
+
+
+class LegResult(NamedTuple):
+    """A leg's endings, and either the end of its route or the next put with its `Leg.arrival`."""
+
+    endings: tuple[LegEnding, ...]
+    end: End | None = None
+    to: Put | None = None
+    arrival: str = ""
+    deciding_rule: str | None = None
+
+
+def evaluate(
+    paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
+) -> list[LegResult]:
+    """Evaluate legs of one snapshot.
+
+    Args:
+        paths: that snapshot.
+        legs: distinct.
+        plans: their stored plans, by ID.
+        is_last: messages that continue have reached the hop limit.
+        expects: messages that continue are divided by the expected shares of the later hops.
+    """
+    steps = paths.steps_of([_hop(paths.network, x, plans[x.plan_id]) for x in legs])
+    transfers = (x for step in steps for x in step.transfers if not x.wait)
+    paths.explore(x.to for x in transfers if x.to and (is_last or expects or not _is_onward(x)))
+    results = []
+    for leg, step in zip(legs, steps, strict=True):
+        (branch,) = step.hop.branches
+        onward = next(filter(_is_onward, step.transfers), None)
+        endings, arrival = [], SETTLED
+        if leg.arrival != SETTLED:
+            endings = [*_leg_endings(paths, leg, step, None if expects else onward)]
+            if onward and onward.crossing:
+                has_copies = leg.arrival[:1] == _COPIED or any(x.subscription for x in endings)
+                arrival = (_COPIED if has_copies else _SENT) + onward.crossing.link.channel
+            if onward and is_last:
+                endings.append(LegEnding(_cut_off(paths, step, onward)))
+        if leg.nonpersistent:
+            endings = [
+                x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
+            ]
+        end = branch.end.end if branch.end else None
+        rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
+        rule = BINDING if leg.bound else deciding_rule(rules, paths.ladder.semantics.algorithm)
+        results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule))
+    return results
+
+
+def _is_onward(transfer: Transfer) -> bool:
+    """Return whether the next hop routes a transfer. It does not route subscribers' copies."""
+    return bool(transfer.to and transfer.branch) and not (transfer.subscription or transfer.wait)
+
+
+def not_evaluated(leg: Leg, why: str, remedy: str) -> LegResult:
+    """Return what the outcome shows, for a leg that the path engine cannot be asked about."""
+    if leg.reason:
+        ending = refused(leg.at_qmgr, leg.reason, "", "", ("", ""))
+    else:
+        ending = unknown(leg.at_qmgr, "NOT_FOLLOWED", "", why, remedy)
+    end = End.DEAD_END if leg.reason else End.QUEUE if leg.is_local else End.LEAVES
+    return LegResult(() if leg.arrival == SETTLED else (LegEnding(ending),), end)
+
+
+def _hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
+    """Return a hop with only the leg's route, which a binding or an exit can take off the plan."""
+    plan, bind = {**stored.plan, "choices": 1}, leg.bind or Bind.AS_Q_DEF.value
+    by_default = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
+    if leg.bound:
+        bind, plan[c.TOPICSTR] = Bind.ON_OPEN.value, None
+    elif (by_default or bind == Bind.ON_GROUP) and not leg.in_group:
+        bind = Bind.NOT_FIXED.value
+    names = (plan[c.QMGR], plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR], plan[c.VIA])
+    place = Put(*names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "")
+    survivors = [x for x in stored.candidates if x[c.ELIMINATED_BY] is None]
+    routes: list[Row] = []
+    if not leg.reason:
+        plan |= _resolution(leg, plan)
+        if plan[c.KIND] not in (PlanKind.LOCAL, PlanKind.XMITQ):
+            routes = [{**leg._asdict(), EXPECTED_SHARE: 1.0}]
+    elif failed := next((x for x in survivors if x[c.PUT_REASON] == leg.reason), None):
+        routes = [_route(failed, 1.0)]
+    elif plan[c.REASON] != leg.reason:
+        plan |= {c.REASON: leg.reason, c.FAILED_STEP: None, c.FAILED_OBJECT: None}
+    if routes:
+        # The full repositories of any of these clusters can answer the first open.
+        others = {x[c.CHANNEL_CLUSTER]: x for x in survivors if x[c.CHANNEL_CLUSTER] != leg.cluster}
+        routes += [_route(x, 0.0) for x in others.values()]
+    return hop_of(place, plan, routes, network, stored.candidates)
+
+
+def _route(candidate: Row, share: float) -> Row:
+    cluster, xmitq = candidate[c.CHANNEL_CLUSTER], candidate[c.FAILED_OBJECT]
+    return {**candidate, c.CLUSTER: cluster, c.XMITQ: xmitq, EXPECTED_SHARE: share}
+
+
+def _resolution(leg: Leg, plan: Row) -> Row:
+    """Return the plan's columns as the outcome has them: a binding outlives its snapshot."""
+    found: Row = {c.REASON: 0, c.RESOLVED_OBJECT: leg.dest_object}
+    if not leg.channel and not leg.is_local:
+        return found | {c.KIND: PlanKind.XMITQ, c.XMITQ: leg.xmitq, c.RESOLVED_QMGR: leg.dest_qmgr}
+    if leg.bound and plan[c.KIND] != PlanKind.QMGR and topic_string(plan) is None:
+        found[c.KIND] = PlanKind.QUEUE
+    return found
+
+
+def _leg_endings(
+    paths: Paths, leg: Leg, step: Step, routed: Transfer | None
+) -> Iterator[LegEnding]:
+    """Yield the endings and doubts of all transfers except the one that the next hop routes."""
+    place, is_empty = step.hop.place, True
+    for transfer in step.transfers:
+        if transfer is routed:
+            is_empty = False
+        elif share := 1.0 if transfer.branch else _own_share(leg, step.hop.candidates):
+            name = transfer.subscription.sub_name if transfer.subscription else None
+            for ending, part in _transfer_endings(paths, leg, step, transfer):
+                is_empty &= not part
+                yield LegEnding(ending, share * part, name if part else None)
+    if is_empty and leg.arrival[:1] != _COPIED and len(_choices(step.hop.candidates)) <= 1:
+        publisher = leg.arrival and place.object_type == ObjectType.TOPIC and place.object_qmgr
+        yield LegEnding(Ending(Disposition.NO_SUBSCRIBER, publisher or place.qmgr))
+    yield from (LegEnding(x, 0.0) for x in _doubts(step))
+
+
+def _doubts(step: Step) -> Iterator[Ending]:
+    yield from step.doubts
+    if any(x.crossing and x.crossing.is_assumed for x in step.transfers):
+        yield Ending(Disposition.UNKNOWN, step.hop.place.qmgr, cause=NO_STATUS)
+
+
+def _choices(candidates: Sequence[Row]) -> dict[int, list[Row]]:
+    choices: dict[int, list[Row]] = {}
+    for x in candidates:
+        if x[c.ELIMINATED_BY] is None:
+            choices.setdefault(x[c.CHOICE], []).append(x)
+    return choices
+
+
+def _own_share(leg: Leg, candidates: Sequence[Row]) -> float:
+    """Count the publisher's own subscribers with only one of a publication's outcomes."""
+    choices = _choices(candidates)
+    certain = [x[0] for x in choices.values() if not any(y[c.PUT_REASON] for y in x)]
+    if len(choices) <= 1 or not certain:
+        return 1 / max(len(choices), 1)
+    first = min(certain, key=lambda x: (not x[c.IS_LOCAL], x[c.CHOICE]))
+    return float(first[c.DEST_QMGR] == leg.dest_qmgr)
+
+
+def _transfer_endings(
+    paths: Paths, leg: Leg, step: Step, transfer: Transfer
+) -> list[tuple[Ending, float]]:
+    place = step.hop.place
+    if ending := transfer.wait or transfer.ending:
+        if ending.disposition == Disposition.REFUSED and (leg.arrival or place.via == Via.CLUSTER):
+            fallback = dead_lettering(paths.network, place.qmgr, leg.arrival[1:], place.length)
+            ending = fallback.applied_to(ending)
+        return [(ending, 1.0)]
+    steps = ChainMap({_START: Step(step.hop, [transfer])}, paths.steps)
+    flow = flow_of(_START, steps, paths.network, MOST_HOPS)
+    # A flow without any copies ends at its start. The caller decides that for the whole leg.
+    endings = [(x, share) for x, share in flow.endings.items() if x.qmgr]
+    return [*endings, *((x, 0.0) for later in flow.steps[1:] for x in _doubts(later))]
+
+
+def _cut_off(paths: Paths, step: Step, onward: Transfer) -> Ending:
+    """Return the ending of a message at the hop limit: looping if it has no way out."""
+    steps = ChainMap({_START: Step(step.hop, [onward])}, paths.steps)
+    endings = flow_of(_START, steps, paths.network, MOST_HOPS).endings
+    if any(x.disposition != Disposition.LOOPING for x in endings):
+        endings = flow_of(_START, steps, paths.network, 1).endings
+    return next(iter(endings))

@@ -1,0 +1,326 @@
+"""Pack a bucket's results, and unpack them into outcomes, rejects and state."""
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+from numpy.typing import NDArray
+from pyspark.sql.types import ArrayType, StringType, StructField, StructType
+
+from clwl_spark.errors import InputError
+from clwl_spark.routing.answers import ANSWER_SCHEMA, Answers, with_words
+from clwl_spark.routing.blocks import (
+    KIND,
+    KIND_REJECTS,
+    PAYLOAD,
+    REJECT,
+    BlockForm,
+    from_ipc,
+    to_ipc,
+)
+from clwl_spark.routing.bucket_plans import SnapshotSchedule
+from clwl_spark.routing.window import Spool
+from clwl_spark.spark.machine import peak_mib
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables import columns as c
+
+# MERGED block_results:
+# What is said of blocks whose messages are routed: outcomes in short, answers, figures.
+
+
+KIND_OUTCOMES: Final = "OUTCOMES"
+KIND_HISTORY: Final = "HISTORY"
+KIND_MEMORY: Final = "MEMORY"
+KIND_SAVED: Final = "SAVED"
+KIND_MISSING: Final = "MISSING"
+KIND_ASKED: Final = "ASKED"
+ANSWER: Final = "answer"
+ROW: Final = "row"
+CHANNELS: Final = "channels"
+TIMES: Final = "times"
+"""Figure of a bucket: `Sender.newest`, `overtaken_from`, `backdated_from` and `oldest`."""
+
+_OUTCOME_SCHEMA: Final = pa.schema(
+    [
+        (c.PUT_SEQ, pa.int64()),
+        (c.PUT_TIME, pa.int64()),
+        (ROW, pa.int32()),
+        (ANSWER, pa.int32()),
+        (c.OUT_OF_ORDER, pa.bool_()),
+    ]
+)
+
+
+@dataclass(frozen=True, slots=True)
+class RoutedBlock:
+    """What is said of one block's messages, or of the bucket.
+
+    `data` is an Arrow stream of outcomes, history rows, memories or missing plan ids; `answers` one
+    of the distinct answers; `payload` and `split` come from the block, unread; `figures` counts
+    what is in it.
+    """
+
+    kind: str
+    messages: int = 0
+    data: bytes = b""
+    answers: bytes = b""
+    payload: bytes = b""
+    figures: str = "{}"
+    split: str = ""
+
+
+class Pieces:
+    """The outcomes of a bucket's batch by block, window after window."""
+
+    def __init__(
+        self, answers: Answers, form: BlockForm, in_force: SnapshotSchedule | None = None
+    ) -> None:
+        """None yet.
+
+        Args:
+            answers: what the codes of outcomes mean.
+            form: of the blocks.
+            in_force: tells the snapshot of each outcome; None = its answer does.
+        """
+        self._in_force = in_force
+        self._answers = answers
+        self._form = form
+        self._of_block: dict[int, list[tuple[NDArray[Any], ...]]] = {}
+
+    def add(
+        self,
+        block: NDArray[np.int32],
+        code: NDArray[np.int64],
+        outcomes: Sequence[NDArray[Any]],
+    ) -> None:
+        """Give each block its outcomes of a window, in routed order.
+
+        Args:
+            block: (outcomes,) the block of each.
+            code: (outcomes,) code of the answer.
+            outcomes: (outcomes,) put_seq, put_time, row of the block, out_of_order.
+        """
+        if block[0] == block[-1] and bool(np.all(block == block[0])):
+            self._of_block.setdefault(int(block[0]), []).append((*outcomes, code))
+            return
+        self._answers.learn(pd.unique(code))  # in one go for all its blocks
+        by_block = np.argsort(block, kind="stable")
+        in_order = block[by_block]
+        for part in np.split(by_block, np.flatnonzero(in_order[1:] != in_order[:-1]) + 1):
+            pieces = self._of_block.setdefault(int(block[part[0]]), [])
+            pieces.append((*(x[part] for x in outcomes), code[part]))
+
+    def routed(self, at: int, messages: int, spool: Spool, own_opens: int = 0) -> RoutedBlock:
+        """All that is said of a block, whose last message is routed.
+
+        Args:
+            at: number of the block.
+            messages: of it that were routed, one at least.
+            spool: has the block.
+            own_opens: messages put ON_OPEN that name no open.
+        """
+        pieces = self._of_block.pop(at)
+        put_seq, put_time, row, late, code = (
+            pieces[0]
+            if len(pieces) == 1
+            else (np.concatenate(x) for x in zip(*pieces, strict=True))
+        )
+        distinct, codes = pd.factorize(code)
+        coded = self._answers.of_codes(codes)
+        answer = coded.row[distinct]
+        figures = {
+            "outcomes": len(answer),
+            "out_of_order": int(late.sum()),
+            "own_opens": own_opens,
+            "by_reason": _by_reason(coded.reason, answer),
+            "peak_mib": peak_mib(),
+        }
+        data = pa.Table.from_arrays(
+            [pa.array(x) for x in (put_seq, put_time, row, answer, late)], schema=_OUTCOME_SCHEMA
+        )
+        data = data.select(self._form.wanted_columns or data.column_names)
+        if self._in_force is not None:
+            data = data.append_column(c.SNAPSHOT_ID, self._in_force.words(put_time))
+        return RoutedBlock(
+            KIND_OUTCOMES,
+            messages,
+            to_ipc(data, compress=self._form.compresses),
+            coded.answers,
+            spool.payload(at),
+            json.dumps(figures),
+            spool.blocks[at].split,
+        )
+
+
+def _by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
+    """Outcomes by reason, of (outcomes,) answers whose (answers,) reasons are known."""
+    counts = np.bincount(answer, minlength=len(reason))
+    reasons = np.unique(reason[counts > 0])
+    return {str(x): int(counts[reason == x].sum()) for x in reasons}
+
+
+# MERGED unpack:
+# Routed blocks become rows again: outcomes, rejected messages, history; runs in `mapInArrow`.
+
+
+DATA: Final = "data"
+ANSWERS: Final = "answers"
+_TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
+_TYPES: Final = {x.name: x.type for x in OUTCOMES.columns}
+_PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, c.OUT_OF_ORDER)
+ROUTED_COLUMNS: Final = [x for x in OUTCOMES.names if x != c.RUN_ID]
+GROUP: Final = "grouped"
+GROUPED_SCHEMA: Final = ", ".join(
+    [
+        *(f"{x} {_TYPES[x]}" for x in ANSWER_SCHEMA.names),
+        f"{GROUP} array<struct<{', '.join(f'{x}: {_TYPES[x]}' for x in _PER_MESSAGE)}>>",
+    ]
+)
+
+
+def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Table]:
+    """Yield each block's rows of `outcomes`, with the string columns as dictionaries."""
+    for answers, codes, messages in _blocks(batches):
+        rows = answers.take(pa.array(codes))
+        columns = {x: (messages if x in _PER_MESSAGE else rows)[x] for x in ROUTED_COLUMNS}
+        yield pa.table(columns)
+
+
+def group_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Yield one row per answer of each block, with the list of its messages (`GROUPED_SCHEMA`).
+
+    An answer's ten strings then reach the JVM once instead of once per message.
+    """
+    for answers, codes, messages in _blocks(batches):
+        yield from _grouped(answers, codes, messages).to_batches()
+
+
+def results_schema(passed: Sequence[StructField]) -> StructType:
+    """Return the schema of `group_results`."""
+    types = OUTCOMES.schema
+    head, own = (
+        [StructField(x, types[x].dataType) for x in names]
+        for names in (ANSWER_SCHEMA.names, _PER_MESSAGE)
+    )
+    group = StructField(GROUP, ArrayType(StructType([*own, *passed])))
+    return StructType([*head, group, StructField(c.ERROR, StringType())])
+
+
+def group_results(
+    passed: Sequence[str], batches: Iterable[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """Unpack like `group_outcomes`, with the `passed` columns, and rejected messages with `error`.
+
+    Raises:
+        InputError: a plan is missing.
+    """
+    for block in (x.slice(at, 1) for x in batches for at in range(x.num_rows)):
+        kind = block[KIND][0].as_py()
+        if kind == KIND_OUTCOMES:
+            for answers, codes, messages in _blocks(iter([block]), passed):
+                rows = _grouped(answers, codes, messages)
+                errors = pa.nulls(rows.num_rows, pa.string())
+                yield from rows.append_column(c.ERROR, errors).to_batches()
+        elif kind == KIND_REJECTS:
+            yield from _rejected(from_ipc(block[PAYLOAD][0].as_buffer()), passed).to_batches()
+        elif kind == KIND_MISSING:
+            raise InputError(
+                "the messages have changed since route() was called, and some of them have no "
+                "plan. Call route() again. To prevent this, read a fixed version or period of "
+                "the table, or checkpoint the DataFrame first"
+            )
+
+
+def _grouped(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
+    ends = np.cumsum(np.bincount(codes, minlength=answers.num_rows))
+    # NumPy sorts 16-bit numbers by radix, which is several times faster.
+    keys = codes.astype(np.uint16) if answers.num_rows <= 1 << 16 else codes
+    in_order = messages.take(pa.array(np.argsort(keys, kind="stable")))
+    groups = pa.ListArray.from_arrays(
+        pa.array(np.append(0, ends), pa.int32()), in_order.to_struct_array().combine_chunks()
+    )
+    return with_words(answers).append_column(GROUP, groups)
+
+
+def _rejected(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
+    """Return a reject block as rows of `group_results`, with one message in each."""
+    documents = [json.loads(x) for x in payload[REJECT].to_pylist()]
+
+    def column(name: str, kind: pa.DataType) -> pa.Array:
+        return pa.array([x.get(name) for x in documents], kind)
+
+    words = with_words(ANSWER_SCHEMA.empty_table()).schema
+    own = {
+        c.PUT_SEQ: column(c.PUT_SEQ, pa.int64()),
+        c.MESSAGE_ID: payload[c.MESSAGE_ID],
+        c.PUT_TIME: column(c.PUT_TIME, pa.string()).cast(_TIMESTAMP),
+        c.OUT_OF_ORDER: pa.nulls(len(documents), pa.bool_()),
+        **{x: payload[x] for x in passed},
+    }
+    answers = pa.table({x.name: column(x.name, x.type) for x in words})
+    rows = _grouped(answers, np.arange(len(documents)), pa.table(own))
+    return rows.append_column(c.ERROR, column(c.ERROR, pa.string()))
+
+
+def unpack_rows(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Yield the rows of blocks whose data is a table: history, or saved states."""
+    for batch in batches:
+        for data in batch.column(DATA):
+            yield from from_ipc(data.as_buffer()).to_batches()
+
+
+def unpack_rejects(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """One row per block in, one row per rejected message out: a JSON document each."""
+    for batch in batches:
+        for payload in batch.column(PAYLOAD):
+            yield from from_ipc(payload.as_buffer()).select([REJECT]).to_batches()
+
+
+def missing_plan_ids(data: bytes) -> list[int]:
+    """The plan ids of a block that says which plans are missing."""
+    ids: list[int] = from_ipc(data)[c.PLAN_ID].to_pylist()
+    return ids
+
+
+def figures(text: str) -> dict[str, Any]:
+    """The counts of a block."""
+    counts: dict[str, Any] = json.loads(text)
+    return counts
+
+
+def _blocks(
+    batches: Iterator[pa.RecordBatch], passed: Sequence[str] = ()
+) -> Iterator[tuple[pa.Table, NDArray[np.integer], pa.Table]]:
+    """Yield each block's answers and, per outcome, its row of them and its `_PER_MESSAGE`."""
+    for batch in batches:
+        for at in range(batch.num_rows):
+            data, answers, payload = (
+                from_ipc(batch.column(name)[at].as_buffer()) for name in (DATA, ANSWERS, PAYLOAD)
+            )
+            codes = data[ANSWER].to_numpy()
+            if c.SNAPSHOT_ID in data.column_names:
+                answers, codes = _by_snapshot(answers, codes, data[c.SNAPSHOT_ID].combine_chunks())
+            messages = {
+                c.PUT_SEQ: data[c.PUT_SEQ],
+                c.MESSAGE_ID: payload[c.MESSAGE_ID].take(data[ROW]),
+                c.PUT_TIME: data[c.PUT_TIME].cast(_TIMESTAMP),
+                c.OUT_OF_ORDER: data[c.OUT_OF_ORDER],
+                **{x: payload[x].take(data[ROW]) for x in passed},
+            }
+            yield answers, codes, pa.table(messages)
+
+
+def _by_snapshot(
+    answers: pa.Table, codes: NDArray[np.integer], snapshots: pa.DictionaryArray
+) -> tuple[pa.Table, NDArray[np.integer]]:
+    """Split the answers by their outcomes' snapshots, for snapshots that share a plan."""
+    count = len(snapshots.dictionary)
+    codes, pairs = pd.factorize(codes.astype(np.int64) * count + snapshots.indices.to_numpy())
+    answer, snapshot = np.divmod(pairs, count)
+    names = pa.DictionaryArray.from_arrays(pa.array(snapshot, pa.int32()), snapshots.dictionary)
+    at = answers.schema.get_field_index(c.SNAPSHOT_ID)
+    return answers.take(pa.array(answer)).set_column(at, c.SNAPSHOT_ID, names), codes

@@ -1,1 +1,0 @@
-"""Routed blocks become rows."""

@@ -1,1 +1,0 @@
-"""Make the plans that a batch needs, and gather them for its senders."""

@@ -1,1 +1,0 @@
-"""What a queue manager remembers, and the choice of its messages one after another."""

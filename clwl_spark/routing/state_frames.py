@@ -1,0 +1,132 @@
+"""The routing state as a DataFrame that the user stores between batches."""
+
+from collections.abc import Iterable, Iterator
+from functools import cached_property, reduce
+from typing import Final, Protocol
+
+import pyarrow as pa
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import InputError, UsageError
+from clwl_spark.routing.blocks import KIND
+from clwl_spark.routing.history import FORM, MEMORY, VERSION, from_state
+from clwl_spark.routing.output import DATA, KIND_MEMORY
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import ROUTER_MEMORY
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import BATCH_ID, HOP
+from clwl_spark.tables.require import require
+
+PER_BATCH: Final = 1 << 40
+"""A batch numbers its arrivals at a later hop from its own number times this."""
+_VERSION: Final = "version"
+_PAYLOAD: Final = "payload"
+_KEY: Final = [HOP, c.QMGR]
+_SCHEMA: Final = f"{HOP} int, {c.QMGR} string, {BATCH_ID} bigint, {_VERSION} int, {_PAYLOAD} binary"
+"""The columns of `router_memory`, and the hop, since each hop has its own history."""
+
+
+class HopState(Protocol):
+    """The routing state of each hop before a batch, which also takes the batch's changes."""
+
+    @property
+    def is_used(self) -> bool:
+        """Whether routing starts from a state, or returns one."""
+
+    def last_arrival(self, hop: int) -> int:
+        """Return the number after which the batch's arrivals at a hop are numbered."""
+
+    def memories(self, hop: int) -> DataFrame | None:
+        """Return (qmgr, memory) of a hop."""
+
+    def update(self, hop: int, blocks: DataFrame) -> None:
+        """Take the new state from the routed blocks of a hop."""
+
+
+class StateFrame:
+    """A `HopState` that the user stores.
+
+    Attributes:
+        is_returned: the caller wants the new state.
+    """
+
+    def __init__(self, spark: SparkSession, before: DataFrame | None, *, is_returned: bool) -> None:
+        """Check an earlier batch's state, or a lake's `router_memory`, and fix its rows.
+
+        Raises:
+            UsageError: it is not a batch DataFrame.
+            MissingColumnsError: it lacks columns.
+            InputError: a queue manager has several states, or one is of another format.
+        """
+        self.is_returned = is_returned
+        self._spark = spark
+        self._changes: list[DataFrame] = []
+        self._before = None if before is None else _checked(before)
+
+    @property
+    def is_used(self) -> bool:
+        """Whether routing starts from a state, or returns one."""
+        return self.is_returned or self._before is not None
+
+    @cached_property
+    def batch_id(self) -> int:
+        """The number of this batch, from 0."""
+        last = None if self._before is None else self._before.agg(F.max(BATCH_ID)).collect()[0][0]
+        return 0 if last is None else int(last) + 1
+
+    def last_arrival(self, hop: int) -> int:  # noqa: ARG002
+        """Return a number above those of all earlier batches."""
+        return self.batch_id * PER_BATCH
+
+    def memories(self, hop: int) -> DataFrame | None:
+        """Return (qmgr, memory) of a hop. A null payload is damaged, and must not mean none."""
+        if self._before is None:
+            return None
+        memory = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(MEMORY)
+        return self._before.where(F.col(HOP) == hop).select(c.QMGR, memory)
+
+    def update(self, hop: int, blocks: DataFrame) -> None:
+        """Take the new state from the routed blocks of a hop."""
+        data = blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)
+        changed = data.mapInArrow(_unpacked, f"{c.QMGR} string, {_PAYLOAD} binary")
+        self._changes.append(changed.withColumn(HOP, F.lit(hop)))
+
+    def after(self) -> DataFrame:
+        """Return the whole new state. It no longer depends on the stored one."""
+        rows = frame_from_rows(self._spark, [], _SCHEMA)
+        changed = reduce(DataFrame.union, self._changes).withColumns(
+            {BATCH_ID: F.lit(self.batch_id).cast("bigint"), _VERSION: F.lit(FORM)}
+        )
+        if self._before is not None:
+            rows = self._before.join(changed, _KEY, "left_anti")
+        return checkpoint(rows.unionByName(changed))
+
+
+def _unpacked(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    for data in (x for batch in batches for x in batch.column(0).to_pylist()):
+        memories = from_state("", VERSION, data)
+        yield pa.record_batch({c.QMGR: [*memories], _PAYLOAD: [*memories.values()]})
+
+
+def _checked(state: object) -> DataFrame:
+    if not isinstance(state, DataFrame) or state.isStreaming:
+        raise UsageError("state must be the batch DataFrame that an earlier route() returned")
+    hop = F.col(HOP).cast("int") if HOP in state.columns else F.lit(1)
+    rows = require(state.withColumn(HOP, hop), ROUTER_MEMORY, [HOP])
+    # The caller may overwrite the stored state before Spark evaluates the outcomes.
+    rows = checkpoint(rows.select(*_KEY, BATCH_ID, _VERSION, _PAYLOAD))
+    is_other = F.max(~F.col(_VERSION).eqNullSafe(FORM)).alias("is_other")
+    by_key = rows.groupBy(*_KEY).agg(F.count(F.lit(1)).alias("rows"), is_other)
+    for row in by_key.where("rows > 1 OR is_other").take(1):
+        if row["is_other"]:
+            raise InputError(
+                f"the state of {row[c.QMGR]} is not in format version {FORM}. Use the clwl "
+                "release that returned it"
+            )
+        raise InputError(
+            f"the state has {row['rows']} rows for {row[c.QMGR]}. Each returned state is complete, "
+            "so store it in place of the previous one instead of appending it"
+        )
+    return rows

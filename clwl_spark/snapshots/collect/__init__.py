@@ -1,0 +1,1 @@
+"""Collect DISPLAY output from running queue managers through MQ's REST API."""

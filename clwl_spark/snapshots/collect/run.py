@@ -1,0 +1,409 @@
+"""Query all queue managers within a deadline, and save their replies."""
+
+import hashlib
+import json
+import random
+import re
+import secrets
+import shutil
+import ssl
+import threading
+import time
+import warnings
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote, unquote, urlsplit
+
+import structlog
+from urllib3.exceptions import InsecureRequestWarning
+
+from clwl_spark.errors import UsageError, first_names
+from clwl_spark.logs import OnProgress
+from clwl_spark.mq.attributes import Role, columns_of
+from clwl_spark.mq.read.assemble import rows_of
+from clwl_spark.mq.read.records import SourcedRow
+from clwl_spark.mq.read.rest import FAILED, GAP
+from clwl_spark.mq.read.texts import read_states
+from clwl_spark.snapshots.collect import client
+from clwl_spark.snapshots.collect.client import Client, Limits, Login, RequestError
+from clwl_spark.snapshots.collect.inventory import Target
+
+# MERGED digest:
+# A hash of what a queue manager's replies mean for a snapshot, to detect that nothing changed.
+
+
+_IGNORED_COLUMNS: Final = ("source", "altered")
+_QUEUE: Final = re.compile(r"\bQUEUE\(([^()\s]+)\s*\)")
+_DYNAMIC: Final = re.compile(r"\bDEFTYPE\((?:TEMP|PERM|SHARE)DYN\s*\)")
+
+
+def dynamic_queues(lines: Iterable[str]) -> set[str]:
+    """Find the dynamic queues in the output of DISPLAY QUEUE, such as mqweb's own reply queues."""
+    return {name[1] for x in lines if _DYNAMIC.search(x) and (name := _QUEUE.search(x))}
+
+
+def digest_of(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
+    """Hash a queue manager's rows, ignoring their order and what changes in normal operation."""
+    return combined(map(repr, _lasting_facts(rows, dynamic)))
+
+
+def combined(parts: Iterable[str]) -> str:
+    """Hash a set of texts."""
+    return hashlib.sha256("\n".join(sorted(set(parts))).encode()).hexdigest()[:12]
+
+
+def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Iterator[object]:
+    for row in rows:
+        values = row.values
+        name = str(values.get("queue") or values.get("profile") or values.get("object") or "")
+        if name in dynamic and not values.get("cluster"):
+            continue
+        if row.table == "application_status":
+            if values["balanced"] in ("YES", "NO"):
+                yield "balanced", values["applname"], values["balanced"]
+        elif row.table != "queue_status":
+            ignored = (*_IGNORED_COLUMNS, *columns_of(row.table, Role.COUNT))
+            yield row.table, sorted(x for x in values.items() if x[0] not in ignored)
+        elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
+            yield "no reader", name, bool(values["curdepth"])
+
+
+# MERGED folder:
+# The folder of one collection: one JSON file per queue manager, which `clwl ingest` reads.
+
+
+LAST_KNOWN: Final = "* Last known definitions, from snapshot"
+"""The start of a file with the definitions of a queue manager that did not answer."""
+
+_PUBLISHED: Final = re.compile(r"(\d{8}T\d{6}Z)-(?:[0-9a-f]{12}|incomplete)")
+_OWN_FILE: Final = re.compile(r"([^~]+)(?:~\d+)?(?:(\.json)|~last-known\d*\.mqsc)")
+
+
+@contextmanager
+def hidden_folder(out: Path) -> Iterator[Path]:
+    """Yield a new folder that ingest skips, and delete it unless it was published.
+
+    Raises:
+        UsageError: the folder cannot be created.
+    """
+    folder = out / f".collecting-{secrets.token_hex(4)}"
+    try:
+        folder.mkdir(parents=True)
+    except OSError as error:
+        raise UsageError(
+            f"cannot write to --out {out} ({error.strerror}). Specify a writable folder"
+        ) from error
+    try:
+        yield folder
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def publish(folder: Path, time: datetime, suffix: str) -> Path:
+    """Rename a finished folder to its time and a suffix, such as 20260914T060000Z-incomplete."""
+    while (path := folder.with_name(f"{time:%Y%m%dT%H%M%SZ}-{suffix}")).exists():
+        time += timedelta(seconds=1)
+    return folder.rename(path)
+
+
+def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
+    """Delete the files of collections older than `keep`, and return how many were deleted.
+
+    Links, renamed folders and other files stay, and so does a folder that still contains any.
+    """
+    deleted = 0
+    for folder in out.iterdir():
+        name = _PUBLISHED.fullmatch(folder.name)
+        if not name or folder.is_symlink() or not folder.is_dir():
+            continue
+        try:
+            if now.replace(microsecond=0) - datetime.fromisoformat(name[1]) <= keep:
+                continue
+            own = [x for x in folder.iterdir() if _is_own(x)]
+            for file in own:
+                file.unlink()
+                deleted += 1
+            if own and not any(folder.iterdir()):
+                folder.rmdir()
+        except (OSError, ValueError) as error:
+            why = f"the old replies in {folder} were not deleted: {error}"
+            structlog.get_logger().warning("not deleted", why=why)
+    return deleted
+
+
+def _is_own(path: Path) -> bool:
+    """Return whether both the name and the start of a file are as a collection writes them."""
+    name = _OWN_FILE.fullmatch(path.name)
+    if not name or path.is_symlink() or not path.is_file():
+        return False
+    replies = f'[\n {{\n  "qmgr": "{unquote(name[1])}",\n  "command": "DISPLAY '
+    start = replies if name[2] else LAST_KNOWN
+    with path.open(encoding="utf-8", errors="replace") as file:
+        return file.read(len(start)) == start
+
+
+def file_names(qmgrs: Sequence[str]) -> dict[str, str]:
+    """Give each queue manager a file name that is not hidden and is unique ignoring case."""
+    names: dict[str, str] = {}
+    taken: set[str] = set()
+    for number, qmgr in enumerate(qmgrs, 1):
+        stem = re.sub(r"^\.", "%2E", quote(qmgr, safe=""))
+        names[qmgr] = f"{stem}~{number}.json" if stem.lower() in taken else f"{stem}.json"
+        taken.add(stem.lower())
+    return names
+
+
+def save(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
+    """Write a queue manager's records. Indenting gives each object its own line number."""
+    path.write_text(json.dumps(records, indent=1) + "\n", encoding="utf-8")
+
+
+def rows_in(path: Path) -> list[SourcedRow]:
+    """Read a saved file as ingest does."""
+    states = read_states(path.read_text(encoding="utf-8"), path.name).states
+    return [row for state in states for row in rows_of([state])[0]]
+
+
+# MERGED run:
+# Ask all queue managers, a few at a time and within a deadline, and save what they reply.
+
+
+INCOMPLETE: Final = "incomplete"
+_POLL_SECONDS: Final = 0.1
+_LONGEST_BACKOFF: Final = 30
+
+
+@dataclass(frozen=True, slots=True)
+class QmgrResult:
+    """What was collected from one queue manager.
+
+    Attributes:
+        qmgr: its name.
+        file: the name of its file in the collection's folder.
+        gap: why its view is unknown; '' = it answered.
+        refused: optional commands that failed, each with the reason.
+        digest: a hash of its state; '' for a gap.
+        repository_for: the clusters in which it is a full repository.
+    """
+
+    qmgr: str
+    file: str
+    gap: str = ""
+    refused: tuple[str, ...] = ()
+    digest: str = ""
+    repository_for: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class Replies:
+    """A folder of saved replies.
+
+    Attributes:
+        folder: named after the start time and `digest`.
+        started: when the first request was sent.
+        digest: a hash of the state of all queue managers, or `INCOMPLETE` if there is a gap.
+        qmgrs: the results, in the order of the inventory.
+    """
+
+    folder: Path
+    started: datetime
+    digest: str
+    qmgrs: tuple[QmgrResult, ...]
+
+    @property
+    def gaps(self) -> list[QmgrResult]:
+        """The queue managers whose view is unknown."""
+        return [x for x in self.qmgrs if x.gap]
+
+    @property
+    def answered(self) -> list[QmgrResult]:
+        """The other queue managers."""
+        return [x for x in self.qmgrs if not x.gap]
+
+
+def collect_replies(
+    targets: Sequence[Target], out: Path, limits: Limits, progress: OnProgress
+) -> Replies:
+    """Save the replies of all targets in a new folder under `out`, which appears only when done.
+
+    Raises:
+        UsageError: `out` is not a writable folder.
+    """
+    started = datetime.now(UTC)
+    names = file_names([x.name for x in targets])
+    if unverified := [x.name for x in targets if x.tls.verify_mode == ssl.CERT_NONE]:
+        why = (
+            "the TLS certificates of these queue managers are not checked, so credentials could "
+            "be intercepted. In the inventory file, replace `verify: false` with ca_file"
+        )
+        structlog.get_logger().warning(
+            "TLS is not verified", qmgrs=first_names(unverified), why=why
+        )
+    with hidden_folder(out) as hidden, warnings.catch_warnings():
+        warnings.simplefilter("ignore", InsecureRequestWarning)
+        logins = {x: Login(*x, out) for x in {(x.user, x.password) for x in targets}}
+        run = _Run(limits, time.monotonic() + limits.deadline, logins)
+        visits = [_Visit(x, hidden / names[x.name], run) for x in targets]
+        _schedule(visits, run, progress)
+        results = tuple(x.result or x.give_up(x.out_of_time()) for x in visits)
+        is_complete = not any(x.gap for x in results)
+        digest = combined(f"{x.qmgr} {x.digest}" for x in results) if is_complete else INCOMPLETE
+        return Replies(publish(hidden, started, digest), started, digest, results)
+
+
+@dataclass(slots=True)
+class _Run:
+    """What the visits share.
+
+    Attributes:
+        end: the deadline, on the monotonic clock.
+        stop: set at the deadline and on Ctrl-C.
+        logins: by user and password.
+    """
+
+    limits: Limits
+    end: float
+    logins: dict[tuple[str, str], Login] = field(repr=False)
+    stop: threading.Event = field(default_factory=threading.Event)
+
+
+def _schedule(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> None:
+    # A visit that waits for a retry holds no thread and then joins the end of the queue, so that
+    # servers that are down do not use up the deadline before the others have had their turn.
+    waiting = list(visits)
+    running: dict[Future[None], _Visit] = {}
+    done = 0
+    progress("queue managers", done, len(visits))
+    with ThreadPoolExecutor(run.limits.concurrency) as pool:
+        try:
+            while (waiting or running) and (now := time.monotonic()) < run.end:
+                running |= {pool.submit(x.attempt): x for x in waiting if x.not_before <= now}
+                waiting = [x for x in waiting if x not in running.values()]
+                if not running:
+                    time.sleep(_POLL_SECONDS)
+                for future in wait(running, _POLL_SECONDS, FIRST_COMPLETED).done:
+                    future.result()
+                    visit = running.pop(future)
+                    if visit.result is None:
+                        waiting.append(visit)
+                    else:
+                        done += 1
+                        progress("queue managers", done, len(visits))
+        finally:
+            run.stop.set()
+            pool.shutdown(cancel_futures=True)
+
+
+class _Visit:
+    """The progress of one queue manager. If a required command fails, only the reason is saved."""
+
+    def __init__(self, target: Target, path: Path, run: _Run) -> None:
+        self.result: QmgrResult | None = None
+        self.not_before = 0.0
+        self._target, self._path, self._run = target, path, run
+        self._todo = [client.QMGR]
+        self._records: list[dict[str, Any]] = []
+        self._refused: list[str] = []
+        self._failures = 0
+        self._last_error = ""
+
+    def attempt(self) -> None:
+        """Send the remaining commands to each address in turn, until one answers them all."""
+        errors: list[RequestError] = []
+        reasons: list[str] = []
+        for url in self._target.urls:
+            try:
+                self.result = self._ask(url)
+            except RequestError as error:
+                errors.append(error)
+                reasons.append(f"{urlsplit(url).netloc}: {error}")
+            if self.result or self._run.stop.is_set():
+                return
+        self._last_error = "; ".join(reasons)
+        self._failures += 1
+        limits = self._run.limits
+        if self._failures > limits.retries or not any(x.is_temporary for x in errors):
+            if self._todo[0] in client.REQUIRED or len(self._todo) == 1:
+                self.result = self.give_up(self._last_error)
+            else:
+                self._skip(self._last_error)
+            return
+        backoff = min(limits.backoff * 2 ** min(self._failures - 1, 20), _LONGEST_BACKOFF)
+        delay = max(backoff * random.uniform(1, 1.5), *(x.retry_after for x in errors))  # noqa: S311
+        self.not_before = time.monotonic() + delay
+        if self.not_before > self._run.end:
+            self.result = self.give_up(self.out_of_time())
+
+    def out_of_time(self) -> str:
+        """Return the reason for a gap that the deadline caused."""
+        if self._last_error:
+            return f"{self._last_error} (no time for a retry before the --deadline)"
+        return "not collected before the --deadline. Increase --deadline or --concurrency"
+
+    def give_up(self, reason: str) -> QmgrResult:
+        """Stop asking. Keep the replies if only optional commands are left; else save a gap."""
+        if self._todo and self._todo[0] not in client.REQUIRED:
+            while self._todo:
+                self._skip(reason)
+            return self._finish()
+        self._records = []
+        save(self._path, [self._record((self._todo or [client.QMGR])[0], GAP, reason)])
+        return QmgrResult(self._target.name, self._path.name, gap=reason)
+
+    def _ask(self, url: str) -> QmgrResult:
+        target, run = self._target, self._run
+        login = run.logins[target.user, target.password]
+        with closing(Client(target, url, run.limits, run.stop)) as client:
+            while self._todo:
+                command = self._todo[0]
+                with login.attempt(url, target.proxy):
+                    reply = client.display(command)
+                if gap := self._accept(command, reply):
+                    return self.give_up(gap)
+        return self._finish()
+
+    def _accept(self, command: str, reply: client.Reply) -> str:
+        """Record a reply and advance to the next command, or return the reason for a gap."""
+        if refusal := client.refusal_in(reply):
+            refusal = " ".join(refusal.split())
+            if command in client.REQUIRED:
+                return f"MQ refused {command}: {refusal}"
+            self._skip(refusal)
+            return ""
+        self._records.append(self._record(command, "reply", reply))
+        if command == client.QMGR:
+            self._todo = list(client.commands_for(reply))
+        self._todo.remove(command)
+        self._failures = 0
+        return ""
+
+    def _skip(self, reason: str) -> None:
+        """Record that the next command, an optional one, failed."""
+        command = self._todo.pop(0)
+        self._refused.append(f"{command} failed: {reason}")
+        self._records.append(self._record(command, FAILED, reason))
+        self._failures = 0
+
+    def _finish(self) -> QmgrResult:
+        name = self._target.name
+        save(self._path, self._records)
+        rows = rows_in(self._path)
+        defined = (x.values for x in rows if x.table == "queue_managers")
+        if [x["qmgr"] for x in defined if x["observer"] == "*"] != [name]:
+            return self.give_up(f"the reply to {client.QMGR} does not show {name}")
+        queues = next(x["reply"] for x in self._records if x["command"] == client.QUEUES)
+        digest = digest_of(rows, dynamic_queues(client.lines_of(queues)))
+        self._records = []
+        own = (x.values for x in rows if x.values.get("qmgr") == name)
+        clusters = frozenset(str(x["cluster"]) for x in own if x.get("qmtype") == "REPOS")
+        return QmgrResult(name, self._path.name, "", tuple(self._refused), digest, clusters)
+
+    def _record(self, command: str, key: str, value: object) -> dict[str, Any]:
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        return {"qmgr": self._target.name, "command": command, "time": now, key: value}

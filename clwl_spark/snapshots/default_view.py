@@ -1,0 +1,262 @@
+"""Merge definitions with what queue managers display, attribute by attribute.
+
+A dump never shows that a queue manager is suspended, and often there is no dump of one, so what
+full repositories and owners display completes the default view (observer `*`). In turn, the default
+view supplies whatever a DISPLAY left out, so that partial output never hides what is known.
+
+Source: CONTRACT, "What MQ's texts become", 1 and 10; SEMANTICS S2.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass, field
+from typing import Final
+
+from clwl_spark.mq.attributes import ATTRIBUTES
+from clwl_spark.mq.read.records import BY_NAME, FILTERED
+from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.snapshots.qmgr_rows import (
+    EVERYBODY,
+    Inventories,
+    Key,
+    Values,
+    as_displayed,
+    filled,
+    is_displayed,
+    is_own,
+)
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
+from clwl_spark.tables import columns as c
+
+TABLES_SHOWN: Final = (CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
+"""The tables of cluster objects. A row's key is (table, observer, qmgr, name, cluster)."""
+
+SHOWS_IT: Final = " shows it"
+NOT_PLACED: Final = ", cluster not shown"
+"""Ends the source of a definition whose display left the cluster out."""
+OUTSIDE_FILTER: Final = ", outside the filter"
+"""Ends the source of a row of the default view that completes a filtered DISPLAY."""
+
+_LOOKED_UP_BY: Final = {CLUSTER_CHANNELS.name: c.QMGR, QUEUES.name: c.QUEUE, TOPICS.name: ""}
+"""A view's rows hide all rows of the default view that have the same value in this column (S2a)."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RepositoryConflict:
+    """Full repositories that show an object differently; no CLUSDATE says which is newer.
+
+    Attributes:
+        table: where the object's row is.
+        qmgr: whose object it is.
+        name: of the object.
+        cluster: the cluster.
+        columns: what is shown differently.
+        observers: the full repositories.
+    """
+
+    table: str
+    qmgr: str
+    name: str
+    cluster: str
+    columns: tuple[str, ...]
+    observers: tuple[str, ...]
+
+
+def is_shown(source: str | None) -> bool:
+    """Whether a row's source says that only a full repository shows it."""
+    return (source or "").endswith(SHOWS_IT)
+
+
+def filter_of(row: Values) -> str:
+    """Return the mark of a filtered DISPLAY in a row's source, or ''."""
+    return next((x for x in (FILTERED, BY_NAME) if x in (row.get(c.SOURCE) or "")), "")
+
+
+def full_repositories(channels: Sequence[Values]) -> set[tuple[str, str]]:
+    """Return (queue manager, cluster) of each full repository, according to its own channels."""
+    kinds = {
+        (x[c.QMGR], x[c.CLUSTER], x[c.CHANNEL]): x[c.QMTYPE]
+        for x in sorted(channels, key=is_displayed)
+        if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]) and x[c.QMTYPE] is not None and x[c.CLUSTER]
+    }
+    return {key[:2] for key, kind in kinds.items() if kind == QmType.REPOS}
+
+
+@dataclass(slots=True)
+class ViewMerge:
+    """One merge of a snapshot's definitions and views.
+
+    Attributes:
+        rows: all rows of the tables that have views; `run` changes them.
+        stated: the keys of the rows that the new files state. The others were there before.
+        merging: the files add to the snapshot's input, so their order does not matter. Otherwise
+            they are a later change.
+        inventories: the hosts whose objects are all known.
+        completed: table -> how many rows of the default view full repositories gave or completed.
+        conflicts: the objects that full repositories show differently.
+    """
+
+    rows: dict[Key, Values]
+    stated: AbstractSet[Key]
+    merging: bool
+    inventories: Inventories
+    completed: Counter[str] = field(default_factory=Counter)
+    conflicts: list[RepositoryConflict] = field(default_factory=list)
+
+    def run(self) -> None:
+        """Complete the default view, and then every other view."""
+        was_filled = self._undo_earlier_merge()
+        stale = self._drop_stale_objects()
+        if any(key[0] in TABLES_SHOWN for key in self.stated):
+            shown = {x: y for x, y in self._shown_by_repositories().items() if x[:4] not in stale}
+            self._take_from_repositories(shown)
+            self._take_own_suspensions(shown)
+        views = [key for key in self.rows if key[1] != EVERYBODY]
+        for key in sorted(views, key=lambda x: x[1] != x[2]):
+            row, default = self.rows[key], _seen_by(EVERYBODY, key)
+            is_affected = key in was_filled or key in self.stated or default in self.stated
+            # In a row that another program wrote, null is MQ's default (P1).
+            if is_own(row) or (row[c.SOURCE] and is_affected):
+                known = self.rows.get(default) or self.rows.get(_seen_by(key[2], key), {})
+                self.rows[key] = filled(key[0], row, known)
+        self._complete_filtered_views(views)
+        self.conflicts.sort()
+
+    def _undo_earlier_merge(self) -> set[Key]:
+        """Reduce the views to what was displayed, and return the keys of rows that had more."""
+        was_filled = set()
+        for key, row in [*self.rows.items()]:
+            if (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER):
+                del self.rows[key]
+            elif key[1] != EVERYBODY and (displayed := as_displayed(key[0], row)) is not row:
+                self.rows[key] = displayed
+                was_filled.add(key)
+        return was_filled
+
+    def _drop_stale_objects(self) -> set[Key]:
+        """Remove from each host what only caches list, and return those keys without the cluster.
+
+        Other queue managers keep their entries, because they still send to the host.
+        """
+        cached = {(x[0], EVERYBODY, *x[2:4]) for x in self.rows if x[0] in TABLES_SHOWN}
+        stale = {x for x in cached - self._defined() if self.inventories.would_list(x[0], *x[2:])}
+        for key in [x for x in self.rows if stale and x[1] in (EVERYBODY, x[2])]:
+            if _seen_by(EVERYBODY, key)[:4] in stale:
+                del self.rows[key]
+        return stale
+
+    def _defined(self) -> set[Key]:
+        return {
+            x[:4]
+            for x, row in self.rows.items()
+            if x[1] == EVERYBODY and not is_shown(row[c.SOURCE])
+        }
+
+    def _shown_by_repositories(self) -> dict[Key, list[Key]]:
+        """Map keys of the default view to the current rows of full repositories, best first."""
+        fulls = full_repositories(
+            [y for x, y in self.rows.items() if x[0] == CLUSTER_CHANNELS.name]
+        )
+        shown = defaultdict(list)
+        for key in self.rows:
+            if key[0] in TABLES_SHOWN and key[1] != key[2] and (key[1], key[4]) in fulls:
+                shown[_seen_by(EVERYBODY, key)].append(key)
+        for keys in shown.values():
+            stamps = {x: self.rows[x][c.ALTERED] or "" for x in sorted(keys)}
+            current = dict.fromkeys((max(stamps.values()), ""))
+            keys[:] = [x for stamp in current for x in stamps if stamps[x] == stamp]
+        return shown
+
+    def _take_from_repositories(self, shown: Mapping[Key, Sequence[Key]]) -> None:
+        defined = self._defined()
+        placed = self._place(shown)
+        for key, views in shown.items():
+            old, is_news = self.rows.get(key), not self.stated.isdisjoint(views)
+            if old is None and (not is_news or key[:4] in defined):
+                continue
+            best = self._agreed(key, views)
+            if old is None or (is_news and is_shown(old[c.SOURCE])):
+                first = self.rows[views[0]]
+                place = (first[c.SOURCE] or "").removesuffix(filter_of(first))
+                source = f"{place}, as {first[c.OBSERVER]}{SHOWS_IT}"
+                origin = {c.OBSERVER: EVERYBODY, c.SOURCE: source, c.ALTERED: None}
+                self.rows[key] = first | best | origin
+                self.completed[key[0]] += 1
+                continue
+            new = {x: y for x, y in best.items() if old[x] is None and (self.merging or is_news)}
+            # No definition states SUSPEND, so the latest display counts.
+            if best.get(c.SUSPENDED) is not None and (
+                is_news or (key in self.stated and old[c.SUSPENDED] is None)
+            ):
+                new[c.SUSPENDED] = best[c.SUSPENDED]
+            self.rows[key] = old | new
+            if self.rows[key] != old or key in placed:
+                self.completed[key[0]] += 1
+
+    def _place(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
+        """Move objects whose cluster is unknown into the clusters in which they are shown."""
+        placed = set()
+        for key in shown:
+            row = self.rows.get((*key[:4], ""), {})
+            if (source := row.get(c.SOURCE) or "").endswith(NOT_PLACED):
+                moved = {c.CLUSTER: key[4], c.SOURCE: source.removesuffix(NOT_PLACED)}
+                self.rows[key] = row | moved
+                placed.add(key)
+        for key in placed:
+            self.rows.pop((*key[:4], ""), None)
+        return placed
+
+    def _agreed(self, key: Key, views: Sequence[Key]) -> Values:
+        """Return the first known value of each attribute, and note any disagreement."""
+        rows = [self.rows[x] for x in views]
+        known = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}
+        if differing := tuple(x for x, values in known.items() if len(set(values)) > 1):
+            table, _, qmgr, name, cluster = key
+            observers = tuple(sorted(x[1] for x in views))
+            self.conflicts.append(
+                RepositoryConflict(table, qmgr, name, cluster, differing, observers)
+            )
+        return {x: max(y) if x == c.SUSPENDED else y[0] for x, y in known.items() if y}
+
+    def _take_own_suspensions(self, shown: Mapping[Key, Sequence[Key]]) -> None:
+        """Apply a queue manager's own SUSPEND, unless a full repository shows otherwise."""
+        for key, row in self.rows.items():
+            default = _seen_by(EVERYBODY, key)
+            if key[1] != key[2] or row.get(c.SUSPENDED) is None or default not in self.rows:
+                continue
+            before = self.rows[default][c.SUSPENDED]
+            is_news = key in self.stated and not any(
+                self.rows[x][c.SUSPENDED] is not None and (self.merging or x in self.stated)
+                for x in shown.get(default, ())
+            )
+            applies = is_news or (before is None and default in self.stated)
+            if applies and row[c.SUSPENDED] != bool(before):
+                self.rows[default] = self.rows[default] | {c.SUSPENDED: row[c.SUSPENDED]}
+
+    def _complete_filtered_views(self, views: Sequence[Key]) -> None:
+        """Add the instances that a WHERE or similar filter left out of a view."""
+        marks: dict[Key, dict[str, str]] = defaultdict(dict)
+        for key in (x for x in views if x[0] in TABLES_SHOWN and x[1] != x[2]):
+            for group in (marks[self._lookup(key)], marks[key[:1]]):
+                group[key[1]] = min(group.get(key[1], FILTERED), filter_of(self.rows[key]))
+        members = {(x[2], x[4]) for x in self.rows if x[0] == CLUSTER_CHANNELS.name}
+        with_topics = {x[4] for x in self.rows if x[0] == TOPICS.name}
+        publishing = {qmgr for qmgr, cluster in members if cluster in with_topics}
+        for key in [x for x in self.rows if x[0] in TABLES_SHOWN and x[1] == EVERYBODY]:
+            showing = marks.get(self._lookup(key), {})
+            observers = [x for x, mark in showing.items() if mark == FILTERED]
+            if key[0] == CLUSTER_CHANNELS.name and key[2] in publishing:
+                # A publication has no first open that would find the other members (P37).
+                observers += [x for x, mark in marks[key[:1]].items() if mark and x not in showing]
+            for observer in (x for x in observers if x != key[2] and (x, key[4]) in members):
+                source = f"{self.rows[key][c.SOURCE] or ''}{OUTSIDE_FILTER}"
+                origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
+                self.rows.setdefault(_seen_by(observer, key), self.rows[key] | origin)
+
+    def _lookup(self, key: Key) -> Key:
+        return key[0], self.rows[key].get(_LOOKED_UP_BY[key[0]])
+
+
+def _seen_by(observer: str, key: Key) -> Key:
+    return key[0], observer, *key[2:]

@@ -1,0 +1,352 @@
+"""The rows that belong to each queue manager, and whether they are complete."""
+
+from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass
+from functools import cached_property, reduce
+from itertools import repeat
+from typing import Any, Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_of
+from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
+from clwl_spark.mq.read.merge import KEYS
+from clwl_spark.mq.read.records import PARTIAL, TextState
+from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import (
+    CAPTURES,
+    CLUSTER_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TABLES,
+    TOPICS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+
+# MERGED row_owners:
+# Rows of the topology by the queue manager whose texts they are part of, as one narrow frame.
+#
+# The tables of the topology differ; where all of them go through one Python function, their rows
+# travel as JSON: (text_of, of, row).
+
+
+TEXT_OF: Final = "text_of"
+"""The queue manager: the owner of everybody's rows, else the one that sees the row so."""
+
+OF: Final = "of"
+ROW: Final = "row"
+EVERYBODY: Final = "*"
+
+
+def owner(row: Mapping[str, Any]) -> str:
+    """The queue manager whose text a row is part of."""
+    observer = row.get(c.OBSERVER, EVERYBODY)
+    return str(row[c.QMGR] if observer == EVERYBODY else observer)
+
+
+def owners_of(rows: pa.Table) -> pa.ChunkedArray:
+    """Return the `owner` of each row."""
+    first, *second = (rows[x] for x in (c.OBSERVER, c.QMGR) if x in rows.column_names)
+    return pc.if_else(pc.equal(first, EVERYBODY), second[0], first) if second else first
+
+
+def owner_column(table: Table) -> Column:
+    """As `owner`, of a table's rows."""
+    if c.OBSERVER not in table.names:
+        return F.col(c.QMGR)
+    if c.QMGR not in table.names:
+        return F.col(c.OBSERVER)
+    return F.when(F.col(c.OBSERVER) == EVERYBODY, F.col(c.QMGR)).otherwise(F.col(c.OBSERVER))
+
+
+def owned_rows(lake: TableSource, snapshot_id: str) -> DataFrame:
+    """All rows of a snapshot's topology.
+
+    Grain: one row per row of any table: text_of, of (the table), row (JSON without nulls).
+    """
+    frames = []
+    for name in CONTENT:
+        columns = [column for column in TABLES[name].names if column != c.SNAPSHOT_ID]
+        rows = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
+        table = F.lit(name).alias(OF)
+        row = F.to_json(F.struct(*columns)).alias(ROW)
+        frames.append(rows.select(owner_column(TABLES[name]).alias(TEXT_OF), table, row))
+    return reduce(DataFrame.unionByName, frames)
+
+
+def by_table(rows: Sequence[tuple[str, dict[str, Any]]]) -> dict[str, list[dict[str, Any]]]:
+    """(table, row) pairs as rows by table."""
+    tables: dict[str, list[dict[str, Any]]] = {}
+    for table, row in rows:
+        tables.setdefault(table, []).append(row)
+    return tables
+
+
+# MERGED own_display:
+# What a queue manager's DISPLAY shows of its own objects, beside their definitions.
+#
+# Such a row comes before the definition (SEMANTICS, S2), and often a display shows a few attributes
+# alone: DISPLAY CLUSQMGR tells the QMID of its queue manager and nothing else of it. What it leaves
+# open has the definition's value (`filled`), which its source says, so that the row can be filled
+# anew when the definition changes; what a later text tells of the object is displayed no more.
+#
+# Source: CONTRACT, "What MQ's texts become", 1.
+
+
+Values = dict[str, Any]
+Key = tuple[Any, ...]
+Tables = Mapping[str, Sequence[Values]]
+
+TABLES_DISPLAYED: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
+"""The tables with rows of what queue managers display of their own."""
+
+_FILLED: Final = ", as defined: "
+"""In the source of a displayed row, before the columns that the definition fills."""
+
+_UNDEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
+"""Attributes that a channel's own definition does not tell."""
+
+_PLACES: Final = frozenset({c.SOURCE, c.ALTERED})
+_ADVERTISED: Final = {
+    QUEUES.name: [c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND],
+    **{x.name: columns_of(x.name, Role.RULE, Role.SETTING) for x in (CLUSTER_CHANNELS, TOPICS)},
+}
+"""The attributes that other queue managers learn, and route by."""
+
+
+def key_of(table: str, row: Mapping[str, Any]) -> Key:
+    """(table, key) of a row; without an observer it is everybody's."""
+    return (table, *map(row.get, KEYS[table], repeat(EVERYBODY)))
+
+
+def own_key(key: Key, qmgr: str) -> Key:
+    """The key of the row that a queue manager displays of an object that it defines; () = none.
+
+    Args:
+        key: (table, key) of the definition.
+        qmgr: the queue manager.
+    """
+    of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
+    return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (EVERYBODY, qmgr) else ()
+
+
+def is_displayed(row: Mapping[str, Any]) -> bool:
+    """Whether a row is what one queue manager sees, rather than a definition."""
+    return bool(row.get(c.OBSERVER, EVERYBODY) != EVERYBODY)
+
+
+def is_own(row: Mapping[str, Any]) -> bool:
+    """Whether a row is what a queue manager displays of its own."""
+    return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
+
+
+def as_displayed(table: str, row: Values) -> Values:
+    """A row without what a definition filled."""
+    place, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
+    if not is_filled:
+        return row
+    displayed = {**row, **dict.fromkeys(columns.split(", ")), c.SOURCE: place}
+    is_remote = table == QUEUES.name and displayed[c.QTYPE] == QueueType.QREMOTE
+    if is_remote and displayed[c.RNAME] is None:
+        # No display of the cluster shows it, and the queue's own name stands there.
+        displayed[c.RNAME] = row[c.QUEUE]
+    return displayed
+
+
+def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Values]]:
+    """What a queue manager displays of its own, as if that were the definitions.
+
+    Grain: one row per such row, with observer `*`; a table without one is left out.
+    """
+    by_table = {
+        table: [
+            {**row, c.OBSERVER: EVERYBODY}
+            for row in tables.get(table, ())
+            if is_own(row) and row[c.QMGR] == qmgr
+        ]
+        for table in TABLES_DISPLAYED
+    }
+    return {table: rows for table, rows in by_table.items() if rows}
+
+
+def supersede(rows: dict[Key, Values], key: Key, stated: Values, own: Key) -> None:
+    """Let what a later text tells of an object count against what was displayed of it.
+
+    Args:
+        rows: (table, key) -> row of a queue manager.
+        key: of the definition.
+        stated: what the text tells.
+        own: key of what is displayed; where it is not there, nothing happens.
+    """
+    if own not in rows:
+        return
+    left = {*KEYS[own[0]], *_PLACES} | {x for x in _UNDEFINED if stated.get(x) is None}
+    new = {x: value for x, value in stated.items() if x not in left}
+    shown = rows[own]
+    if key not in rows:
+        rows[own] = {**shown, **new}
+        return
+    if c.QTYPE in new and _has_no_rname(shown):
+        new[c.RNAME] = None
+    # The definition tells the value from now on.
+    rows[own] = {**shown, **dict.fromkeys(new)}
+
+
+def _has_no_rname(displayed: Values) -> bool:
+    """Whether a QREMOTE's own name stands for its RNAME, which no display of the cluster shows."""
+    is_remote = displayed.get(c.QTYPE) == QueueType.QREMOTE
+    return is_remote and displayed[c.RNAME] == displayed[c.QUEUE]
+
+
+def filled(table: str, row: Values, definition: Values) -> Values:
+    """Complete a displayed row from the object's definition, and note that in its source."""
+    columns = ATTRIBUTES[table] if is_own(row) else _ADVERTISED.get(table, ())
+    lacks_rname = is_own(row) and _has_no_rname(row)
+    taken = {
+        x: definition[x]
+        for x in columns
+        if definition.get(x) is not None and (row.get(x) is None or (x == c.RNAME and lacks_rname))
+    }
+    if taken.get(c.QTYPE) == QueueType.QREMOTE and definition.get(c.RNAME) is not None:
+        taken[c.RNAME] = definition[c.RNAME]  # It distinguishes a queue manager alias.
+    if not taken:
+        return row
+    source = row.get(c.SOURCE) and f"{row[c.SOURCE]}{_FILLED}{', '.join(taken)}"
+    return row | taken | {c.SOURCE: source}
+
+
+# MERGED completeness:
+# Decide whether a snapshot has all objects of a queue manager, or only some of them.
+
+
+_LISTED_BY: Final = {QUEUES.name: ("QUEUE", c.QUEUE), TOPICS.name: ("TOPIC", c.TOPIC)}
+"""Table -> the subject of the capture that lists all its objects, and the column of their names."""
+
+
+@dataclass(frozen=True)
+class Inventories:
+    """The complete lists of their own objects that queue managers gave in a dump or a DISPLAY.
+
+    Attributes:
+        captures: that table, after the new files.
+        earlier: the snapshot's tables before the new files.
+        stated: the keys of the rows that the new files state.
+        merging: the files add to the snapshot's input; otherwise they are a change to a base.
+    """
+
+    captures: pa.Table
+    earlier: Mapping[str, pa.Table]
+    stated: AbstractSet[Key]
+    merging: bool
+
+    def would_list(self, table: str, qmgr: str, name: str) -> bool:
+        """Return whether the host's own files would define an object if it existed."""
+        if table not in _LISTED_BY or (capture := (qmgr, _LISTED_BY[table][0])) not in self._whole:
+            return False
+        if (CAPTURES.name, *capture) in self.stated:
+            return True
+        # An object that a cache first shows in a later snapshot was created after the list.
+        observers = self._earlier_observers.get((table, qmgr, name), set())
+        return observers.isdisjoint((EVERYBODY, qmgr)) and (self.merging or bool(observers))
+
+    @cached_property
+    def _whole(self) -> set[tuple[str, str]]:
+        return {(x[c.QMGR], x[c.SUBJECT]) for x in self.captures.to_pylist() if x[c.WHOLE]}
+
+    @cached_property
+    def _earlier_observers(self) -> dict[Key, set[str]]:
+        found: dict[Key, set[str]] = {}
+        for table, (_, name) in _LISTED_BY.items():
+            for row in self.earlier[table].select([c.OBSERVER, c.QMGR, name]).to_pylist():
+                found.setdefault((table, row[c.QMGR], row[name]), set()).add(row[c.OBSERVER])
+        return found
+
+
+def note_completeness(
+    rows: dict[Key, Values], states: Sequence[TextState], earlier: Tables, *, merging: bool
+) -> bool:
+    """Set `queues_complete` in a queue manager's row, and add the row if it is missing.
+
+    MQ needs no ALTER QMGR, so a script without one describes a queue manager with defaults.
+
+    Args:
+        rows: (table, key) -> row of the queue manager; changed in place.
+        states: its input files.
+        earlier: its rows before these files, by table.
+        merging: the files add to the snapshot's input; otherwise they are a change to a base.
+
+    Returns:
+        Whether these files give the row without stating it.
+    """
+    qmgr = states[0].qmgr
+    key = (QUEUE_MANAGERS.name, EVERYBODY, qmgr)
+    objects = [(state.source, x) for state in states for x in state.objects.values()]
+    scripted = [(file, x) for file, x in objects if not x.shown and not x.implied]
+    first = scripted or [(file, x) for file, x in objects if x.shown and x.kind == "queue"]
+    source = next((f"{file}:{x.line}" for file, x in first), None)
+    if key not in rows:
+        if source is None:
+            return False
+        blank = dict.fromkeys(x for x in QUEUE_MANAGERS.names if x != c.SNAPSHOT_ID)
+        rows[key] = {**blank, c.OBSERVER: EVERYBODY, c.QMGR: qmgr, c.SOURCE: source}
+    rows[key][c.QUEUES_COMPLETE] = _is_complete(states, earlier, merging=merging)
+    is_script = scripted and not any(DUMP in x.captured or x.rejects for x in states)
+    if is_script and (merging or not any(earlier.values())) and _is_whole_script(states, earlier):
+        capture = {
+            c.QMGR: qmgr,
+            c.SUBJECT: SCRIPT,
+            c.WHOLE: True,
+            c.SOURCE: source,
+            c.ALTERED: None,
+        }
+        rows.setdefault((CAPTURES.name, qmgr, SCRIPT), capture)
+    is_implied = not any(x.kind == "qmgr" for _, x in objects)
+    return is_implied and source is not None and rows[key].get(c.SOURCE) == source
+
+
+def _is_complete(states: Sequence[TextState], earlier: Tables, *, merging: bool) -> bool | None:
+    """Return the value of `queues_complete`; None stays in snapshots of earlier releases."""
+    objects = [x for state in states for x in state.objects.values() if not x.implied]
+    scripted = [x for x in objects if not x.shown]
+    if any(PARTIAL in x.attributes for x in scripted):
+        return False
+    is_dump = any(x.kind == "qmgr" and not x.is_change for x in scripted)
+    if is_dump or _all_displayed(states):
+        return True
+    heads, queues = (
+        [x for x in earlier.get(table.name, ()) if x[c.OBSERVER] == EVERYBODY]
+        for table in (QUEUE_MANAGERS, QUEUES)
+    )
+    before: bool | None = heads[0].get(c.QUEUES_COMPLETE) if heads else None
+    if not (heads or queues):
+        before = False
+    # A script lists all queues unless it is a change to a base, or other queues are known.
+    is_first = merging or not any(earlier.values())
+    return (is_first and _is_whole_script(states, earlier)) or before
+
+
+def _is_whole_script(states: Sequence[TextState], earlier: Tables) -> bool:
+    """Check that scripts define every queue that is known, apart from MQ's own."""
+    objects = [x for state in states for x in state.objects.values() if not x.implied]
+    scripted = [x for x in objects if not x.shown]
+    known = {x.name for x in objects if x.kind == "queue"}
+    known |= {x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == EVERYBODY}
+    others = known - {x.name for x in scripted if x.kind == "queue"}
+    is_partial = any(PARTIAL in x.attributes for x in scripted)
+    return bool(scripted) and not is_partial and all(x.startswith("SYSTEM.") for x in others)
+
+
+def _all_displayed(states: Sequence[TextState]) -> bool:
+    """Check that DISPLAY listed all queues, with the USAGE that identifies transmission queues."""
+    usable = [x for x in states if "queue" not in x.unread and QUEUES.name not in x.refused]
+    local = [x for state in usable for x in state.objects.values() if x.subtype == "QLOCAL"]
+    with_usage = {x.name for x in local if "USAGE" in x.attributes}
+    listed = {qtype for state in usable for qtype in state.listed}
+    return bool(local) and listed == QUEUE_TYPES and with_usage == {x.name for x in local}

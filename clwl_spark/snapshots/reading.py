@@ -1,0 +1,335 @@
+"""Read files into a snapshot's tables, in memory and without a session."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields
+from functools import cache
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.errors import IngestError
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.read.records import PassedOver, Reject, TextState
+from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.snapshots.comparison import CONTENT, effective_values
+from clwl_spark.snapshots.default_view import (
+    OUTSIDE_FILTER,
+    SHOWS_IT,
+    TABLES_SHOWN,
+    RepositoryConflict,
+    ViewMerge,
+)
+from clwl_spark.snapshots.input_files import Sources, passed_over, read_with_notes, sources_of
+from clwl_spark.snapshots.qmgr_rows import (
+    EVERYBODY,
+    TABLES_DISPLAYED,
+    Inventories,
+    Key,
+    Values,
+    key_of,
+    owners_of,
+)
+from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, settle
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import ADMINISTRATION, CAPTURES, INGEST_REJECTS, TABLES
+from clwl_spark.tables import columns as c
+
+# MERGED in_memory:
+# Read files into a snapshot's tables in memory. This needs neither a lake nor a session.
+#
+# Each queue manager's files are applied to its own rows (`qmgr_update`), and then the views of all
+# queue managers are merged (`for_everybody`).
+
+
+Tables = Mapping[str, pa.Table]
+
+ON_DEMAND: Final = frozenset(x.name for x in ADMINISTRATION)
+"""Tables that are created and reported only once a file gives them a row."""
+_COUNTED: Final = [x for x in CONTENT if x not in UNCOUNTED]
+_BATCH: Final = 20
+"""Queue managers whose rows are Python objects at the same time."""
+
+
+class OwnFiles(NamedTuple):
+    """A queue manager's files, and the number of rows that they gave to each table."""
+
+    files: list[str]
+    given: dict[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotContent:
+    """A snapshot's rows after some files were applied.
+
+    Attributes:
+        tables: every table of a snapshot, by name, with the columns that it has in a lake.
+        given: rows that the files gave or changed, by table.
+        rejects: the records that could not be used.
+        used: whether any record could be used.
+        passed: the files, commands and attributes that were skipped.
+        changes: rows added, changed and removed, by table; empty without a base.
+        shown: rows of the default view that full repositories gave or completed, by table.
+        disagreements: what full repositories show differently.
+        qmgrs: the queue managers that the files belong to.
+        notes: what was inferred about the files.
+        is_separable: no file affects how another queue manager's files are read.
+        repeatable: the queue managers whose files would change and report nothing if merged again.
+    """
+
+    tables: Tables
+    given: dict[str, int]
+    rejects: list[Reject]
+    used: bool
+    passed: list[PassedOver]
+    changes: dict[str, dict[str, int]]
+    shown: Mapping[str, int]
+    disagreements: tuple[RepositoryConflict, ...]
+    qmgrs: frozenset[str]
+    notes: tuple[str, ...] = ()
+    is_separable: bool = False
+    repeatable: Mapping[str, OwnFiles] = field(default_factory=dict)
+
+
+def read_snapshot(
+    files: Sources | Sequence[Path] | Sequence[FileReading],
+    snapshot_id: str = "files",
+    base: Tables | None = None,
+    *,
+    merging: bool = False,
+    on_progress: OnProgress = ignore_progress,
+) -> SnapshotContent:
+    """Read files into the tables that `clwl ingest` would write.
+
+    Args:
+        files: paths of files and folders, the result of `sources_of`, or files already read.
+        snapshot_id: the value of that column in the result.
+        base: the tables of the snapshot that the files change. A missing table has no rows.
+        merging: the files add to the input of `base`, instead of being a later change.
+        on_progress: called with (stage, done, total).
+
+    Raises:
+        IngestError: a file cannot be read, or its queue manager is unknown.
+    """
+    readings, notes = _read(files, on_progress)
+    merging = merging or base is None
+    earlier = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
+    states: dict[str, list[TextState]] = defaultdict(list)
+    for state in (y for x in readings for y in x.states):
+        states[state.qmgr].append(state)
+    neighbours = Neighbours.of(earlier, (y for x in readings for y in x.states))
+    names = [*states]
+    batches = (names[at : at + _BATCH] for at in range(0, len(names), _BATCH))
+    owners = {name: owners_of(rows) for name, rows in earlier.items()}
+
+    def rows_of(qmgrs: Collection[str], *, wanted: bool = True) -> Tables:
+        among = pa.array(qmgrs, pa.string())
+        return {
+            x: y.filter(pc.equal(pc.is_in(owners[x], among), wanted)) for x, y in earlier.items()
+        }
+
+    parts = [
+        _apply({x: states[x] for x in batch}, rows_of(batch), neighbours, merging=merging)
+        for batch in batches
+    ]
+    tables = {
+        name: pa.concat_tables(
+            [rows, *(_in_snapshot(name, x.tables.get(name), snapshot_id) for x in parts)]
+        )
+        for name, rows in rows_of(names, wanted=False).items()
+    }
+    merge = _merge_views(tables, earlier, {y for x in parts for y in x.stated}, merging=merging)
+    given = {qmgr: counts for x in parts for qmgr, counts in x.given.items()}
+    rejects = [*(y for x in readings for y in x.rejects), *(y for x in parts for y in x.rejects)]
+    is_separable = merging and not (notes or any(x.ini for x in readings))
+    return SnapshotContent(
+        tables={name: rows.combine_chunks() for name, rows in tables.items()},
+        given=reported(sum(map(Counter, given.values()), Counter[str]())),
+        rejects=rejects,
+        used=any(x.used for x in parts),
+        passed=passed_over(readings),
+        changes={} if base is None else count_changes(earlier, tables),
+        shown={x: merge.completed[x] for x in TABLES_SHOWN if merge.completed[x]},
+        disagreements=tuple(merge.conflicts),
+        qmgrs=frozenset(names),
+        notes=tuple(notes),
+        is_separable=is_separable,
+        repeatable=_repeatable(readings, given, rejects, merge) if is_separable else {},
+    )
+
+
+def reported(given: Counter[str]) -> dict[str, int]:
+    """Select the row counts that a summary shows."""
+    return {x: given[x] for x in _COUNTED if given[x] or x not in ON_DEMAND}
+
+
+def _repeatable(
+    readings: Sequence[FileReading],
+    given: Mapping[str, dict[str, int]],
+    rejects: Sequence[Reject],
+    merge: ViewMerge,
+) -> dict[str, OwnFiles]:
+    files = defaultdict(list)
+    noisy = {x.file for x in rejects} | {x.file for x in passed_over(readings)}
+    # What a view shows is merged into definitions, so neither can be skipped without the other.
+    excluded = {name for key in merge.rows if key[1] != EVERYBODY for name in key[1:3]}
+    for reading in readings:
+        for state in reading.states:
+            files[state.qmgr].append(reading.source)
+            if state.open or reading.states[1:] or reading.source in noisy:
+                excluded.add(state.qmgr)
+    return {x: OwnFiles(own, given[x]) for x, own in files.items() if x not in excluded}
+
+
+def _read(
+    files: Sources | Sequence[Path] | Sequence[FileReading], on_progress: OnProgress
+) -> tuple[list[FileReading], list[str]]:
+    if isinstance(files, Sources):
+        return read_with_notes(files, on_progress)
+    if paths := [x for x in files if not isinstance(x, FileReading)]:
+        return read_with_notes(sources_of(paths), on_progress)
+    readings = [x for x in files if isinstance(x, FileReading)]
+    for reading in readings:
+        if reading.error:
+            raise IngestError(reading.error)
+    return readings, []
+
+
+@dataclass(slots=True)
+class _Part:
+    """The rows of some queue managers after their files; see `SettledRows`."""
+
+    tables: Tables = field(default_factory=dict)
+    stated: set[Key] = field(default_factory=set)
+    given: dict[str, dict[str, int]] = field(default_factory=dict)
+    rejects: list[Reject] = field(default_factory=list)
+    used: bool = False
+
+
+def _apply(
+    states: Mapping[str, Sequence[TextState]],
+    base: Tables,
+    neighbours: Neighbours,
+    *,
+    merging: bool,
+) -> _Part:
+    earlier: dict[str, dict[str, list[Values]]] = {x: defaultdict(list) for x in states}
+    for name, table in base.items():
+        old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
+        for qmgr, row in zip(owners_of(table).to_pylist(), old, strict=True):
+            earlier[qmgr][name].append(row)
+    part, rows = _Part(), dict[Key, Values]()
+    for qmgr, own in states.items():
+        settled = settle(qmgr, own, earlier[qmgr], neighbours, merging=merging)
+        rows |= settled.rows
+        part.stated |= {x for x in settled.stated_keys if x[0] in (*TABLES_SHOWN, CAPTURES.name)}
+        part.given[qmgr] = settled.given
+        part.rejects += settled.rejects
+        part.used |= settled.used
+    part.tables = _as_tables(rows)
+    return part
+
+
+def _merge_views(
+    tables: dict[str, pa.Table], earlier: Tables, stated: set[Key], *, merging: bool
+) -> ViewMerge:
+    """Merge the views into `tables`, if there are any."""
+    inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
+    merge = ViewMerge({}, stated, merging, inventories)
+    if any(
+        pc.any(pc.not_equal(tables[x][c.OBSERVER], EVERYBODY)).as_py() for x in TABLES_DISPLAYED
+    ):
+        merge.rows = {
+            key_of(x, row): row for x in TABLES_DISPLAYED for row in tables[x].to_pylist()
+        }
+        merge.run()
+        tables.update(_as_tables(merge.rows))
+    return merge
+
+
+def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
+    """Count the rows added, removed and changed in each table that has any."""
+    changes = {}
+    for name in (x for x in _COUNTED if x in after):
+        if pairs := effective_values(name, counts=True).pairs(before[name], after[name]):
+            added, removed = (sum(x[side] is None for x in pairs) for side in (0, 1))
+            changes[name] = {
+                "added": added,
+                "removed": removed,
+                "changed": len(pairs) - added - removed,
+            }
+    return changes
+
+
+@cache
+def _schema(table: str) -> pa.Schema:
+    return TABLES[table].arrow(TABLES[table].names)
+
+
+def _as_tables(rows: Mapping[Key, Values]) -> Tables:
+    by_table = defaultdict(list)
+    for key, row in rows.items():
+        by_table[key[0]].append(row)
+    return {x: as_table(x, own) for x, own in by_table.items()}
+
+
+def as_table(table: str, rows: Iterable[Values]) -> pa.Table:
+    """Convert rows to Arrow. Columns that they lack are null."""
+    return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_schema(table))))
+
+
+def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Table:
+    """Return the rows with the table's schema, as rows of the given snapshot."""
+    schema = _schema(table)
+    if rows is None or not rows.num_rows:
+        return schema.empty_table()
+    ids = pa.repeat(snapshot_id, rows.num_rows)
+    return pa.table([ids if x == c.SNAPSHOT_ID else rows[x] for x in schema.names], schema=schema)
+
+
+# MERGED rejects:
+# The pieces of a snapshot's texts that could not be used, over all files merged into it.
+
+
+def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
+    """Return a snapshot's rows of `ingest_rejects`."""
+    return as_table(
+        INGEST_REJECTS.name, ({**asdict(x), c.SNAPSHOT_ID: snapshot_id} for x in rejects)
+    )
+
+
+def standing_rejects(
+    lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
+) -> list[Reject]:
+    """The rejects of earlier files that a merge leaves: those of other queue managers.
+
+    A reject names no queue manager; the rows that came from its file do. A text that is mended
+    may come under another name, so any text of one of them takes the file's rejects away.
+
+    Args:
+        lake: has the snapshot.
+        snapshot_id: into which files are merged.
+        sources: these files.
+        outcome: what they make of it.
+        before: its tables before the merge.
+    """
+    again = {*map(str, sources.files), *(x.file for x in outcome.rejects)}
+    rows = lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    stored = rows.select([x.name for x in fields(Reject)]).to_pylist()
+    earlier = [Reject(**x) for x in stored if x["file"] not in again]
+    if not earlier:
+        return []
+    whose = {
+        (re.sub(r":\d+(?:, .*)?$", "", source), qmgr)
+        for table in before.values()
+        if c.SOURCE in table.column_names
+        for source, qmgr in zip(
+            table[c.SOURCE].to_pylist(), owners_of(table).to_pylist(), strict=True
+        )
+        if source and not source.endswith((SHOWS_IT, OUTSIDE_FILTER))
+    }
+    standing = {x for x, _ in whose} - {x for x, qmgr in whose if qmgr in outcome.qmgrs}
+    return [x for x in earlier if x.file in standing]

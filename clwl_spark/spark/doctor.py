@@ -1,0 +1,275 @@
+"""Says what on this machine would keep the package from working, and what to do about it."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from importlib import metadata
+from pathlib import Path
+from typing import Final
+
+import pyspark
+from packaging.requirements import InvalidRequirement, Requirement
+from packaging.version import Version
+from py4j.protocol import Py4JError
+from pyspark.errors import PySparkException
+
+from clwl_spark.errors import SetupError
+from clwl_spark.spark.conf import SMALL_WORK
+from clwl_spark.spark.embedded import (
+    embedded_session,
+    port_of,
+    why_not_here,
+)
+from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
+from clwl_spark.spark.local import spark_session
+from clwl_spark.spark.machine import machine_memory_mib
+from clwl_spark.spark.private_port import is_private
+from clwl_spark.spark.runtime import cache_folder
+from clwl_spark.spark.runtime.jars import jar_faults, jars_folder, pyspark_fault
+from clwl_spark.spark.runtime.java import REMEDY, JavaMissing, java_home
+
+OLDEST_PYTHON: Final = (3, 11)
+LIBRARIES: Final[Mapping[str, str]] = {
+    "pyspark": ">=4",
+    "pysail": f"=={SAIL}",
+    "pandas": ">=2.2,<3",
+    "pyarrow": ">=18",
+}
+ENGINE_CHECKS: Final[Mapping[str, tuple[str, ...]]] = {
+    "embedded": ("engine embedded", "pysail"),
+    "spark": ("engine spark", "java", "delta jars", "worker python"),
+}
+"""The checks that matter to only one engine; the first one runs the engine."""
+FREE_GIGABYTES: Final = 2
+PYTHON_SECONDS: Final = 30
+TRIAL_ROWS: Final = 3
+
+_LOCK: Final = Path(__file__).parents[2] / "requirements.txt"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """One thing that was looked at.
+
+    Attributes:
+        name: what was looked at.
+        ok: whether it fits.
+        found: what is there.
+        remedy: what to do if it does not fit; else `''`.
+        required: False where it only concerns an engine that the user can do without.
+    """
+
+    name: str
+    ok: bool
+    found: str
+    remedy: str = ""
+    required: bool = True
+
+
+def checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Check]:
+    """Look at everything that can be judged without starting Spark.
+
+    Args:
+        env: the environment that Spark would be started from.
+        lock: the versions that were tested together; need not exist.
+    """
+    return [
+        check_python(sys.version_info[:3]),
+        check_java(env),
+        *(check_library(name, wanted) for name, wanted in LIBRARIES.items()),
+        check_jars(env),
+        check_workers(env),
+        check_space(),
+        check_lock(lock),
+    ]
+
+
+def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
+    """Write checks as lines for a reader, or as one JSON document."""
+    if as_json:
+        document = {"ok": healthy(findings), "checks": [asdict(check) for check in findings]}
+        return json.dumps(document, indent=2)
+    width = max((len(check.name) for check in findings), default=0)
+    lines = [_line(check, width) for check in findings]
+    if healthy(findings) and not all(x.ok for x in findings):
+        lines.append("clwl is ready. The notes are about an optional engine.")
+    return "\n".join(lines)
+
+
+def healthy(findings: Sequence[Check]) -> bool:
+    """Return whether every required check passed."""
+    return all(check.ok for check in findings if check.required)
+
+
+def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
+    """Mark the checks of engines that are not needed as optional.
+
+    Args:
+        findings: the results of all checks.
+        engine: the `engine` setting. For `auto`, one working engine is enough.
+    """
+    passed = {x.name for x in findings if x.ok}
+    if engine == "auto":
+        needed = [x for x, names in ENGINE_CHECKS.items() if names[0] in passed][:1]
+    else:
+        needed = ["embedded" if engine == "embedded" else "spark"]
+    spare = ENGINE_CHECKS.keys() - needed if needed else set()
+    optional = {name for x in spare for name in ENGINE_CHECKS[x]}
+    return [replace(x, required=x.name not in optional) for x in findings]
+
+
+def check_python(version: tuple[int, ...]) -> Check:
+    """Python is new enough."""
+    words = ".".join(map(str, version))
+    return _verdict("python", words, version >= OLDEST_PYTHON, "install Python 3.11 or newer")
+
+
+def check_java(env: Mapping[str, str]) -> Check:
+    """A Java for Spark is there; says where it came from."""
+    try:
+        java = java_home(cache_folder(env), env)
+    except JavaMissing as error:
+        return Check("java", ok=False, found="; ".join(error.tried), remedy=REMEDY)
+    except SetupError as error:
+        remedy = "set CLWL_CACHE to a folder you can write"
+        return Check("java", ok=False, found=str(error), remedy=remedy)
+    return Check("java", ok=True, found=f"{java.version} from {java.origin}: {java.executable}")
+
+
+def check_library(name: str, wanted: str) -> Check:
+    """A library has a version that this package works with."""
+    remedy = install_command(name) if name in REQUIREMENTS else f"pip install '{name}{wanted}'"
+    try:
+        # Platforms put their pyspark on the path without a distribution's metadata.
+        version = pyspark.__version__ if name == "pyspark" else metadata.version(name)
+    except metadata.PackageNotFoundError:
+        return Check(name, ok=False, found="missing", remedy=remedy)
+    fits = Requirement(name + wanted).specifier.contains(Version(version), prereleases=True)
+    return _verdict(name, version, fits, remedy)
+
+
+def check_jars(env: Mapping[str, str]) -> Check:
+    """The Delta JARs are in the cache, whole and unchanged."""
+    cache = cache_folder(env)
+    faults = jar_faults(cache)
+    finding = "; ".join(faults) or f"both whole, in {jars_folder(cache)}"
+    remedy = "run `python -m clwl_spark.spark.runtime` with access to Maven Central"
+    remedy = install_command("pyspark") if pyspark_fault() else remedy
+    return _verdict("delta jars", finding, not faults, remedy)
+
+
+def check_workers(env: Mapping[str, str]) -> Check:
+    """`PYSPARK_PYTHON`, if set, starts the Python that runs here."""
+    chosen = env.get("PYSPARK_PYTHON")
+    if not chosen:
+        return Check("worker python", ok=True, found=f"{sys.executable} (as the driver's)")
+    prefix = _prefix(chosen, env)
+    same = prefix == sys.prefix
+    where = prefix or "which does not start"
+    remedy = f"unset PYSPARK_PYTHON, or set it to {sys.executable}"
+    return _verdict("worker python", f"PYSPARK_PYTHON={chosen}: {where}", same, remedy)
+
+
+def check_space() -> Check:
+    """The folder for temporary files has room for a shuffle."""
+    folder = tempfile.gettempdir()
+    free = shutil.disk_usage(folder).free / 2**30
+    remedy = f"free {FREE_GIGABYTES} GB in {folder}, or set TMPDIR to another disk"
+    return _verdict("disk space", f"{free:.1f} GB in {folder}", free >= FREE_GIGABYTES, remedy)
+
+
+def check_lock(lock: Path) -> Check:
+    """What is installed is what the lock names."""
+    if not lock.is_file():
+        return Check("lock", ok=True, found="none (installed as a package)")
+    drift = [fault for line in lock.read_text().splitlines() if (fault := _drift(line))]
+    finding = "; ".join(drift) or "all libraries match the lock file"
+    return _verdict("lock", finding, not drift, "run `make setup`")
+
+
+def check_embedded() -> Check:
+    """The engine embedded starts, and works something out."""
+    if lacking := why_not_here():
+        problem, _, remedy = lacking.partition(": ")
+        return Check("engine embedded", ok=False, found=problem, remedy=remedy)
+    try:
+        with embedded_session() as session:
+            rows = session.range(TRIAL_ROWS).count()
+            is_closed = is_private(port_of(session))
+    except (PySparkException, OSError, RuntimeError) as error:
+        remedy = f"pip install --force-reinstall {REQUIREMENTS['pysail']}"
+        return Check("engine embedded", ok=False, found=_first_line(error), remedy=remedy)
+    finding = f"Sail {SAIL}, without Java; up to {machine_memory_mib() // 2:,} MiB"
+    if is_closed:
+        finding, remedy = f"{finding}; its port is closed to other processes", ""
+    else:
+        finding += "; WARNING: other users of this machine can run code as you through its port"
+        remedy = "on a shared machine, run clwl in its own container or use --engine spark"
+    return Check("engine embedded", ok=rows == TRIAL_ROWS, found=finding, remedy=remedy)
+
+
+def check_spark() -> Check:
+    """A session starts, and a Delta table comes back as it was written."""
+    try:
+        with tempfile.TemporaryDirectory() as folder, spark_session(SMALL_WORK, "doctor") as spark:
+            spark.range(TRIAL_ROWS).write.format("delta").save(f"{folder}/table")
+            rows = spark.read.format("delta").load(f"{folder}/table").count()
+            version = spark.version
+    except (SetupError, PySparkException, Py4JError, OSError) as error:
+        remedy = "fix the other failed checks first"
+        return Check("engine spark", ok=False, found=_first_line(error), remedy=remedy)
+    finding = f"{version}: wrote a Delta table of {TRIAL_ROWS} rows and read {rows}"
+    return Check("engine spark", ok=rows == TRIAL_ROWS, found=finding)
+
+
+def _first_line(error: Exception) -> str:
+    """The first line of what an error says."""
+    return next(iter(str(error).splitlines()), type(error).__name__)
+
+
+def _verdict(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
+    """A check whose remedy shows only where it is needed."""
+    return Check(name, ok=ok, found=finding, remedy="" if ok else remedy)
+
+
+def _line(check: Check, width: int) -> str:
+    """One check as a line."""
+    advice = f" -> {check.remedy}" if check.remedy else ""
+    verdict = "ok  " if check.ok else "FAIL" if check.required else "note"
+    return f"{verdict} {check.name:<{width}} {check.found}{advice}"
+
+
+def _prefix(python: str, env: Mapping[str, str]) -> str:
+    """The environment that a Python program runs in; `''` if it does not start."""
+    program = shutil.which(python, path=env.get("PATH"))
+    if program is None:
+        return ""
+    command = [program, "-c", "import sys; print(sys.prefix)"]
+    try:
+        done = subprocess.run(  # noqa: S603
+            command, capture_output=True, text=True, timeout=PYTHON_SECONDS, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    return done.stdout.strip()
+
+
+def _drift(line: str) -> str:
+    """How the installed library differs from a line of the lock; `''` if it does not."""
+    try:
+        locked = Requirement(line.removesuffix("\\").strip())
+    except InvalidRequirement:
+        return ""
+    if locked.marker and not locked.marker.evaluate():
+        return ""
+    try:
+        version = metadata.version(locked.name)
+    except metadata.PackageNotFoundError:
+        return f"{locked.name} missing"
+    fits = locked.specifier.contains(version, prereleases=True)
+    return "" if fits else f"{locked.name} {version}, locked {locked.specifier}"

@@ -1,0 +1,1 @@
+"""Delta tables, over delta-rs or Spark."""

@@ -1,0 +1,161 @@
+"""Data files that were written without Spark become part of a Delta table, all in one commit."""
+
+import json
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from deltalake import DeltaTable
+from deltalake.transaction import AddAction
+
+from clwl_spark.errors import InputError
+from clwl_spark.filesystem.files import delete_file, parquet_file
+from clwl_spark.filesystem.locations import joined, name_of
+from clwl_spark.store.creation import CONSTRAINT, delta_table
+from clwl_spark.store.local_writes import CommitOptions, commit
+from clwl_spark.store.maintenance import removal_of
+from clwl_spark.store.periods import Period
+from clwl_spark.store.protocol import (
+    opened,
+    opened_to_write,
+    partitions_among,
+    types_of,
+    unread_features,
+    unwritten_features,
+)
+from clwl_spark.tables import Table
+from clwl_spark.tables.require import wrong_columns
+
+
+@dataclass(frozen=True, slots=True)
+class DataFile:
+    """A Parquet file in a table's folder.
+
+    Attributes:
+        name: of the file.
+        size: bytes.
+        statistics: Delta's, of its rows: numRecords, minValues, maxValues, nullCount.
+    """
+
+    name: str
+    size: int
+    statistics: dict[str, Any]
+
+
+def unreadable(folder: str, table: Table) -> str:
+    """Why the files of a table cannot be read without Delta's help; '' = they can be."""
+    delta = opened(folder)
+    if delta is None:
+        return f"{folder} is not a table in a local folder"
+    needs = [f"needs a Delta reader that supports {x}" for x in unread_features(delta)]
+    wrong = wrong_columns(types_of(delta), table)
+    words = (*_partitioned(partitions_among(delta, table.names)), *_other_types(wrong), *needs)
+    return next((f"{table.name} {x}" for x in words), "")
+
+
+def unwritable(folder: str, table: Table) -> str:
+    """Why files cannot be added to a table without Delta's help; '' = they can be."""
+    delta = opened(folder)
+    if delta is None:
+        return f"{folder} is not a table in a local folder"
+    properties = delta.metadata().configuration
+    constraints = [f"has the constraint {x}" for x in properties if x.startswith(CONSTRAINT)]
+    fields = json.loads(delta.schema().to_json())["fields"]
+    constraints += [
+        f"has an invariant on {x['name']}" for x in fields if "delta.invariants" in x["metadata"]
+    ]
+    needs = [f"needs a Delta writer that supports {x}" for x in unwritten_features(delta)]
+    apart = _partitioned(delta.metadata().partition_columns)
+    words = (*apart, *_differences(delta, table), *constraints, *needs)
+    return next((f"{table.name} {x}" for x in words), "")
+
+
+def commit_files(
+    folder: str,
+    files: Sequence[DataFile],
+    application: str,
+    version: int,
+    replacing: Period | None = None,
+) -> None:
+    """Append files to a table, all or none; the application's transaction goes with them.
+
+    Where the table has the transaction already, as of another machine that went on with the same
+    batch, nothing is done; where it comes meanwhile, delta-rs refuses. The same commit deletes the
+    rows of the period `replacing`.
+
+    Raises:
+        InputError: a file has a null in a NOT NULL column. The files are deleted.
+        OtherWriterError: the table was changed meanwhile, otherwise than by an append.
+    """
+    now = int(time.time() * 1000)
+    added = [AddAction(x.name, x.size, {}, now, True, json.dumps(x.statistics)) for x in files]
+
+    def append(delta: DeltaTable, options: CommitOptions) -> None:
+        _enforce_not_null(folder, delta, files)
+        removal = [] if replacing is None else removal_of(folder, delta, replacing)
+        if replacing is not None:
+            # In any later version, a compaction may have moved the old rows to other files.
+            options["commit_properties"].max_commit_retries = 0
+        delta.create_write_transaction([*added, *removal], "append", delta.schema(), **options)
+
+    commit(
+        folder,
+        lambda: opened_to_write(folder) or delta_table(folder),
+        append,
+        (application, version),
+        conflicts=0 if replacing is None else 3,
+    )
+
+
+def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile]) -> None:
+    """delta-rs does not look into files that it only commits."""
+    required = [x.name for x in delta.schema().fields if not x.nullable]
+    places = [joined(folder, x.name) for x in files] if required else []
+    column = next(filter(None, (_first_with_null(x, required) for x in places)), None)
+    if column:
+        for place in places:
+            delete_file(place)
+        raise InputError(
+            f"cannot write to table '{name_of(folder)}': its column {column} is NOT NULL, but the "
+            f"new rows have nulls in it. Run ALTER TABLE ... ALTER COLUMN {column} DROP NOT NULL, "
+            "then run `clwl route` again"
+        )
+
+
+def _first_with_null(file: str, columns: Sequence[str]) -> str | None:
+    with parquet_file(file) as parquet:
+        batches = parquet.iter_batches(columns=columns)
+        return next(
+            (
+                x
+                for rows in batches
+                for x in columns
+                if x not in rows.schema.names or rows[x].null_count
+            ),
+            None,
+        )
+
+
+def _partitioned(partitions: Sequence[str]) -> list[str]:
+    """Whether rows have values that are not in their files."""
+    return [f"is partitioned by {x}" for x in partitions]
+
+
+def mark_transaction(folder: str, application: str, version: int) -> None:
+    """Commit a transaction of an application to a table, without rows."""
+    commit_files(folder, [], application, version)
+
+
+def _differences(delta: DeltaTable, table: Table) -> list[str]:
+    """In what a table is not as the contract has it, as far as files for it are concerned."""
+    types = types_of(delta)
+    wrong = [x.name for x in table.columns if types.get(x.name, x.optional and x.type) != x.type]
+    fields = delta.schema().fields
+    added = [x.name for x in fields if x.name not in table.names and not x.nullable]
+    words = f"has additional NOT NULL columns: {', '.join(added)}"
+    return [*_other_types(wrong), *([words] if added else [])]
+
+
+def _other_types(columns: Sequence[str]) -> list[str]:
+    return [f"has other types in {', '.join(columns)}"] if columns else []

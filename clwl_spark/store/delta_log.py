@@ -1,0 +1,305 @@
+"""Read a table's commits from its Delta log, and a stream's position in it."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from urllib.parse import unquote
+
+from pyspark.sql import SparkSession
+
+from clwl_spark.filesystem.files import files_in, is_file, read_text
+from clwl_spark.filesystem.locations import joined, name_of
+from clwl_spark.spark.files import files_at
+from clwl_spark.store.creation import LOG
+
+# MERGED commit_kinds:
+# The rule for which commits bring new rows, shared by all engines.
+#
+# A commit is described either by its actions in the log or by a row of Spark's DESCRIBE HISTORY.
+# Only a known kind of append has its rows taken as they are. Any other commit that adds rows may
+# add old ones (RESTORE and CLONE do), so its rows are compared by key with those already routed.
+#
+# Sources: "Delta Transaction Log Protocol": add and remove file; Delta Lake's manual: table
+# history,
+# operation metrics, RESTORE and `skipChangeCommits`.
+
+
+COMPACTION: Final = "clwl maintain: compaction"
+"""The userMetadata of our compaction, whose operation is WRITE."""
+_APPEND: Final = frozenset(
+    {"WRITE", "STREAMING UPDATE", "COPY INTO", "MERGE", "CREATE TABLE", "CREATE TABLE AS SELECT"}
+)
+_REPLACING_MODES: Final = ("overwrite", "complete")
+_CHANGE_OLD_ROWS: Final = frozenset({"DELETE", "UPDATE", "TRUNCATE", "FSCK"})
+_LEAVE_ROWS: Final = frozenset(
+    {
+        "ADD COLUMN",
+        "ADD COLUMNS",
+        "ADD CONSTRAINT",
+        "ADD FEATURE",
+        "CHANGE COLUMN",
+        "CLUSTER BY",
+        "COMPUTE STATS",
+        "DROP COLUMNS",
+        "DROP CONSTRAINT",
+        "OPTIMIZE",
+        "REORG",
+        "SET TBLPROPERTIES",
+        "UNSET TBLPROPERTIES",
+        "UPGRADE PROTOCOL",
+        "VACUUM END",
+        "VACUUM START",
+    }
+)
+
+Actions = Sequence[Mapping[str, Any]]
+CommitInfo = Mapping[str, Any]
+"""The commitInfo action. DESCRIBE HISTORY has the same fields."""
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """What one commit did.
+
+    Attributes:
+        changes_rows: rows were added, changed or deleted. Compaction only moves them.
+        hides_rows: its files may hold both new and old rows, which only their keys tell apart.
+        new_rows: how many rows are new; None = unknown.
+    """
+
+    changes_rows: bool
+    hides_rows: bool = False
+    new_rows: int | None = None
+
+    @property
+    def is_append(self) -> bool:
+        """Whether it adds rows, all of which are new."""
+        return not self.hides_rows and self.new_rows != 0
+
+
+def commit_info(actions: Actions) -> CommitInfo:
+    """Return a commit's commitInfo, which the protocol lets a writer omit."""
+    return next((x["commitInfo"] for x in actions if "commitInfo" in x), {})
+
+
+def of_actions(actions: Actions) -> Commit:
+    """Classify a commit by its actions in the log."""
+    adds, removes = (
+        any(x[kind].get("dataChange", True) for x in actions if kind in x)
+        for kind in ("add", "remove")
+    )
+    return _classify(commit_info(actions), adds=adds, removes=removes)
+
+
+def of_history(info: CommitInfo) -> Commit:
+    """Classify a commit by its row of DESCRIBE HISTORY, which does not list its files."""
+    operation = info.get("operation")
+    if operation in _LEAVE_ROWS or info.get("userMetadata") == COMPACTION:
+        return _classify(info, adds=False, removes=False)
+    removes = operation not in _APPEND
+    if operation == "MERGE":
+        # A file with a matching row is rewritten even if no condition lets the row change.
+        counts = ("numtargetrowsupdated", "numtargetrowsdeleted", "numtargetfilesremoved")
+        removes = any(_metric(info, x) != 0 for x in counts)
+    return _classify(info, adds=True, removes=removes)
+
+
+def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
+    if not adds:
+        return Commit(removes, new_rows=0)
+    operation = info.get("operation")
+    inserted = _metric(info, "numtargetrowsinserted") if operation == "MERGE" else None
+    if removes and (operation in _CHANGE_OLD_ROWS or inserted == 0):
+        return Commit(True, new_rows=0)
+    parameters = info.get("operationParameters") or {}
+    mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
+    if removes or operation not in _APPEND or mode in _REPLACING_MODES:
+        return Commit(True, True, inserted)
+    # The files count, not the metric: a writer that reports no rows may still have added some.
+    return Commit(True, False, inserted or _metric(info, "numoutputrows", "numaddedrows") or None)
+
+
+def _metric(info: CommitInfo, *names: str) -> int | None:
+    """Return an operation metric. Spark writes numTargetRows, delta-rs num_target_rows."""
+    metrics = (info.get("operationMetrics") or {}).items()
+    values = (str(y) for x, y in metrics if x.replace("_", "").lower() in names)
+    return next((int(x) for x in values if x.isdecimal()), None)
+
+
+# MERGED transactions:
+# A table's log, read commit by commit: which idempotent write added what, and what was undone.
+#
+# Source: "Delta Transaction Log Protocol": delta log entries, log compaction files, transaction
+# identifiers.
+
+
+COMMIT_FILE: Final = re.compile(r"\d{20}\.json")
+"""The log has other JSON files too: log compactions and V2 checkpoints."""
+_AGAIN: Final = "-again-"
+
+
+def repeating(application: str, table_version: int) -> str:
+    """Return the application id under which a batch is written to a table a second time."""
+    return f"{application}{_AGAIN}{table_version}"
+
+
+def actions_of(commit: str) -> list[dict[str, Any]]:
+    """Parse a commit. A writer may list the kinds that an action is not, as null.
+
+    Raises:
+        ValueError: it is not valid JSON.
+    """
+    lines = (json.loads(x) for x in commit.split("\n") if x.strip())
+    return [{kind: x for kind, x in line.items() if x is not None} for line in lines]
+
+
+def transactions_of_files(folder: str, application: str) -> dict[str, int]:
+    """Map data files to the application's transaction that added them, as far as the log goes."""
+    return {
+        unquote(x["add"]["path"]): version
+        for _, actions in _newest_first(folder)
+        for version in _versions(actions, application) | _repeated(actions, application)
+        for x in actions
+        if "add" in x
+    }
+
+
+def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, int]]:
+    """Yield (table version, transaction version) of an application's commits, newest first.
+
+    A commit still names its transaction when the table's state has let it expire.
+    """
+    for table_version, actions in _newest_first(folder):
+        for version in _versions(actions, application):
+            yield table_version, version
+
+
+def undone_by_restore(folder: str, application: str) -> set[int]:
+    """Return the transactions whose commits a RESTORE has undone since the last ordinary one.
+
+    RESTORE removes the rows but leaves the transaction. It may name its target by a timestamp in
+    the writer's zone, so the target is found by going back until the same files are active.
+    """
+    undone: set[int] = set()
+    repeated: set[int] = set()
+    differing: set[str] = set()
+    for _, actions in _newest_first(folder):
+        own, again = _versions(actions, application), _repeated(actions, application)
+        if differing or commit_info(actions).get("operation") == "RESTORE":
+            undone |= (own | again) - repeated
+            for path in (x[kind]["path"] for x in actions for kind in {"add", "remove"} & {*x}):
+                differing ^= {unquote(path)}
+        elif own:
+            break
+        else:
+            repeated |= again
+    return undone
+
+
+def _newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
+    for file in reversed(files_in(joined(folder, LOG))):
+        if COMMIT_FILE.fullmatch(file.name):
+            try:
+                text = read_text(file.place)
+            except FileNotFoundError:  # another writer is cleaning up the log
+                return
+            yield int(file.name[:20]), actions_of(text)
+
+
+def _versions(actions: Actions, application: str) -> set[int]:
+    return {int(x["version"]) for x in _transactions(actions) if x["appId"] == application}
+
+
+def _repeated(actions: Actions, application: str) -> set[int]:
+    prefix = application + _AGAIN
+    return {int(x["version"]) for x in _transactions(actions) if x["appId"].startswith(prefix)}
+
+
+def _transactions(actions: Actions) -> Iterator[dict[str, Any]]:
+    return (x["txn"] for x in actions if "txn" in x)
+
+
+# MERGED offsets:
+# How far a stream of Spark's over a Delta table has come, told from its checkpoint.
+#
+# Source: Spark's and Delta's own classes `OffsetSeqLog`, `CommitLog` and `DeltaSourceOffset`: the
+# last line of a batch's file in `offsets` says where it ends in the table's log, and its file in
+# `commits` that it is done.
+
+
+@dataclass(frozen=True, slots=True)
+class Offsets:
+    """A checkpoint of a stream.
+
+    Attributes:
+        folder: the checkpoint's.
+        spark: a session that reads it; None = this process does, here or in an object store.
+    """
+
+    folder: str
+    spark: SparkSession | None = None
+
+    def batches(self) -> list[int]:
+        """Numbers of the batches that have begun, ascending."""
+        return self._numbers("offsets")
+
+    def done(self) -> list[int]:
+        """Numbers of the batches that are done, ascending."""
+        return self._numbers("commits")
+
+    def has_begun(self, batch: int) -> bool:
+        """Whether a batch has begun."""
+        return self._has(f"offsets/{batch}")
+
+    def is_done(self, batch: int) -> bool:
+        """Whether a batch is done, in the checkpoint's own words."""
+        return self._has(f"commits/{batch}")
+
+    def is_last(self, batch: int) -> bool:
+        """Whether a batch is done and no other one has begun."""
+        return self.is_done(batch) and not self.has_begun(batch + 1)
+
+    def end(self, batch: int) -> dict[str, Any]:
+        """Where a batch ends in the table's log; nothing where the checkpoint does not say it."""
+        return self._object(f"offsets/{batch}", -1)
+
+    def whole_end(self, batch: int) -> tuple[str, int] | None:
+        """Delta's id of the table, and its last version that was taken whole with a batch.
+
+        Returns:
+            None where the batch ended within a version, or the checkpoint does not say.
+        """
+        end = self.end(batch)
+        version, index = end.get("reservoirVersion"), end.get("index")
+        if not isinstance(version, int) or not isinstance(index, int):
+            return None
+        at_its_start = index < 0 and not end.get("isStartingVersion")
+        return (str(end.get("reservoirId")), version - 1) if at_its_start else None
+
+    def query_id(self) -> str:
+        """The id that Spark gave the checkpoint before its first batch; '' = there is none."""
+        return str(self._object("metadata", 0).get("id", ""))
+
+    def _has(self, name: str) -> bool:
+        file = joined(self.folder, name)
+        return is_file(file) if self.spark is None else bool(files_at(self.spark, file, "path"))
+
+    def _numbers(self, part: str) -> list[int]:
+        folder = joined(self.folder, part)
+        if self.spark is None:
+            names = [x.name for x in files_in(folder)]
+        else:
+            names = [*map(name_of, files_at(self.spark, folder, "path"))]
+        return sorted(int(x) for x in names if x.isdecimal())
+
+    def _object(self, name: str, line: int) -> dict[str, Any]:
+        """What a line of a file says in JSON; nothing where it says nothing."""
+        file, spark = joined(self.folder, name), self.spark
+        try:
+            text = read_text(file) if spark is None else files_at(spark, file, "content")[0]
+            parsed = json.loads(text.splitlines()[line])
+        except (OSError, ValueError, IndexError):
+            return {}
+        return parsed if isinstance(parsed, dict) else {}

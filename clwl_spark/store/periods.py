@@ -1,0 +1,103 @@
+"""The rows from some put time on, as a condition for each backend."""
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import moment_at, moment_text
+
+OneOf = Callable[[str, Sequence[str]], str]
+"""Builds `column IN (values)`. Spark and delta-rs quote strings differently."""
+PERIOD_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
+
+
+@dataclass(frozen=True, slots=True)
+class Period:
+    """The puts from a time on. A row without a put_time is in no period.
+
+    Attributes:
+        since: in microseconds; None = from the beginning.
+        stragglers: (qmgr, put_seq) of senders whose put times do not follow put_seq at `since`.
+            Their rows with a higher put_seq are in the period, too.
+        earliest: none of those rows is earlier, which lets readers skip files.
+        kept: (qmgr, put_seq) of senders with an earlier put that is dated far ahead. Their rows up
+            to that put_seq are not in the period.
+    """
+
+    since: int | None = None
+    stragglers: tuple[tuple[str, int], ...] = ()
+    earliest: int | None = None
+    kept: tuple[tuple[str, int], ...] = ()
+
+    @property
+    def start(self) -> int | None:
+        """No row of the period is earlier than this."""
+        return self.earliest if self.stragglers else self.since
+
+    @property
+    def at_least(self) -> dict[str, int]:
+        """The bound by which files are skipped."""
+        return {} if self.start is None else {c.PUT_TIME: self.start}
+
+    @property
+    def columns(self) -> list[str]:
+        """The columns that `mask` needs."""
+        return [*PERIOD_COLUMNS] if self.stragglers or self.kept else [c.PUT_TIME]
+
+    def sql(self, one_of: OneOf) -> str:
+        """Return the condition in SQL."""
+        if self.since is None or self.start is None:
+            return f"{c.PUT_TIME} IS NOT NULL"
+        start, since = (f"{c.PUT_TIME} >= {time_literal(x)}" for x in (self.start, self.since))
+        later = [f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} > {y:d})" for x, y in self.stragglers]
+        inside = f"{start} AND {_any([since, *later])}" if later else since
+        if not self.kept:
+            return inside
+        kept = _any([f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} <= {y:d})" for x, y in self.kept])
+        return f"{inside} AND ({c.QMGR} IS NULL OR {c.PUT_SEQ} IS NULL OR NOT {kept})"
+
+    def mask(self, rows: pa.RecordBatch) -> pa.Array:
+        """Return whether each row is in the period."""
+        times = rows[c.PUT_TIME].cast(pa.int64())
+        if self.since is None:
+            return times.is_valid()
+        inside = pc.greater_equal(times, self.since)
+        if self.stragglers:
+            is_later = _is_later(rows, self.stragglers)
+            inside = pc.or_kleene(inside, pc.and_(is_later, pc.greater_equal(times, self.earliest)))
+        if self.kept:
+            inside = pc.and_(inside, _is_later(rows, self.kept).fill_null(True))
+        return inside.fill_null(False)
+
+    def to_text(self) -> str:
+        """Serialize the period as JSON."""
+        return json.dumps({x: y for x, y in asdict(self).items() if y or x != "kept"})
+
+    @classmethod
+    def from_text(cls, text: str) -> "Period":
+        """Parse the result of `to_text`."""
+        fields = json.loads(text)
+        pairs = {x: tuple(map(tuple, fields.get(x, ()))) for x in ("stragglers", "kept")}
+        return cls(**fields | pairs)
+
+
+def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.Array:
+    """Return whether each row is after its sender's put_seq; null for other senders."""
+    qmgrs, last = map(pa.array, zip(*positions, strict=True))
+    return pc.greater(rows[c.PUT_SEQ], last.take(pc.index_in(rows[c.QMGR], qmgrs)))
+
+
+def time_literal(microseconds: int) -> str:
+    """Return a time that both SQL dialects compare with a timestamp, in any session time zone."""
+    return f"'{moment_text(moment_at(microseconds))}'"
+
+
+def _any(conditions: Sequence[str]) -> str:
+    # Balanced, because SQL parsers limit the depth of an expression.
+    half = len(conditions) // 2
+    return f"({_any(conditions[:half])} OR {_any(conditions[half:])})" if half else conditions[0]

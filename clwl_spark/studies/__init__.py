@@ -1,1 +1,0 @@
-"""Questions about a lake: why a message goes where it goes, what would change, what to improve."""

@@ -1,1 +1,0 @@
-"""Predictions held against what was seen, and why they differ where they do."""

@@ -1,1 +1,0 @@
-"""What happened to an object's messages since a moment, and what to do."""

@@ -1,1 +1,0 @@
-"""Expected load without a message: long-run shares of requests and of traffic."""

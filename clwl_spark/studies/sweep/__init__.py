@@ -1,1 +1,0 @@
-"""Failures one after the other: what moves, waits, or is lost."""

@@ -1,1 +1,0 @@
-"""Cluster topics: definitions that contradict one another, and what a design costs."""

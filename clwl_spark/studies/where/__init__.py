@@ -1,1 +1,0 @@
-"""Where a message is: on its way, waiting, or where it was to go."""

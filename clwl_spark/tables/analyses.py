@@ -1,0 +1,400 @@
+"""The tables that analyses and quality gates write."""
+
+from dataclasses import replace
+from enum import StrEnum
+from typing import Final
+
+from clwl_spark.mq import vocabulary as v
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.declare import Column, Table, flag, key, text, word
+
+# MERGED waiting:
+# Messages that wait on transmission queues: re-allocation and the switch of a channel's queue.
+#
+# Source: CONTRACT, table `reallocations`; SEMANTICS 7, 8, P22, P27 to P32 (Dick's article, IBM's
+# page
+# on transmission queues).
+
+
+EVENT_ID: Final = "event_id"
+EVENT_NUMBER: Final = "event_number"
+AT: Final = "at"
+FROM_CHANNEL: Final = "from_channel"
+TO_CHANNEL: Final = "to_channel"
+FROM_XMITQ: Final = "from_xmitq"
+TO_XMITQ: Final = "to_xmitq"
+TO_QMGR: Final = "to_qmgr"
+TO_OBJECT: Final = "to_object"
+TO_CLUSTER: Final = "to_cluster"
+OUTCOME: Final = "outcome"
+DECIDING_RULE: Final = "deciding_rule"
+INELIGIBLE_REASON: Final = "ineligible_reason"
+MESSAGE_KEY: Final = "message_key"
+DUPLICATE: Final = "duplicate"
+PROGRESS: Final = "progress"
+WAITING: Final = "waiting"
+MOVED: Final = "moved"
+STILL_FAVOURED: Final = "still_favoured"
+FAILED: Final = "failed"
+NOT_ELIGIBLE: Final = "not_eligible"
+CHOICES_MADE: Final = "choices_made"
+CHOSEN: Final = "chosen"
+LAST: Final = "last"
+FACTOR: Final = "factor"
+SWITCH_ID: Final = "switch_id"
+POSITION: Final = "position"
+ARRIVED_AT: Final = "arrived_at"
+PLACED_AT: Final = "placed_at"
+HOW: Final = "how"
+SINCE: Final = "since"
+WAITING_BY: Final = "waiting_by"
+PUT_FROM: Final = "put_from"
+
+
+class Reallocation(StrEnum):
+    """What became of a waiting message when its channel stopped."""
+
+    MOVED = "MOVED"
+    STILL_FAVOURED = "STILL_FAVOURED"
+    FAILED = "FAILED"
+    NOT_ELIGIBLE = "NOT_ELIGIBLE"
+
+
+class IneligibleReason(StrEnum):
+    """Why a waiting message is left alone, in the order in which it is asked."""
+
+    BIND_ON_OPEN = "BIND_ON_OPEN"
+    LOGICAL_GROUP = "LOGICAL_GROUP"
+    NAMED_QMGR = "NAMED_QMGR"
+    SYSTEM_MESSAGE = "SYSTEM_MESSAGE"
+
+
+class WaitingBy(StrEnum):
+    """What says which of a channel's messages wait (SEMANTICS 8, "Who waits")."""
+
+    SINCE = "SINCE"
+    BACKLOG = "BACKLOG"
+    STATUS_BACKLOG = "STATUS_BACKLOG"
+    TIER = "TIER"
+    NONE = "NONE"
+    ALL = "ALL"
+
+
+class Progress(StrEnum):
+    """How far an event has come; RUNNING without a process is one that was killed."""
+
+    RUNNING = "RUNNING"
+    DONE = "DONE"
+
+
+class Placement(StrEnum):
+    """How a message came to the queue that it is on when a switch has ended."""
+
+    SWITCHED = "SWITCHED"
+    REBALANCED = "REBALANCED"
+    PUT_ON_NEW = "PUT_ON_NEW"
+    LEFT = "LEFT"
+
+
+_STATUSES: Final = tuple(v.STATUS_TIERS)
+
+REALLOCATIONS: Final = Table(
+    "reallocations",
+    "One row per waiting message and channel event: where it moved, or why it stayed",
+    (
+        text(EVENT_ID, "The event (reallocation_events)"),
+        Column(AT, "timestamp", "When the channel stopped, or a retry failed"),
+        Column(c.MESSAGE_ID, "binary", "The message's MQMD.MsgId"),
+        Column(c.PUT_SEQ, "bigint", "The message's put_seq"),
+        text(c.QMGR, "Queue manager where the message waits"),
+        text(FROM_CHANNEL, "Channel that it waited for"),
+        text(TO_CHANNEL, "Channel that it waits for now; null = no longer waiting"),
+        text(FROM_XMITQ, "Transmission queue that it was on"),
+        text(TO_XMITQ, "Transmission queue that it is on now; null = it went to a local queue"),
+        word(OUTCOME, Reallocation, "Result of the reallocation"),
+        Column(
+            DECIDING_RULE,
+            "int",
+            "For STILL_FAVOURED: the rule that left only its channel (can be 0 or 15)",
+        ),
+        word(INELIGIBLE_REASON, IneligibleReason, "For NOT_ELIGIBLE: why it cannot move"),
+        Column(c.REASON, "int", "For FAILED: the MQRC of the new choice"),
+        text(TO_QMGR, "For MOVED: the new destination queue manager"),
+        Column(EVENT_NUMBER, "bigint", "Number of the event in the lake, from 1"),
+        Column(c.PLAN_ID, "bigint", "Plan of the first put (route_plans)"),
+        Column(MESSAGE_KEY, "bigint", "Identifies its outcome: a hash of the outcome's columns"),
+        Column(DUPLICATE, "int", "Index among identical outcomes, from 0"),
+        Column(TO_OBJECT, "string", "For MOVED: the new dest_object", optional=True),
+        Column(TO_CLUSTER, "string", "For MOVED: the new cluster", optional=True),
+    ),
+)
+REALLOCATION_EVENTS: Final = Table(
+    "reallocation_events",
+    "One row per channel stop or failed retry for which waiting messages were reallocated",
+    (
+        key(EVENT_ID, "The event"),
+        Column(EVENT_NUMBER, "bigint", "Number of the event in the lake, from 1"),
+        text(c.QMGR, "Queue manager that owns the channel"),
+        text(c.CHANNEL, "The channel"),
+        word(c.STATUS, _STATUSES, "New channel status"),
+        Column(AT, "timestamp", "Time of the event"),
+        text(c.SNAPSHOT_ID, "Snapshot in effect at that time"),
+        word(PROGRESS, Progress, "RUNNING = in progress, or killed; DONE = complete"),
+        Column(WAITING, "bigint", "Messages that waited for the channel"),
+        Column(MOVED, "bigint", "Messages with outcome MOVED"),
+        Column(STILL_FAVOURED, "bigint", "Messages with outcome STILL_FAVOURED"),
+        Column(FAILED, "bigint", "Messages with outcome FAILED"),
+        Column(NOT_ELIGIBLE, "bigint", "Messages with outcome NOT_ELIGIBLE"),
+        Column(CHOICES_MADE, "bigint", "Choices added to the balancing history (SEMANTICS P29)"),
+        replace(
+            word(
+                WAITING_BY,
+                WaitingBy,
+                "What selected the waiting messages: an option, channel_status.backlog or the "
+                "channel's status tier; ALL = every message of the channel; null = ALL",
+            ),
+            optional=True,
+        ),
+        Column(
+            PUT_FROM,
+            "timestamp",
+            "Only messages put from this time on were waiting; null = no limit",
+            optional=True,
+        ),
+        Column(
+            c.BACKLOG,
+            "bigint",
+            "Only this many of the latest messages were waiting; null = no limit",
+            optional=True,
+        ),
+    ),
+)
+REALLOCATION_CHOICES: Final = Table(
+    "reallocation_choices",
+    "One row per event and chosen channel: what the event adds to the balancing history",
+    (
+        key(EVENT_ID, "The event"),
+        key(c.DEST_QMGR, "Queue manager that the channel leads to"),
+        key(c.CHANNEL, "Channel"),
+        Column(CHOSEN, "bigint", "How often it was chosen"),
+        Column(LAST, "bigint", "Position of its last choice in the event, from 1"),
+        Column(FACTOR, "bigint", "Sum of 1000 div CLWLWGHT over its choices"),
+    ),
+)
+CHANNEL_EVENTS: Final = Table(
+    "channel_events",
+    "One row per channel stop or failed retry; the input of `clwl reallocate --events`",
+    (
+        text(c.QMGR, "Queue manager that owns the cluster-sender channel"),
+        text(c.CHANNEL, "The channel"),
+        text(c.STATUS, "New channel status, such as STOPPED or RETRYING"),
+        Column(AT, "timestamp", "Time of the event"),
+        Column(
+            SINCE, "timestamp", "If set, messages put after this time are waiting", optional=True
+        ),
+        Column(
+            c.BACKLOG,
+            "bigint",
+            "If set, this many of the latest messages are waiting",
+            optional=True,
+        ),
+    ),
+)
+SWITCHES: Final = Table(
+    "switches",
+    "One row per simulated switch of a channel to another transmission queue",
+    (
+        key(SWITCH_ID, "The simulation"),
+        text(c.QMGR, "Queue manager that owns the channel"),
+        text(c.CHANNEL, "The channel"),
+        text(c.SNAPSHOT_ID, "Snapshot whose definitions were used"),
+        text(FROM_XMITQ, "Transmission queue before the switch"),
+        text(TO_XMITQ, "Transmission queue after the switch"),
+        Column("started_at", "timestamp", "When the channel starts (step 1)"),
+        Column(
+            "step_2_at",
+            "timestamp",
+            "When the old queue has no more of its messages (step 2); null = not reached",
+        ),
+        Column("waiting", "bigint", "Messages waiting for the channel at the start"),
+        Column("switched", "bigint", "Messages that the switch moved to the new queue"),
+        Column("rebalanced", "bigint", "Messages that workload balancing moved elsewhere"),
+        Column("put_on_new", "bigint", "Messages put directly on the new queue (step 2)"),
+        Column("left_on_old", "bigint", "Messages left on the old queue by an interruption"),
+        Column("rolled_back", "bigint", "Moves rolled back by interruptions"),
+    ),
+)
+SWITCHED_MESSAGES: Final = Table(
+    "switched_messages",
+    "One row per message in a simulated switch: its queue, and when and how it got there",
+    (
+        text(SWITCH_ID, "The simulation"),
+        Column(POSITION, "bigint", "Order in which the channel transfers them, from 0"),
+        text(c.QMGR, "Queue manager where the message waits"),
+        text(c.CHANNEL, "Channel that it waits for"),
+        Column(c.PUT_SEQ, "bigint", "The message's put_seq"),
+        Column(c.MESSAGE_ID, "binary", "The message's MQMD.MsgId"),
+        Column(ARRIVED_AT, "timestamp", "When it was put on a transmission queue"),
+        Column(PLACED_AT, "timestamp", "When it reached its current queue"),
+        word(HOW, Placement, "How it reached that queue"),
+        text(c.XMITQ, "Transmission queue that it is on; null = it went to a local queue"),
+    ),
+)
+
+
+# MERGED publishing:
+# What a design of topics costs, and where its definitions contradict one another.
+#
+# Source: Hughson's deck, "Cluster Topics" and "Cluster Topic Hosts". Both tables are this package's
+# own.
+
+
+MEMBERS: Final = "members"
+IS_HOST: Final = "is_host"
+SUBSCRIBED: Final = "subscribed"
+DIRECT_PROXIES: Final = "direct_proxies"
+DIRECT_CHANNELS: Final = "direct_channels"
+HOST_PROXIES: Final = "topichost_proxies"
+HOST_CHANNELS: Final = "topichost_channels"
+ATTRIBUTE: Final = "attribute"
+VALUE: Final = "value"
+CODE: Final = "code"
+
+
+class ConflictCode(StrEnum):
+    """MQ's message: of the definition that differs, and of those that were there before."""
+
+    NEWER = "AMQ9465"
+    EARLIER = "AMQ9466"
+
+
+TOPIC_COSTS: Final = Table(
+    "topic_costs",
+    "One row per cluster topic and cluster member, with its load under each CLROUTE",
+    (
+        key(c.SNAPSHOT_ID, "The snapshot"),
+        key(c.CLUSTER, "Cluster that the topic is shared in"),
+        key(c.TOPIC, "Name of the topic object"),
+        key(c.QMGR, "Cluster member"),
+        text(c.TOPICSTR, "TOPICSTR"),
+        word(c.CLROUTE, v.ClusterRoute, "CLROUTE as defined"),
+        Column(MEMBERS, "bigint", "Number of queue managers in the cluster"),
+        flag(IS_HOST, "True if this queue manager defines the topic"),
+        Column(SUBSCRIBED, "bigint", "Topic strings it subscribes to on other members"),
+        Column(DIRECT_PROXIES, "bigint", "Proxy subscriptions it holds with CLROUTE(DIRECT)"),
+        Column(DIRECT_CHANNELS, "bigint", "Channels to and from it with CLROUTE(DIRECT)"),
+        Column(HOST_PROXIES, "bigint", "Proxy subscriptions it holds with CLROUTE(TOPICHOST)"),
+        Column(HOST_CHANNELS, "bigint", "Channels to and from it with CLROUTE(TOPICHOST)"),
+    ),
+)
+TOPIC_CONFLICTS: Final = Table(
+    "topic_conflicts",
+    "One row per cluster topic attribute that differs between the topic's definitions",
+    (
+        key(c.SNAPSHOT_ID, "The snapshot"),
+        key(c.CLUSTER, "Cluster that the topic is shared in"),
+        key(c.TOPIC, "Name of the topic object"),
+        key(ATTRIBUTE, "MQ's name of the attribute that differs"),
+        key(c.QMGR, "Queue manager that holds this definition"),
+        text(VALUE, "Value in this definition"),
+        word(CODE, ConflictCode, "Message that MQ writes to its error log"),
+    ),
+)
+
+
+# MERGED quality:
+# What gates leave behind, and counts that were observed.
+
+
+JUDGED_AT: Final = "judged_at"
+SNAPSHOT_LOADED_AT: Final = "snapshot_loaded_at"
+DIGEST: Final = "digest"
+REPORT: Final = "report"
+_VALIDATION = key("validation_id", "ID of the validation run")
+_GATE = key("gate", "Gate ID")
+_SEVERITY = word("severity", ("error", "warn"), "Severity of a failure: error or warn")
+
+GATE_RESULTS: Final = Table(
+    "gate_results",
+    "One row per gate and validation run, with its result",
+    (
+        _VALIDATION,
+        _GATE,
+        word("scope", ("topology", "outcomes", "observed"), "What was validated"),
+        text(c.SNAPSHOT_ID, "Snapshot that was validated; null = none"),
+        text("suite", "Suite that contains the gate"),
+        _SEVERITY,
+        word(
+            "verdict",
+            ("PASSED", "FAILED", "ERROR"),
+            "PASSED, FAILED, or ERROR if the gate could not run",
+        ),
+        Column("checked", "bigint", "Rows checked; null = not counted"),
+        Column("failing", "bigint", "Rows or groups of rows that fail the gate"),
+        text("title", "What the gate requires"),
+        text("why", "Why a failure matters"),
+        text("remedy", "How to fix a failure"),
+        text(c.ERROR, "Why the gate could not run; blank = it ran"),
+        text("engine", "pandas, sqlite or spark"),
+        Column("seconds", "double", "Time taken"),
+        Column(JUDGED_AT, "timestamp", "When the validation ran"),
+        Column(SNAPSHOT_LOADED_AT, "timestamp", "loaded_at of the snapshot", optional=True),
+        Column(
+            DIGEST,
+            "string",
+            "SHA-256 of the content, the gates and the release; only in a row that has a report",
+            optional=True,
+        ),
+        Column(
+            REPORT,
+            "string",
+            "Internal: the whole validation, for snapshots with the same digest; in one row",
+            optional=True,
+        ),
+    ),
+)
+GATE_FAILURES: Final = Table(
+    "gate_failures",
+    "One row per row that failed a gate, up to 1000 per gate",
+    (
+        _VALIDATION,
+        _GATE,
+        key("row_no", "Row number within the gate, from 1", "int"),
+        text(c.SNAPSHOT_ID, "Snapshot that was validated; null = none"),
+        _SEVERITY,
+        text("detail", "Description of the problem"),
+        text("failing_row", "The row's columns as JSON"),
+    ),
+)
+OBSERVED_COUNTS: Final = Table(
+    "observed_counts",
+    "One row per message count that MQ reported for a channel or queue over an interval",
+    (
+        key(c.QMGR, "Queue manager that counted"),
+        Column(
+            c.OBJECT_TYPE,
+            "string",
+            "CHANNEL = messages sent over a CLUSSDR (CHSTATUS MSGS); QUEUE = put to a queue",
+            True,
+            "object_type IN ('CHANNEL', 'QUEUE')",
+            "is not one of 'CHANNEL', 'QUEUE'",
+        ),
+        key(c.OBJECT_NAME, "Channel or queue"),
+        key(
+            c.REMOTE_QMGR,
+            "Queue manager at the other end of the channel; blank = unknown, or the object is "
+            "a queue",
+        ),
+        key("from_time", "Start of the interval", "timestamp"),
+        key("to_time", "End of the interval (exclusive)", "timestamp"),
+        Column(
+            "messages",
+            "bigint",
+            "Number of messages",
+            False,
+            "messages IS NULL OR messages >= 0",
+            "is negative",
+        ),
+        text(c.SOURCE, "Source of the count"),
+    ),
+)

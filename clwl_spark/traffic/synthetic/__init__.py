@@ -1,0 +1,1 @@
+"""Generate topologies and traffic of any size, reproducibly."""

@@ -1,0 +1,65 @@
+"""The history that an event begins with: earlier choices added up, resets brought once."""
+
+import pytest
+
+from clwl_spark.analyses.reallocate.plans import (
+    PriorHistory,
+    _brings_reset,
+    _brought_by,
+    _EventStep,
+    _last_ones,
+)
+
+ORDER = ["S1", "S2", "S3"]
+
+
+def chosen(dest_qmgr, channel, last, factor):
+    return {"dest_qmgr": dest_qmgr, "channel": channel, "last": last, "factor": factor}
+
+
+def test_an_earlier_events_sums_stand_for_its_choices():
+    past = PriorHistory(counter=10, balance={("A", "TO.A"): [10, 40]})
+    past.add_choices([chosen("A", "TO.A", 3, 20), chosen("B", "TO.B", 4, 100)], 4)
+    assert past.counter == 14
+    assert past.balance == {("A", "TO.A"): [13, 60], ("B", "TO.B"): [14, 100]}
+    past.reset()
+    assert past.balance == {("A", "TO.A"): [13, 0], ("B", "TO.B"): [14, 0]}
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "pinned", "brought"),
+    [
+        ("S3", [{"S1", "S2", "S3"}], {"S1", "S2", "S3"}),
+        ("S1", [{"S1", "S2", "S3"}], {"S1"}),
+        ("S3", [{"S1", "S3"}], {"S1", "S3"}),
+        ("S3", [], {"S1", "S2", "S3"}),
+        ("GONE", [{"S1"}], set()),
+    ],
+)
+def test_a_routed_message_brought_what_its_run_knew(snapshot, pinned, brought):
+    assert _brought_by(snapshot, ORDER, pinned) == brought
+
+
+@pytest.mark.parametrize(
+    ("pinned", "last"),
+    [
+        ([{"S1", "S2", "S3"}], {"S3"}),
+        ([{"S1", "S3"}, {"S1", "S2"}], {"S2", "S3"}),
+        ([{"S3"}], {"S2", "S3"}),
+    ],
+)
+def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, last):
+    assert _last_ones({*ORDER, "GONE"}, ORDER, pinned) == last
+    all_brought, by_last = (
+        {x for y in used for x in _brought_by(y, ORDER, pinned)} for used in (ORDER, last)
+    )
+    assert by_last == all_brought
+
+
+def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():
+    past = PriorHistory(brought={"S1"})
+    resetting = {("L", "S2")}
+    assert not _brings_reset(past, _EventStep("E1", "L", "S1"), ORDER, resetting)
+    assert _brings_reset(past, _EventStep("E2", "L", "S3"), ORDER, resetting)
+    assert not _brings_reset(past, _EventStep("E3", "L", "S3"), ORDER, resetting)
+    assert not _brings_reset(PriorHistory(), _EventStep("E4", "L", "GONE"), ORDER, resetting)

@@ -1,0 +1,107 @@
+"""Publications that wait: their topic is another one at the event (P31); the order of copies."""
+
+from datetime import UTC, timedelta
+
+import pytest
+from small_worlds import NOON, alias, at, message, proxy, qmgr, queue, rcvr, snapshot, tables, topic
+from waiting_worlds import SECOND, routed_lake
+
+from clwl_spark.analyses.reallocate.events import ChannelEvent, senders_frame
+from clwl_spark.analyses.reallocate.reallocate import reallocate
+from clwl_spark.analyses.reallocate.waiting import from_the_end, waiting_outcomes
+from clwl_spark.analyses.xmitq.associations import Association
+from clwl_spark.analyses.xmitq.steps import Pace
+from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.tables.timestamps import micros
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"),
+    [
+        ({"clroute": "TOPICHOST"}, ("STILL_FAVOURED", None, "TO.HOST", None)),
+        ({"clroute": "DIRECT"}, ("NOT_ELIGIBLE", "NAMED_QMGR", "TO.HOST", None)),
+        ({"clroute": "TOPICHOST", "pub_scope": "QMGR"}, ("MOVED", None, None, "PUB")),
+        ({"clroute": "DIRECT", "pub_scope": "QMGR"}, ("MOVED", None, None, "PUB")),
+    ],
+    ids=["topic host", "direct", "local", "direct and local"],
+)
+def test_scope_comes_before_the_way_of_the_topic(spark, tmp_path, now, expected):
+    there = [qmgr("PUB"), rcvr("PUB"), rcvr("HOST")]
+    rows = tables(
+        snapshot("S1"),
+        snapshot("S2", hours=1),
+        *at("S1", *there, topic("HOST", "NEWS", "/news", clroute="TOPICHOST")),
+        *at("S2", *there, topic("HOST", "NEWS", "/news", **now)),
+    )
+    put = message("PUB", "/news", object_type="TOPIC")
+    lake = routed_lake(spark, tmp_path, rows, [put], SECOND)
+    stop = ChannelEvent("PUB", "TO.HOST", "STOPPED", micros(NOON + timedelta(hours=2)), backlog=1)
+    reallocate(lake, [stop], RuleSet(SECOND))
+    (row,) = lake.read("reallocations").collect()
+    assert (row.outcome, row.ineligible_reason, row.to_channel, row.to_qmgr) == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"bind": "ON_OPEN", "open_id": 1}, "BIND_ON_OPEN"),
+        ({"bind": "ON_GROUP", "group_id": b"G", "logical_order": True}, "LOGICAL_GROUP"),
+    ],
+    ids=["open", "group"],
+)
+@pytest.mark.parametrize("scope", ["QMGR", "ALL"])
+def test_a_binding_holds_after_its_alias_points_to_a_local_topic(
+    spark, tmp_path, options, reason, scope
+):
+    """P15: only a plan of kind TOPIC ignores the binding, and its publication is eligible."""
+    there = [qmgr("PUB"), rcvr("PUB"), rcvr("HOST"), queue("HOST", "Q", "K")]
+    there += [topic("HOST", "NEWS", "/news", clroute="TOPICHOST", pub_scope=scope)]
+    rows = tables(
+        snapshot("S1"),
+        snapshot("S2", hours=1),
+        *at("S1", *there, alias("PUB", "OUT", "Q")),
+        *at("S2", *there, alias("PUB", "OUT", "NEWS", targtype="TOPIC")),
+    )
+    later = NOON + timedelta(minutes=90)
+    puts = [message("PUB", "OUT", **options), message("PUB", "OUT", 2, put_time=later, **options)]
+    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    stop = ChannelEvent("PUB", "TO.HOST", "STOPPED", micros(NOON + timedelta(hours=2)), backlog=2)
+    reallocate(lake, [stop], RuleSet(SECOND))
+    bound = {x.put_seq: x.bound for x in lake.read("outcomes").collect()}
+    reasons = {x.put_seq: x.ineligible_reason for x in lake.read("reallocations").collect()}
+    assert bound == {1: False, 2: scope == "QMGR"}
+    assert reasons == {1: reason, 2: reason if bound[2] else None}
+
+
+NAMES = [f"SUB{number}" for number in range(5)]
+TIMES = [NOON + timedelta(minutes=x) for x in (1, 2)]
+LATER = micros(NOON + timedelta(hours=1))
+
+
+@pytest.fixture
+def lake(spark, tmp_path):
+    """Five subscribers share a channel name, and two publications their put_seq and message_id."""
+    there = [qmgr("PUB"), rcvr("PUB"), topic("PUB", "NEWS", "/news", clroute="DIRECT")]
+    there += [rcvr(x, channel="TO.ANY") for x in NAMES] + [proxy("PUB", "/news", x) for x in NAMES]
+    puts = [message("PUB", "/news", object_type="TOPIC", put_time=x) for x in TIMES]
+    return routed_lake(spark, tmp_path, tables(snapshot("S1"), *at("S1", *there)), puts, SECOND)
+
+
+def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(spark, lake):
+    going = waiting_outcomes(lake, senders_frame(spark, [("PUB", "TO.ANY")]))
+    rows = from_the_end(going, LATER).orderBy("rank").collect()
+    assert [(x.put_at, x.dest_qmgr) for x in rows] == [
+        (micros(time), name) for time in TIMES[::-1] for name in NAMES[::-1]
+    ]
+
+    reallocate(lake, [ChannelEvent("PUB", "TO.ANY", "STOPPED", LATER, backlog=3)], RuleSet(SECOND))
+    met = {x.message_key for x in lake.read("reallocations").collect()}
+    assert met == {x.message_key for x in rows[:3]}
+
+
+def test_a_switch_moves_them_in_the_order_that_a_backlog_counts(lake):
+    of = Association("TO.ANY", NAMES[0], "OLD", "NEW", (), "SCTQ")
+    simulate(lake, SwitchRequest("PUB", "S1", of, Pace(LATER, 1, 1), backlog=8), RuleSet(SECOND))
+    rows = lake.read("switched_messages").orderBy("position").collect()
+    assert [x.arrived_at.astimezone(UTC) for x in rows] == [TIMES[0]] * 3 + [TIMES[1]] * 5

@@ -1,0 +1,153 @@
+"""Back-outs and exports that MQ accepts, and that are verified only if they restore everything."""
+
+import os
+from random import Random
+
+import pytest
+from seed import SEED
+
+from clwl_spark.analyses.review.edits import edits_between
+from clwl_spark.analyses.review.scripts import back_out, run_scripts
+from clwl_spark.mq import syntax
+from clwl_spark.paths.network import network_of
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
+from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.snapshots.reading import read_snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
+
+CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 5)
+START = """* Queue manager name: QM1
+ALTER QMGR REPOS(K) DEFXMITQ(OUT)
+DEFINE NAMELIST(BOTH) NAMES(K,L)
+DEFINE CHANNEL(K.QM1) CHLTYPE(CLUSRCVR) CONNAME('qm1(1414)') CLUSTER(K)
+DEFINE CHANNEL(BLANK) CHLTYPE(SDR) CONNAME('a') XMITQ(OUT) PASSWORD(' ') SCYDATA(' ')
+DEFINE CHANNEL(REAL) CHLTYPE(SDR) CONNAME('a') XMITQ(OUT) PASSWORD('hush')
+DEFINE CHANNEL(EXIT) CHLTYPE(RCVR) SENDDATA('user=a pwd=hush')
+DEFINE QLOCAL(OUT) USAGE(XMITQ)
+DEFINE QLOCAL(Q) NOSHARE
+DEFINE QALIAS(A) TARGET(Q)
+DEFINE QREMOTE(R) RNAME(R) RQMNAME(QM2) XMITQ(OUT)
+DEFINE TOPIC(NEWS) TOPICSTR('news') MCAST(DISABLED)
+DEFINE TOPIC(PRICES) TOPICSTR('prices') CLUSTER(K)
+DEFINE SUB(S) TOPICSTR('news') DEST(Q)
+SET AUTHREC PROFILE(A) OBJTYPE(QUEUE) GROUP('g') AUTHADD(PUT)
+"""
+
+
+def network(spark, folder, text):
+    (folder / "QM1.mqsc").write_text(text)
+    tables = read_snapshot([folder / "QM1.mqsc"]).tables
+    return network_of(MemoryTables(spark, tables=tables), "files")
+
+
+def undone(before, script):
+    run = run_scripts(before, {"QM1.mqsc": script}, None)
+    edits = edits_between(before.snapshot, run.snapshot, run.statements, is_scripted=True)
+    return run, back_out(before.snapshot, run.snapshot, edits, run.statements)
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ("ALTER QALIAS(A) TARGET(R) FORCE", ["ALTER QALIAS(A) FORCE"]),
+        ("ALTER QALIAS(A) TARGET(R) DEFPRTY(3)", ["ALTER QALIAS(A) FORCE", "DEFINE QALIAS(A)"]),
+        ("ALTER QREMOTE(R) XMITQ(' ')", ["ALTER QREMOTE(R) FORCE"]),
+        ("ALTER QLOCAL(Q) SHARE", ["ALTER QLOCAL(Q) FORCE"]),
+        ("ALTER QLOCAL(Q) MAXDEPTH(9)", ["ALTER QLOCAL(Q)"]),
+        ("ALTER QMGR DEFXMITQ(' ')", ["ALTER QMGR FORCE"]),
+        ("ALTER QMGR REPOS(' ') REPOSNL(BOTH)", ["ALTER QMGR"]),
+        ("ALTER TOPIC(NEWS) MCAST(ASPARENT)", ["ALTER TOPIC(NEWS)"]),
+        (
+            "DELETE TOPIC(NEWS)\nDEFINE TOPIC(NEW) TOPICSTR('news')",
+            ["DELETE TOPIC(NEW)", "DEFINE TOPIC(NEWS)"],
+        ),
+        (
+            "ALTER TOPIC(PRICES) CLUSTER(' ')\nALTER TOPIC(PRICES) CLROUTE(TOPICHOST) CLUSTER(K)",
+            ["ALTER TOPIC(PRICES)", "ALTER TOPIC(PRICES)"],
+        ),
+        (
+            "DELETE SUB(S)\nDEFINE SUB(S) TOPICSTR('news') DEST(Q) SUBLEVEL(2)",
+            ["DELETE SUB(S)", "DEFINE SUB(S)"],
+        ),
+        (
+            "DELETE QALIAS(A)\nDEFINE QLOCAL(A)\nSET AUTHREC PROFILE(A) OBJTYPE(QUEUE) GROUP(H)",
+            ["DELETE QLOCAL(A)", "DEFINE QALIAS(A)", "SET AUTHREC"],
+        ),
+        (
+            "DEFINE LISTENER(L) TRPTYPE(TCP) PORT(1415)\nSTART LISTENER(L)",
+            ["STOP LISTENER(L)", "DELETE LISTENER(L)"],
+        ),
+        ("DELETE CHANNEL(BLANK)", ["DEFINE CHANNEL(BLANK)"]),
+        ("ALTER CHANNEL(BLANK) CHLTYPE(SDR) PASSWORD('new')", ["ALTER CHANNEL(BLANK)"]),
+        ("DEFINE CHANNEL(N) CHLTYPE(RCVR) SCYDATA('new')", ["DELETE CHANNEL(N)"]),
+    ],
+)
+def test_the_commands_of_a_back_out(spark, tmp_path, script, expected):
+    run, undo = undone(network(spark, tmp_path, START), script)
+    lines = undo.scripts["QM1"].replace("+\n", "").splitlines()
+    words = [x.split() for x in lines if not x.startswith("*")]
+    assert [" ".join([*x[:2], *{"FORCE"} & {*x}]) for x in words] == expected
+    assert (run.concerns, undo.verified, "***" in undo.scripts["QM1"]) == ([], True, False)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "DELETE CHANNEL(REAL)",
+        "DELETE CHANNEL(EXIT)",
+        "ALTER CHANNEL(EXIT) CHLTYPE(RCVR) SENDDATA('user=a pwd=new')",
+        "ALTER CHANNEL(REAL) CHLTYPE(SDR) PASSWORD('new')",
+        "DELETE QLOCAL(Q) PURGE",
+        "ALTER PROCESS(P) APPLICID('other')",
+        "ALTER QMGR CHLEV(ENABLED)",
+    ],
+)
+def test_a_back_out_that_leaves_something_changed_is_not_verified(spark, tmp_path, script):
+    _, undo = undone(network(spark, tmp_path, START), script)
+    assert (undo.verified, bool(undo.limits), "hush" in str(undo)) == (False, True, False)
+
+
+OBJECTS = [
+    *(("queue", x) for x in syntax.TYPES["queue"]),
+    *(("channel", x) for x in ("SDR", "SVR", "RCVR", "RQSTR", "SVRCONN")),
+    *[("topic", ""), ("sub", "")] * 3,
+    ("listener", "TCP"),
+]
+NOT_DRAWN = {"CHLTYPE", "CMDSCOPE", "DEFTYPE", "LIKE", "QSGDISP", "TARGQ", "TOPICOBJ", "TRPTYPE"}
+
+
+def random_command(random, verbs):
+    """Draw a command from the table. With so few names and values, many of them collide."""
+    (kind, subtype), verb = random.choice(OBJECTS), random.choice(verbs)
+    head = f"{verb} {subtype if kind == 'queue' else kind.upper()}({kind[0]}{random.randint(1, 3)})"
+    if verb == "DELETE":
+        return head
+    rules = syntax.parameters(verb, kind, subtype)
+    drawn = sorted(x for x in rules.keys() - NOT_DRAWN if not rules[x].is_secret)
+    tricky = [x for x in drawn if rules[x].is_fixed or rules[x].needs_force or x.startswith("CL")]
+    chosen = {*random.sample(drawn, 3), *random.sample(tricky, min(2, len(tricky)))}
+    needed = {"CONNAME", "XMITQ", "TOPICSTR", "DEST"} & {*rules} if verb == "DEFINE" else set()
+    words = [f"{x}({subtype})" for x in [syntax.TYPE_KEYWORDS.get(kind)] if x]
+    for keyword in sorted(chosen | needed):
+        rule = rules[keyword]
+        texts = ["BOTH"] if keyword == "CLUSNL" else ["K", "'l'", "M"]
+        value = random.choice([*rule.words, *rule.numbers[:1], *rule.numbers[-1:]] or texts)
+        words.append(keyword if rule.is_flag else f"{keyword}({value})")
+    return " ".join([head, *words])
+
+
+@pytest.mark.parametrize("case", range(CASES))
+def test_mq_accepts_the_back_out_and_the_export_of_a_random_change(spark, tmp_path, case):
+    random = Random(SEED + case)
+    start = network(spark, tmp_path, START)
+    defined = "\n".join(random_command(random, ["DEFINE"]) for _ in range(60))
+    accepted = run_scripts(start, {"QM1.mqsc": defined}, None).statements
+    before = network(spark, tmp_path, START + "\n".join(x.text for x in accepted))
+    verbs = ["DEFINE", "DEFINE", "ALTER", "ALTER", "DELETE"]
+    run, undo = undone(before, "\n".join(random_command(random, verbs) for _ in range(80)))
+    assert undo.verified, (SEED, undo.limits)
+
+    rows = {x: run.snapshot.select(x, lambda col: col("qmgr") == "QM1") for x in DEFINING_TABLES}
+    (text,), _ = texts_of("QM1", {x: y.to_pylist() for x, y in rows.items()})
+    empty = network(spark, tmp_path, "* Queue manager name: QM1\nALTER QMGR DESCR(' ')")
+    assert [x.summary for x in run_scripts(empty, {"QM1.mqsc": text}, None).concerns] == [], SEED

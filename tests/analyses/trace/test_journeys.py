@@ -1,0 +1,535 @@
+"""Messages followed hop by hop: against plain Python, exactly once, and no message lost."""
+
+import random
+import shutil
+from collections import Counter, defaultdict
+from dataclasses import replace
+from datetime import UTC
+from pathlib import Path
+
+import pytest
+import small_worlds
+from analyses.trace.reference_journeys import ReferenceJourneys
+from analyses.trace.way_files import definitions, lake_of
+from damaged_lakes import compact_and_vacuum, lose_newest_commit
+from deltalake import DeltaTable
+from lakes import lake_with, made_once
+from pyspark.sql import functions as F
+from random_clusters import merged_tables, random_case
+from scenario_files import START
+from small_worlds import alias, at, qmgr, queue, rcvr, tables
+from worlds import put_rows
+
+from clwl_spark.analyses.where import wanted_message, where_is
+from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.mq.algorithm.rules import SemanticsOptions
+from clwl_spark.mq.vocabulary import Edition, NullOpenId
+from clwl_spark.pipeline.hops.following import HopFollower, follow_messages, hop_figures
+from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.state import HopLog, HopNote, claim
+from clwl_spark.pipeline.maintenance.repair import repair
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.snapshots.catalog import MissingSnapshotError
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import HOPS, TABLES
+from clwl_spark.tables.timestamps import micros
+
+OPTIONS = RouteOptions(state_partitions=2)
+COMPARED = [x.name for x in HOPS.columns if x.name != "plan_id" and not x.optional]
+
+
+def told(rows):
+    """Rows of hops as comparable tuples."""
+    return Counter(
+        tuple(
+            bytes(x)
+            if isinstance(x, bytearray)
+            else x.astimezone(UTC).replace(tzinfo=None)
+            if hasattr(x, "tzinfo")
+            else x
+            for x in (row[name] for name in COMPARED)
+        )
+        for row in rows
+    )
+
+
+def followed(lake, most_hops, options=OPTIONS):
+    route(lake, options)
+    follow_messages(lake, options, most_hops)
+    return [row.asDict() for row in lake.read("hops").collect()]
+
+
+def put(lake, qmgr, name, count, first=1, **more):
+    """Append messages, a second apart."""
+    rows = [
+        {
+            "qmgr": qmgr, "put_seq": at, "message_id": at.to_bytes(24, "big"), "object_name": name,
+            "put_time": START.replace(minute=at // 60, second=at % 60), **more,
+        }
+        for at in range(first, first + count)
+    ]  # fmt: skip
+    lake.create([TABLES["messages"]])
+    put_rows(lake, "messages", rows)
+
+
+def ends(rows):
+    return Counter((row["dest_qmgr"], row["ends"]) for row in rows if row["ends"])
+
+
+def assert_each_message_ends_once(rows, keys):
+    """A chain of hops 1, 2, ... without a gap, and an end at the last one alone."""
+    by_message = defaultdict(list)
+    for row in rows:
+        by_message[row["qmgr"], row["put_seq"]].append(row)
+    assert by_message.keys() == keys
+    for found in by_message.values():
+        last = max(row["hop"] for row in found)
+        if any(row["object_type"] == "TOPIC" or row["ends"] == "TOPIC" for row in found):
+            # A publication, also one through an alias, may have several copies in its last hop.
+            assert sorted(row["hop"] for row in found if not row["ends"]) == [*range(1, last)]
+            assert {row["hop"] for row in found if row["ends"]} == {last}
+            continue
+        found.sort(key=lambda row: row["hop"])
+        assert [row["hop"] for row in found] == list(range(1, len(found) + 1))
+        assert [bool(row["ends"]) for row in found] == [False] * (len(found) - 1) + [True]
+        places = [(x["at_qmgr"], x["object_name"], x["object_qmgr"]) for x in found]
+        back = [place in places[:at] for at, place in enumerate(places)]
+        assert [row["came_back"] for row in found] == back
+
+
+@pytest.mark.parametrize("form", ["{}", "ID:{}", "X'{}'", "0x{}"])
+@pytest.mark.parametrize("digits", ["414d5120" * 6, "0" * 47 + "7"])
+def test_a_message_id_is_accepted_as_applications_print_it(form, digits):
+    assert wanted_message(form.format(digits), 0).message_id == bytes.fromhex(digits)
+
+
+def test_bouncing_messages_end_in_time_and_a_closed_loop_is_cut_off(spark, tmp_path):
+    tables = definitions("bouncing_without_rank")
+    for table, rows in definitions("to_and_fro_for_ever").items():
+        tables.setdefault(table, []).extend(rows)
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
+    put(lake, "SERVERA", "CLUSQ", 32)
+    put(lake, "QM1", "Q", 3)
+    put(lake, "QM1", "ELSEWHERE", 2, first=10)
+    keys = {("SERVERA", at) for at in range(1, 33)} | {("QM1", at) for at in (1, 2, 3, 10, 11)}
+
+    rows = followed(lake, 2)
+    assert_each_message_ends_once(rows, keys)
+    assert ends(rows) == {
+        ("SERVERD", "MORE_HOPS"): 16, ("SERVERB", "MORE_HOPS"): 8, ("SERVERC", "MORE_HOPS"): 8,
+        ("QM1", "MORE_HOPS"): 3, ("PARTNER", "LEAVES"): 2,
+    }  # fmt: skip
+    follow_messages(lake, OPTIONS, 2)
+    assert lake.read("hops").count() == len(rows)
+
+    further = followed(lake, 5)
+    assert_each_message_ends_once(further, keys)
+    assert ends(further) == {
+        ("SERVERD", "QUEUE"): 28, ("SERVERD", "LOOP"): 2, ("SERVERB", "LOOP"): 1,
+        ("SERVERC", "LOOP"): 1, ("QM2", "LOOP"): 3, ("PARTNER", "LEAVES"): 2,
+    }  # fmt: skip
+
+
+def test_messages_arrive_in_their_sender_s_order_as_what_they_were_put(spark, tmp_path):
+    tables = definitions("between_clusters_4")
+    for row in tables["queues"]:
+        row["defbind"] = "GROUP"
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
+    # Not fixed on QMA, so that the gateway chooses: there the alias binds each group.
+    put(lake, "QMA", "ACQ1", 12, group_id=b"one", bind="NOT_FIXED")
+    put(lake, "QMA", "ACQ1", 12, first=13, group_id=b"two", bind="NOT_FIXED")
+    put(lake, "QMA", "ACQ1", 6, first=25)
+    for group in (b"one", b"two"):  # of one put_seq: each goes with its own group
+        put(lake, "QMA", "ACQ1", 1, first=31, message_id=group, group_id=group, bind="NOT_FIXED")
+    rows = [row for row in followed(lake, 3) if row["hop"] == 2]
+    rows.sort(key=lambda row: (row["at_seq"], row["message_id"]))
+    assert [row["put_seq"] for row in rows] == [*range(1, 32), 31]
+    assert [row["at_seq"] for row in rows] == list(range(1, 33))
+    of_groups = ([*rows[:12], rows[-2]], [*rows[12:24], rows[-1]])
+    groups = [{row["dest_qmgr"] for row in found} for found in of_groups]
+    assert [len(group) for group in groups] == [1, 1]
+    assert groups[0] != groups[1]
+    assert len({row["dest_qmgr"] for row in rows[24:30]}) == 3
+
+    per_message = (
+        lake.read("hops")
+        .where("put_seq < 31")
+        .groupBy("qmgr", "put_seq")
+        .agg(
+            F.count_distinct("message_id", "put_time").alias("different"),
+            F.count("*").alias("hops"),
+        )
+    )
+    assert {tuple(row) for row in per_message.collect()} == {
+        ("QMA", at, 1, 3) for at in range(1, 31)
+    }
+
+
+def test_a_bound_message_is_not_routed_again_at_a_clustered_alias(spark, tmp_path):
+    """ACQ1 on QMC is an alias of a queue that only QME, QMF and QMG host."""
+    tables = definitions("between_clusters_4")
+    for row in tables["queues"]:
+        row["defbind"] = "OPEN"
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
+    put(lake, "QMA", "ACQ1", 1)
+    put(lake, "QMA", "ACQ1", 2, first=2, bind="ON_OPEN", open_id=7)
+    put(lake, "QMA", "ACQ1", 1, first=4, bind="ON_GROUP", group_id=b"one")
+    put(lake, "QMA", "ACQ1", 1, first=5, bind="ON_GROUP")
+    put(lake, "QMA", "ACQ1", 1, first=6, bind="NOT_FIXED")
+    rows = sorted((x for x in followed(lake, 3) if x["ends"]), key=lambda x: x["put_seq"])
+    found = [(x["hop"], x["reason"], x["ends"]) for x in rows]
+    assert found == [(2, 2082, "DEAD_END")] * 4 + [(3, 0, "QUEUE")] * 2
+    assert {(x["at_qmgr"], x["object_qmgr"]) for x in rows[:4]} == {("QMC", "QMC")}
+
+
+def test_a_sender_channel_leads_to_the_receiver_of_its_name(spark, tmp_path):
+    """Neither the transmission queue nor RQMNAME has the name of the other queue manager."""
+    tables = small_worlds.tables(
+        small_worlds.remote("HERE", "OUT", "IN", "ALIAS", xmitq="WIRE"),
+        small_worlds.remote("THERE", "ALIAS", "", "THERE"),
+        small_worlds.queue("THERE", "IN"),
+    )
+    sender = {"qmgr": "HERE", "channel": "LINE", "chltype": "SDR", "xmitq": "WIRE"}
+    receiver = {"qmgr": "THERE", "channel": "LINE", "chltype": "RCVR"}
+    snapshot = {"queues": tables["queues"], "message_channels": [sender, receiver]}
+    lake = lake_of(spark, tmp_path / "lake", {"S1": snapshot})
+    put(lake, "HERE", "OUT", 1)
+    assert ends(followed(lake, 2)) == {("THERE", "QUEUE"): 1}
+
+
+def killed_after(monkeypatch, table, lake, follow):
+    """Follow, until a table is written."""
+    for method in ("append", "add_files", "merge", "replace_period"):
+        original = getattr(Lake, method)
+
+        def killed(self, name, *rest, _write=original):
+            _write(self, name, *rest)
+            if name == table:
+                raise LakeStateError("killed")
+
+        monkeypatch.setattr(Lake, method, killed)
+    with pytest.raises(LakeStateError, match="killed"):
+        follow(lake, OPTIONS, 3)
+    monkeypatch.undo()
+
+
+def some_on_their_way(spark, folder):
+    lake = lake_of(spark, folder, {"S1": definitions("between_clusters_4")})
+    put(lake, "QMA", "ACQ1", 30)
+    route(lake, OPTIONS)
+    return lake
+
+
+def assert_thirds(rows, count):
+    assert_each_message_ends_once(rows, {("QMA", at) for at in range(1, count + 1)})
+    assert ends(rows) == {(qmgr, "QUEUE"): count // 3 for qmgr in ("QME", "QMF", "QMG")}
+
+
+def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spark, tmp_path):
+    tables = definitions("between_clusters_4")
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables, "S2": tables})
+    put(lake, "QMA", "ACQ1", 3)
+    route(lake, OPTIONS)
+    DeltaTable(lake.path("snapshots")).update(new_values={"status": "QUARANTINED"})
+    with pytest.raises(MissingSnapshotError, match=r"cannot follow the messages .*hop 2"):
+        follow_messages(lake, OPTIONS, 2)
+    later = "snapshot_id = 'S2'"
+    DeltaTable(lake.path("snapshots")).update(new_values={"status": "VALID"}, predicate=later)
+    follow_messages(lake, OPTIONS, 2)
+    assert hop_figures(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
+    assert {x["error"] for x in lake_at(lake, 2).rows("rejected_messages")} == {"NO_SNAPSHOT"}
+    wanted = wanted_message("QMA:2", micros(START.replace(hour=12)))
+    (found,) = where_is(lake, wanted, Edition.SECOND)
+    assert [x["state"] for x in (*found["hops"], found)] == ["SENT", "REJECTED", "REJECTED"]
+    assert found["summary"] == f"It was rejected on {found['hops'][0]['dest_qmgr']}: NO_SNAPSHOT."
+    assert verify(lake).differences == []
+
+
+def test_where_gives_the_cause_and_the_dead_letter_queue_of_a_later_hop(spark, tmp_path):
+    objects = [
+        qmgr("GATE", deadq="GATE.DEAD"),
+        *(rcvr(x) for x in ("QMA", "GATE", "HOST")),
+        alias("GATE", "IN", "WORK", cluster="K"),
+        queue("HOST", "WORK", "K"),
+    ]
+    rows = {
+        x: y for x, y in tables(*at("S1", *objects)).items() if x not in ("snapshots", "messages")
+    }
+    lake = lake_of(spark, tmp_path / "lake", {"S1": rows})
+    put(lake, "QMA", "IN", 1)
+    followed(lake, 2)
+    (found,) = where_is(
+        lake, wanted_message("QMA:1", micros(START.replace(hour=12))), Edition.SECOND
+    )
+    (cause,) = found["hops"][1]["causes"]
+    assert (found["state"], cause["reason"], cause["object"]) == ("FAILED", 2082, "WORK")
+    assert cause["dead_letter_queue"] == "GATE.DEAD"
+    assert "GATE.DEAD" in found["summary"]
+    assert "DEFBIND(NOTFIXED)" in cause["fix"]
+
+
+def test_messages_of_one_put_seq_arrive_by_message_id(spark, tmp_path):
+    lake = lake_of(spark, tmp_path / "lake", {"S1": definitions("between_clusters_4")})
+    ids = [bytes([at]) for at in range(1, 8)]
+    for message_id in reversed(ids):
+        put(lake, "QMA", "ACQ1", 1, message_id=message_id)
+    # Without a message_id, the moment decides, as it does for their first choice.
+    times = [START.replace(minute=at) for at in range(1, 6)]
+    alike = {"qmgr": "QMA", "put_seq": 2, "object_name": "ACQ1"}
+    put_rows(lake, "messages", [{**alike, "put_time": x} for x in reversed(times)])
+    rows = followed(lake, 3)
+    by_first = sorted((x for x in rows if x["hop"] == 2), key=lambda x: x["at_seq"])
+    assert [bytes(x["message_id"]) for x in by_first[: len(ids)]] == ids
+    assert [x["put_time"].astimezone(UTC) for x in by_first[len(ids) :]] == times
+
+
+@pytest.fixture(params=["small batches", "large batches"])
+def any_size(request):
+    with pytest.MonkeyPatch.context() as patched:
+        if request.param == "large batches":
+            patched.setattr("clwl_spark.pipeline.hops.following.ONE_TASK_ROWS", 0)
+        yield
+
+
+@pytest.mark.usefixtures("any_size")
+@pytest.mark.parametrize("table", ["hop_batches", "hop_endings", "hops", "hop_states"])
+def test_a_killed_run_is_resumed_although_more_was_routed_since(
+    spark, tmp_path, monkeypatch, table
+):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    killed_after(monkeypatch, table, lake, follow_messages)
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    assert_thirds(followed(lake, 3), 33)
+    batches = sorted((x["batch_id"], x["hop"]) for x in lake.rows("hop_batches"))
+    assert batches == [(x, y) for x in (0, 1) for y in (1, 2, 3)]
+
+
+def test_all_hops_are_one_commit_and_need_no_tables_of_their_own(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    followed(lake, 3)
+    before = lake.version("hops")
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    followed(lake, 3)
+    followed(lake, 3)
+    assert lake.version("hops") == before + 1
+    assert {x.name for x in (tmp_path / "lake").glob("[!_]*")} <= TABLES.keys()
+
+
+def test_of_two_runs_only_one_claims_a_batch(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    follow_messages(lake, OPTIONS, 1)
+    first, second = (replace(HopLog.of(lake).last, batch_id=1, runs_upto=x) for x in (1, 2))
+    claim(lake, first, [HopNote()])
+    with pytest.raises(LakeStateError, match="being routed by another run"):
+        claim(lake, second, [HopNote()])
+    assert sorted(x["batch_id"] for x in lake.rows("hop_batches")) == [0, 1]
+
+
+@pytest.mark.usefixtures("any_size")
+def test_outcomes_whose_commits_are_gone_are_told_from_those_that_were_followed(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    rows = followed(lake, 3)
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    route(lake, OPTIONS)
+    outcomes = DeltaTable(lake.path("outcomes"))
+    outcomes.create_checkpoint()
+    newest = Path(lake.path("outcomes"), "_delta_log", f"{outcomes.version():020}.json")
+    newest.unlink()
+    follow_messages(lake, OPTIONS, 3)
+    further = lake.read("hops").collect()
+    assert_thirds(further, 33)
+    assert told(further) >= told(rows)
+
+
+def test_rows_that_only_moved_or_went_are_not_followed(spark, tmp_path):
+    lake = some_on_their_way(spark, tmp_path / "lake")
+    put(lake, "QMA", "ACQ1", 3, first=31)
+    rows = followed(lake, 3)
+    outcomes = DeltaTable(lake.path("outcomes"))
+    outcomes.optimize.compact()
+    follow_messages(lake, OPTIONS, 3)
+    assert lake.read("hop_batches").count() == 3
+    outcomes.delete("put_seq <= 3")
+    follow_messages(lake, OPTIONS, 3)
+    assert lake.read("hop_batches").count() == 3
+    assert lake.read("hops").count() == len(rows)
+
+
+@pytest.fixture
+def twice(spark, tmp_path):
+    """Two batches that were followed for two hops."""
+
+    def make(folder):
+        lake = some_on_their_way(spark, folder)
+        follow_messages(lake, OPTIONS, 2)
+        put(lake, "QMA", "ACQ1", 3, first=31)
+        followed(lake, 2)
+
+    return made_once(spark, tmp_path / "lake", "hops twice", make)
+
+
+def test_a_follower_takes_up_what_another_run_has_cut_off_meanwhile(twice):
+    follower = HopFollower(twice, OPTIONS)
+    follower.follow(2)
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    followed(twice, 1)
+    follower.follow(2)
+    assert hop_figures(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
+    version = twice.version("hops")
+    follower.follow(2)
+    assert twice.version("hops") == version
+
+
+@pytest.mark.parametrize("lost", ["a commit", "the table"])
+def test_a_lost_state_is_recreated_by_the_next_run(twice, lost):
+    if lost == "a commit":
+        lose_newest_commit(twice, "hop_states")
+    else:
+        shutil.rmtree(twice.path("hop_states"))
+        assert [x.what for x in verify(twice).differences] == ["hop 2: last arrival"]
+    put(twice, "QMA", "ACQ1", 4, first=34)
+    rows = [x for x in followed(twice, 2) if x["hop"] == 2]
+    order = [x["dest_qmgr"] for x in sorted(rows, key=lambda x: x["put_seq"])]
+    assert order == (order[:3] * 13)[:37]
+    assert verify(twice).differences == []
+
+
+def test_a_damaged_state_is_named_found_and_repaired(twice):
+    DeltaTable(twice.path("hop_states")).update({"payload": "X'00'"}, predicate="hop = 2")
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    with pytest.raises(LakeStateError, match="at hop 2 is damaged"):
+        followed(twice, 2)
+    assert [x.what for x in verify(twice).differences] == ["hop 2: last arrival"]
+    (repaired,) = repair(twice, OPTIONS, lambda *_: None)
+    assert (repaired.messages, repaired.tables) == (36, ("hop_states",))
+    assert verify(twice).differences == []
+    assert_thirds(followed(twice, 3), 36)
+
+
+def test_outcomes_that_were_repaired_are_followed_once(twice):
+    shutil.rmtree(twice.path("outcomes"))
+    repair(twice, OPTIONS, lambda *_: None)
+    put(twice, "QMA", "ACQ1", 3, first=34)
+    first = [row["put_seq"] for row in followed(twice, 1) if row["hop"] == 1]
+    assert sorted(first) == list(range(1, 37))
+
+
+def test_all_batches_that_hops_has_lost_are_followed_again(twice):
+    def paths(rows):
+        return told({**dict(x), "at_seq": 0} for x in rows)
+
+    rows = twice.rows("hops")
+    lose_newest_commit(twice, "hops")
+    assert paths(followed(twice, 2)) == paths(rows)
+    compact_and_vacuum(twice, "outcomes")
+    shutil.rmtree(twice.path("hops"))
+    assert paths(followed(twice, 2)) == paths(rows)
+
+
+def test_batches_that_are_not_known_any_more_are_refused(twice):
+    lose_newest_commit(twice, "hop_batches")
+    with pytest.raises(LakeStateError, match="missing from its progress log"):
+        follow_messages(twice, OPTIONS, 2)
+    shutil.rmtree(twice.path("hop_batches"))
+    with pytest.raises(LakeStateError, match="missing from its progress log"):
+        follow_messages(twice, OPTIONS, 2)
+
+
+def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
+    with pytest.raises(UsageError, match="from 1 to 64"):
+        follow_messages(Lake(spark, str(tmp_path)), OPTIONS, 65)
+
+
+@pytest.mark.spark
+def test_spark_follows_random_worlds_as_the_plain_router_does(spark, tmp_path):
+    rows, _ = followed_as_by_the_plain_router(spark, tmp_path, 8, Edition.SECOND)
+    assert {"QUEUE", None} <= {row["ends"] for row in rows}
+
+
+@pytest.mark.parametrize("edition", Edition)
+def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_path, edition):
+    rows, shown = followed_as_by_the_plain_router(spark, tmp_path, 30, edition)
+    assert shown >= {"QUEUE", "TOPIC", "DEAD_END", "LEAVES", "GOES_ON", "MORE_HOPS"}
+    sent_on = [x for x in rows if x["object_type"] == "TOPIC" and x["hop"] == 2 and x["channel"]]
+    assert bool(sent_on) == (edition == Edition.SECOND)
+
+
+def test_what_arrives_shares_an_open_where_the_lake_says_so(spark, tmp_path):
+    shared = NullOpenId.SHARED
+    rows, _ = followed_as_by_the_plain_router(spark, tmp_path, 20, Edition.SECOND, shared)
+    assert max(row["hop"] for row in rows) == 3
+
+
+@pytest.mark.parametrize(("null_open_id", "bound"), [(NullOpenId.OWN, 0), (NullOpenId.SHARED, 5)])
+def test_arrivals_that_share_an_open_are_bound_across_batches(spark, tmp_path, null_open_id, bound):
+    tables = definitions("between_clusters_4")
+    for row in tables["queues"]:
+        row["defbind"] = "OPEN"
+    lake = lake_of(spark, tmp_path / "lake", {"S1": tables})
+    options = replace(OPTIONS, wanted=SemanticsOptions(null_open_id=null_open_id))
+    for first in (1, 4):
+        put(lake, "QMA", "ACQ1", 3, first=first, bind="NOT_FIXED")
+        rows = [x for x in followed(lake, 2, options) if x["hop"] == 2]
+    assert len({x["dest_qmgr"] for x in rows}) == (1 if bound else 3)
+    assert sum(x["bound"] for x in rows) == bound
+    assert sum(x["deciding_rule"] == "binding" for x in rows) == bound
+
+
+def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_id=NullOpenId.OWN):
+    """Rows of hops, which are those of the plain router, and how messages ended."""
+    cases = [
+        random_case(
+            random.Random(x), f"C{x:03d}.", unique_put_seq=True, edition=edition, paths=True
+        )
+        for x in (*range(worlds), 90)  # 90 has a message that needs more than three hops
+    ]
+    lake = lake_with(spark, tmp_path / "lake")
+    for name, rows in merged_tables(cases).items():
+        put_rows(lake, name, rows)
+    references = [ReferenceJourneys(x.tables, 3, edition, null_open_id) for x in cases]
+    batch, expected = [], []
+    for case, reference in zip(cases, references, strict=True):
+        own = [x | {"message_id": f"{x['qmgr']} {x['put_seq']}".encode()} for x in case.batches[0]]
+        reference.route(own)
+        batch += own
+        expected += reference.rows
+    put_rows(lake, "messages", batch)
+    options = replace(OPTIONS, wanted=SemanticsOptions(edition=edition, null_open_id=null_open_id))
+    rows = followed(lake, 3, options)
+    assert told(rows) == told(expected)
+    rejected = {(x.qmgr, x.put_seq) for x in lake.read("rejected_messages").collect()}
+    keys = {(x["qmgr"], x["put_seq"]) for x in batch} - rejected
+    assert_each_message_ends_once(rows, keys)
+    assert max(row["hop"] for row in rows) == 3
+    return rows, {end for row in hop_figures(lake) for end in row["ends"]}
+
+
+@pytest.mark.parametrize(
+    ("change", "rows", "what"),
+    [
+        ({"channel": "'OTHER'"}, "hop = 1", "first hops that differ from their outcomes"),
+        ({"at_qmgr": "'QMA'"}, "hop = 2", "hops whose next hop is elsewhere"),
+        ({"disposition": "'refused'"}, "hop = 3", "hops that differ from their endings"),
+        ({"dest_qmgr": "'QMA'"}, "hop = 3", "local hops to another queue manager"),
+        ({"bound": "true"}, "hop = 2", "hop 2: counter"),
+        (None, "hop = 3", "hops whose next hop is missing"),
+        (None, "hop = 2", "hops without a previous hop"),
+    ],
+)
+def test_verify_finds_a_changed_hop(twice, change, rows, what):
+    followed(twice, 3)
+    table, predicate = DeltaTable(twice.path("hops")), f"{rows} AND put_seq = 5"
+    if change:
+        table.update(change, predicate=predicate)
+    else:
+        table.delete(predicate)
+    assert what in [x.what for x in verify(twice).differences]
+
+
+def test_verify_accepts_hops_without_their_oldest_rows(twice):
+    followed(twice, 3)
+    intact = verify(twice, at_once=10)
+    assert (intact.differences, intact.untold) == ([], {})
+    DeltaTable(twice.path("hops")).delete("put_seq < 5")
+    assert verify(twice).differences == []

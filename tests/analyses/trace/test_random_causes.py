@@ -1,0 +1,48 @@
+"""In random clusters, every failing put has a cause, and no other put has one."""
+
+import random
+
+from lakes import lake_with
+from random_clusters import merged_tables, random_case
+from seed import SEED
+from worlds import put_rows
+
+from clwl_spark.analyses.explain.caveats import caveats_of
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.paths.causes import causes_of
+from clwl_spark.paths.put_plans import PlannedPut, planned
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import read_topology
+
+
+def puts_in(case, rng):
+    qmgrs = sorted({x["qmgr"] for x in case.tables["queue_managers"]})
+    names = [*sorted({x["queue"] for x in case.tables["queues"]}), "NONE"]
+    for qmgr in qmgrs:
+        yield Request("S1", qmgr, "TOPIC", rng.choice(["/a", "/a/b/c", "b/c"]))
+        for name in rng.sample(names, min(len(names), 6)):
+            yield Request("S1", qmgr, "QUEUE", name)
+            yield Request("S1", qmgr, "QUEUE", name, rng.choice([*qmgrs, *names]), "CLUSTER")
+
+
+def test_each_reason_code_of_a_put_has_a_cause(spark, tmp_path):
+    rng = random.Random(SEED)
+    cases = [random_case(rng, f"C{x}.", edition=2, paths=True) for x in range(15)]
+    lake = lake_with(spark, tmp_path / "lake")
+    for name, rows in merged_tables(cases).items():
+        put_rows(lake, name, rows)
+    requests = {x for case in cases for x in puts_in(case, rng)}
+    index, failures = Snapshot.of(lake, "S1"), 0
+    for request, x in planned(requests, read_topology(lake, ["S1"]), RuleSet()).items():
+        put = PlannedPut(index, x.plan, x.candidates, x.routes, request.via == "CLUSTER")
+        causes = causes_of(put)
+        reasons = {put.reason, *(route["put_reason"] for route in x.routes)} - {0, None}
+        assert {cause.reason for cause in causes} == reasons, request
+        assert all(bool(cause.consequence) == put.has_arrived for cause in causes), request
+        notes, warnings = caveats_of([put])
+        sentences = [*notes, *warnings, *(f"{cause.text} {cause.fix}" for cause in causes)]
+        # A lookup that found nothing leaves a gap or a None in its sentence.
+        assert not [text for text in sentences if "  " in text or "None" in text], request
+        failures += bool(causes)
+    assert failures

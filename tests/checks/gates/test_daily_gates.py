@@ -1,0 +1,164 @@
+"""The gates in a daily job: unchecked snapshots, reused results, periods and the view `puts`."""
+
+import json
+
+import pytest
+import structlog
+from deltalake import DeltaTable
+
+import clwl_spark as cw
+from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
+from clwl_spark.services import route
+
+DAYS = {"monday": 14, "tuesday": 15, "wednesday": 16}
+
+
+def ingest(lake, tmp_path, day, channels="LAB"):
+    """Ingest a cluster in which L puts to Q on A and B. A repeated channel name fails a gate."""
+    folder = tmp_path / channels
+    folder.mkdir(exist_ok=True)
+    for x, channel in zip("LAB", channels, strict=True):
+        lines = [f"DEFINE CHANNEL(TO.{channel}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('{x}')"]
+        lines += [] if x == "L" else ["ALTER QMGR REPOS(K)", "DEFINE QLOCAL(Q) CLUSTER(K)"]
+        lines += ["DEFINE QALIAS(BROKEN) TARGET(NOTHING) CLUSTER(K)"]
+        (folder / f"{x}.mqsc").write_text("\n".join(lines))
+    lake.ingest(folder, day, valid_from=f"2026-09-{DAYS[day]}T00:00:00Z", observer="{stem}")
+
+
+def load(lake, tmp_path, day):
+    """Load twelve puts in opens of four. Their put_seq is the day, then 10 to 21."""
+    rows = (
+        f"L,{DAYS[day]}{x},2026-09-{DAYS[day]}T09:{x}:00Z,Q,{DAYS[day]}{(x - 10) // 4}\n"
+        for x in range(10, 22)
+    )
+    file = tmp_path / f"{day}.csv"
+    file.write_text("qmgr,put_seq,put_time,object_name,open_id\n" + "".join(rows))
+    lake.load(file)
+
+
+@pytest.fixture
+def lake(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        ingest(lake, tmp_path, "monday")
+        load(lake, tmp_path, "monday")
+        yield lake
+
+
+def failed(result):
+    return {x["gate"] for x in result.to_json()["results"] if x["verdict"] != "PASSED"}
+
+
+def test_a_late_snapshot_is_checked_too(lake, tmp_path):
+    ingest(lake, tmp_path, "wednesday")
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    result = lake.validate()
+    report = result.to_json()
+    assert result.failed
+    assert (report["subject"], report["used"]) == ("tuesday", "monday")
+    assert [x["subject"] for x in report["others"]] == ["monday", "wednesday"]
+    again = lake.validate().to_json()
+    assert (again["subject"], again["errors"], again["others"]) == ("wednesday", 0, [])
+
+
+def test_a_changed_snapshot_or_a_broken_gate_leaves_it_unchecked(lake, tmp_path):
+    (tmp_path / "ours.yml").write_text("suite: s\nrules: [{id: r, title: t, sql: SELECT nothing}]")
+    lake.validate(gates=tmp_path / "ours.yml")
+    assert unchecked_snapshots(lake.tables) == ["monday"]
+    lake.validate()
+    assert unchecked_snapshots(lake.tables) == []
+    ingest(lake, tmp_path, "monday", "LAC")
+    assert unchecked_snapshots(lake.tables) == ["monday"]
+
+
+def test_routing_rejects_an_unchecked_snapshot_or_warns(lake, spark, tmp_path):
+    settings = {"unchecked_snapshots": "reject"}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as strict:
+        for step in (strict.route, strict.restate):
+            with pytest.raises(LakeStateError, match="monday"):
+                step()
+        assert lake.outcomes().isEmpty()
+        with structlog.testing.capture_logs() as logs:
+            lake.route()
+        assert "unchecked snapshots" in {x["event"] for x in logs}
+        lake.validate()
+        load(lake, tmp_path, "tuesday")
+        assert strict.route().to_json()["messages"] == 12
+
+
+@pytest.mark.parametrize(("step", "routed"), [("finish_restatement", 0), ("_follow_hops", 12)])
+def test_a_snapshot_that_arrives_during_a_run_is_rejected(
+    lake, spark, tmp_path, monkeypatch, step, routed
+):
+    def after_an_ingest(*arguments):
+        ingest(lake, tmp_path, "tuesday")
+        original(*arguments)
+
+    lake.validate()
+    original, settings = getattr(route, step), {"unchecked_snapshots": "reject"}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as strict:
+        with monkeypatch.context() as patch:
+            patch.setattr(route, step, after_an_ingest)
+            with pytest.raises(LakeStateError, match="tuesday"):
+                strict.route(hops=3)
+        assert (lake.tables.count("outcomes"), lake.tables.count("hops")) == (routed, 0)
+        lake.validate()
+        strict.route(hops=3)
+    assert lake.table("hops").where("hop = 1").count() == 12
+
+
+def test_results_are_reused_only_for_the_same_content_and_gates(lake, tmp_path):
+    status = "CHANNEL(TO.A) CHLTYPE(CLUSSDR) RQMNAME(A) STATUS(RETRYING) XQMSGSA(9)"
+    (tmp_path / "LAB/L.txt").write_text(f"AMQ8417I: Display Channel Status details.\n   {status}\n")
+    ingest(lake, tmp_path, "monday")
+    first = lake.validate().to_json()
+    ingest(lake, tmp_path, "tuesday")
+    second = lake.validate().to_json()
+    assert (first["reused_from"], second["reused_from"]) == (None, first["validation_id"])
+    assert first["causes"]
+    assert all(first[x] == second[x] for x in ("results", "causes", "status"))
+    (tmp_path / "ours.yml").write_text("suite: ours\nseverities: {dead-end: error}")
+    assert lake.validate(gates=tmp_path / "ours.yml").failed
+    ingest(lake, tmp_path, "wednesday", "LAA")
+    assert lake.validate().failed
+
+
+def test_a_period_limits_the_gates_and_a_backlog_hides_no_loss(lake, tmp_path):
+    load(lake, tmp_path, "tuesday")
+    lake.route(hops=2)
+    assert not failed(lake.validate(outcomes=True, since="2026-09-14T09:15:00Z"))
+    DeltaTable(tmp_path / "lake/outcomes").delete("put_seq = 1421")
+    load(lake, tmp_path, "wednesday")
+    assert failed(lake.validate(outcomes=True, since="2026-09-15", until="2026-09-16")) == set()
+    assert failed(lake.validate(outcomes=True, until="2026-09-15")) == {"outcomes.lost"}
+    with pytest.raises(UsageError, match="--outcomes"):
+        lake.validate(since="2d")
+
+
+def test_gates_can_check_the_view_puts(lake, tmp_path):
+    lake.route(hops=2)
+    kwargs = {"column": "final_qmgr", "value_set": ["A"]}
+    entry = {"type": "expect_column_values_to_be_in_set", "kwargs": kwargs}
+    (tmp_path / "p.json").write_text(json.dumps({"name": "puts", "expectations": [entry]}))
+    rule = "{id: sql, title: t, sql: SELECT put_seq FROM puts WHERE final_qmgr <> 'A'}"
+    (tmp_path / "p.yml").write_text(f"suite: ours\nrules: [{rule}]")
+    files = [tmp_path / "p.json", tmp_path / "p.yml"]
+    report = lake.validate(outcomes=True, gates=files, until="2026-09-14T09:18:00Z").to_json()
+    assert {x["gate"]: x["failing"] for x in report["results"] if x["failing"]} == {
+        "puts.1": 4,
+        "sql": 4,
+    }
+
+
+def test_verify_finds_a_changed_bound_message_after_old_rows_were_deleted(lake, tmp_path):
+    load(lake, tmp_path, "wednesday")
+    lake.route()
+    for table in ("outcomes", "messages"):
+        DeltaTable(tmp_path / "lake" / table).delete("put_seq < 1416")
+    assert not lake.verify_state().failed
+    outcomes = DeltaTable(tmp_path / "lake/outcomes")
+    was = lake.outcomes().where("put_seq = 1611").first().dest_qmgr
+    other = "A" if was == "B" else "B"
+    changed = {"dest_qmgr": other, "channel": f"TO.{other}"}
+    outcomes.update(new_values=changed, predicate="put_seq = 1611")
+    assert lake.verify_state().failed

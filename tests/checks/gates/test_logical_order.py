@@ -1,0 +1,23 @@
+"""Messages in logical order are counted, unless it is certain that there is none."""
+
+import pyarrow as pa
+import pytest
+from deltalake import write_deltalake
+from small_worlds import NOON
+
+from clwl_spark.checks.gates.views import has_none, ordered_words
+from clwl_spark.store.lake import Lake
+
+
+@pytest.mark.parametrize("before", [1, 30_000])
+@pytest.mark.parametrize(
+    ("others", "last", "counted"), [(False, None, []), (None, True, [1]), (0, 2, [1])]
+)
+def test_one_among_many_is_found(spark, tmp_path, before, others, last, counted):
+    put = {"qmgr": "QM1", "put_time": NOON, "object_name": "Q", "message_id": b""}
+    flags = enumerate([others] * before + [last])
+    rows = [put | {"put_seq": at, "logical_order": x} for at, x in flags]
+    write_deltalake(tmp_path / "messages", pa.Table.from_pylist(rows))
+    lake = Lake(spark, str(tmp_path))
+    assert has_none(lake) == (not counted)
+    assert [x.messages for x in ordered_words(lake).collect()] == counted

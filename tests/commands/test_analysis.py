@@ -1,0 +1,119 @@
+"""The analysis services, called with Python values instead of through the command line."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from analyses.trace.way_files import lake_of
+from small_worlds import qmgr, queue, rcvr, remote, tables
+
+from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.errors import UsageError
+from clwl_spark.services.advise import AdviseOptions, advise
+from clwl_spark.services.assert_ import AssertOptions
+from clwl_spark.services.conform import ConformOptions, ConformResult
+from clwl_spark.services.context import Context
+from clwl_spark.services.incident import IncidentOptions
+from clwl_spark.services.reallocate import ReallocateOptions
+from clwl_spark.services.separation import SeparationOptions
+from clwl_spark.services.share_queue import ShareQueueOptions
+from clwl_spark.services.shares import SharesOptions, shares
+from clwl_spark.services.trace import TraceOptions, trace
+from clwl_spark.services.validate import ValidateOptions, validate
+from clwl_spark.services.xmitq import XmitqOptions
+from clwl_spark.settings import read_settings
+from clwl_spark.tables import XMITQ_LINKS
+
+NOON = datetime(2026, 9, 14, 12, tzinfo=UTC)
+
+
+def world(*hosts):
+    rows = tables(
+        qmgr("EDGE"),
+        remote("EDGE", "ORDERS", "Q", "QMB", xmitq="TO.GATE"),
+        queue("EDGE", "TO.GATE", usage="XMITQ"),
+        *(x for name in ("QMA", "QMB", "QMC") for x in (qmgr(name), rcvr(name))),
+        *(queue(name, "Q", "K") for name in hosts),
+    )
+    return {table: found for table, found in rows.items() if table != "snapshots"}
+
+
+@pytest.fixture
+def context(spark, tmp_path):
+    named = {"one": world("QMB"), "two": world("QMB", "QMC")}
+    return Context(lake_of(spark, tmp_path / "lake", named), read_settings())
+
+
+def test_cached_traces_equal_fresh_ones_and_follow_changes_to_the_lake(context):
+    cached = replace(context, is_long_lived=True)
+    edge = TraceOptions("EDGE", "ORDERS")
+    puts = [
+        TraceOptions("QMA", "Q", snapshot="one"),
+        TraceOptions("QMA", "Q"),
+        replace(edge, links={("EDGE", "TO.GATE"): "QMC"}),
+        edge,
+    ]
+    for put in puts:
+        expected = trace(context, put).to_json()
+        assert [trace(cached, put).to_json() for _ in range(2)] == [expected, expected]
+    assert [x.place.qmgr for x in trace(cached, edge).hops] == ["EDGE", "QMB"]
+    lake, name = context.lake, XMITQ_LINKS.name
+    lake.create([XMITQ_LINKS])
+    lake.append(name, lake.arrow_rows(name, [("EDGE", "TO.GATE", "QMA")]))
+    assert [x.place.qmgr for x in trace(cached, edge).hops] == ["EDGE", "QMA", "QMB"]
+
+
+def test_shares_and_advice_take_mappings(context):
+    result = shares(context, SharesOptions("QMA", {"Q": 3})).to_json()
+    found = {x["dest_qmgr"]: x["share"] for x in result["queue_managers"]}
+    assert (result["snapshot_id"], found) == ("two", {"QMB": 0.5, "QMC": 0.5})
+    advice = advise(context, AdviseOptions("QMA", "Q", want={"QMB": 3, "QMC": 1}))
+    assert [x["after"] for x in advice.shares] == pytest.approx([0.75, 0.25])
+
+
+def test_validate_writes_its_page(context, tmp_path):
+    page = tmp_path / "gates.html"
+    report = validate(context, ValidateOptions("two", html=page))
+    assert report.results
+    assert "<html" in page.read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    ("compared", "agree", "fail_under", "failed"),
+    [(10, 9, 0.9, False), (10, 8, 0.9, True), (0, 0, 0.0, True), (10, 0, None, False)],
+)
+def test_conform_fails_if_too_few_messages_agree(compared, agree, fail_under, failed):
+    conformity = Conformity(10, compared, agree, [], [], [], [])
+    assert ConformResult(conformity, fail_under).failed is failed
+
+
+def test_putting_applications_can_be_a_mapping_or_pairs():
+    mapping, pairs = (ShareQueueOptions(get={"A": 1}, put=x) for x in ({"B": 2}, [("B", 2)]))
+    assert mapping.entries == pairs.entries
+    assert mapping.entries["putters"] == [{"queue_manager": "B", "rate": 2}]
+
+
+@pytest.mark.parametrize(
+    ("build", "message"),
+    [
+        (lambda: TraceOptions("QMA", "Q", via="NOWHERE"), "invalid via"),
+        (lambda: IncidentOptions("Q", NOON, object_type="PIPE"), "invalid object_type"),
+        (lambda: SharesOptions("QMA", {}), "empty"),
+        (lambda: SharesOptions("QMA", {"Q": 1.5}), "integer count"),
+        (lambda: AdviseOptions("QMA", "Q"), "exactly one"),
+        (lambda: AdviseOptions("QMA", "Q", want={"QMB": 0}), "positive whole number"),
+        (lambda: AdviseOptions("QMA", "Q", add_host=" "), "blank"),
+        (lambda: AssertOptions([]), "no assertion files"),
+        (lambda: ConformOptions(fail_under=90), "between 0 and 1"),
+        (lambda: SeparationOptions(limit=0), "at least 1"),
+        (lambda: ValidateOptions(outcomes=True, observed=True), "cannot be combined"),
+        (lambda: XmitqOptions("QMA", start_at=NOON), "--channel"),
+        (
+            lambda: ReallocateOptions("QMA", "C", "STOPPED", NOON, since=NOON + timedelta(hours=1)),
+            "not before",
+        ),
+    ],
+)
+def test_invalid_options_are_rejected_before_a_lake_is_opened(build, message):
+    with pytest.raises(UsageError, match=message):
+        build()

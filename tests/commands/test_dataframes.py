@@ -1,0 +1,153 @@
+"""A Spark job passes its own DataFrames to a lake, and gets the outcomes back."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pandas as pd
+import pytest
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import (
+    InputError,
+    LakeStateError,
+    MissingColumnsError,
+    TopologyError,
+    UsageError,
+)
+from clwl_spark.services.context import Context
+from clwl_spark.services.dataframes import ingest_frames, load_frame, outcomes
+from clwl_spark.services.route import route
+from clwl_spark.settings import read_settings
+from clwl_spark.store.lake import Lake
+
+START = "2026-01-01T00:00:00Z"
+NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
+QMGRS = ["APP", "QM1", "QM2"]
+
+
+@pytest.fixture
+def context(spark, tmp_path):
+    root = str(tmp_path / "lake")
+    return Context(Lake(spark, root), read_settings(None, [], {"lake": root}))
+
+
+def cluster(**channels):
+    """Return a cluster in which QM1 and QM2 host ORDERS."""
+    names = {"qmgr": QMGRS, "channel": [f"TO.{x}" for x in QMGRS], "cluster": "C"}
+    queues = {"qmgr": QMGRS[1:], "queue": "ORDERS", "cluster": "C", "defbind": "NOTFIXED"}
+    return {
+        "queue_managers": pd.DataFrame({"qmgr": QMGRS}),
+        "cluster_channels": pd.DataFrame(names | channels),
+        "queues": pd.DataFrame(queues | {"qtype": "QLOCAL"}),
+    }
+
+
+def puts(spark, first, last):
+    return spark.range(first, last + 1).select(
+        F.lit("APP").alias("qmgr"),
+        F.col("id").alias("put_seq"),
+        F.lit("2026-01-01T12:00:00Z").alias("put_time"),
+        F.lit("ORDERS").alias("object_name"),
+        F.lit(None).alias("bind"),
+    )
+
+
+def put_seqs(frame):
+    return sorted(row.put_seq for row in frame.collect())
+
+
+def run_job(context):
+    """Ingest, load and route twice, check each run's outcomes, and return the runs."""
+    spark, tables = context.lake.spark, cluster(clwlrank=[None, 1, None])
+    tables["queues"] = spark.createDataFrame(tables["queues"])
+    assert ingest_frames(context, tables, "monday", START).rows["cluster_channels"] == 3
+    assert load_frame(context, puts(spark, 1, 4)).messages == 4
+    first = route(context).summary
+    assert load_frame(context, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
+    overlapping = load_frame(context, puts(spark, 4, 7))
+    assert (overlapping.messages, overlapping.reused) == (4, 1)
+    second = route(context).summary
+    assert put_seqs(outcomes(context, first)) == [1, 2, 3, 4]
+    assert put_seqs(outcomes(context, second.run_id)) == [4, 5, 6, 7]
+    assert [x.dest_qmgr for x in outcomes(context).collect()] == ["QM1"] * 8
+    return first, second
+
+
+@pytest.mark.core
+def test_a_job_routes_its_own_dataframes(context):
+    run_job(context)
+    assert outcomes(context, route(context).summary).count() == 0
+    with pytest.raises(UsageError, match="no run 'other'"):
+        outcomes(context, "other")
+    with pytest.raises(LakeStateError, match="already routed with it"):
+        ingest_frames(context, cluster(), "monday")
+
+
+@pytest.mark.spark
+def test_a_job_routes_its_own_dataframes_on_apache_spark(context, spark):
+    _, second = run_job(context)
+    # Only Spark reads a lake that is given as a URI, as it does one in a catalog.
+    by_uri = replace(context, source=Lake(spark, f"file://{context.lake.root}"))
+    assert put_seqs(outcomes(by_uri, second)) == [4, 5, 6, 7]
+
+
+@pytest.mark.parametrize(
+    ("tables", "error", "named"),
+    [
+        (cluster(clwlwght=100), TopologyError, "clwlwght"),
+        (cluster(clwlwght=1.5), InputError, "clwlwght"),
+        (cluster(clwlwght="heavy"), MissingColumnsError, "clwlwght"),
+        (cluster(clwlweight=1), InputError, "did you mean 'clwlwght'"),
+        (cluster(qmgr="QM1", channel=["TO.QM1"] * 2), TopologyError, "more than once"),
+        (cluster(snapshot_id=["a", "a", "b"]), InputError, "several snapshots"),
+        ({"queues": pd.DataFrame({"qmgr": ["QM1"]})}, MissingColumnsError, "'queue'"),
+        ({"queue": pd.DataFrame()}, InputError, "did you mean 'queues'"),
+        ({"queues": [{"qmgr": "QM1"}]}, UsageError, "is a list"),
+        ({}, InputError, "no rows"),
+    ],
+)
+def test_an_invalid_topology_writes_nothing(context, tables, error, named):
+    with pytest.raises(error, match=named):
+        ingest_frames(context, tables, "monday")
+    assert not any(map(context.lake.exists, ["snapshots", "queue_managers", "cluster_channels"]))
+
+
+def test_only_a_changed_snapshot_leaves_quarantine(context):
+    lake = context.lake
+    ingest_frames(context, cluster(), "monday", NOON)
+    (row,) = lake.rows("snapshots")
+    lake.merge(
+        "snapshots", lake.arrow_rows("snapshots", [(row | {"status": "QUARANTINED"}).values()])
+    )
+    assert not ingest_frames(context, cluster(), "monday").changed
+    assert [x["status"] for x in lake.rows("snapshots")] == ["QUARANTINED"]
+    assert ingest_frames(context, cluster(clwlwght=10), "monday").changed
+    assert [(x["status"], x["valid_from"]) for x in lake.rows("snapshots")] == [("VALID", NOON)]
+
+
+def test_pandas_and_spark_dataframes_with_the_same_rows_are_loaded_once(context, spark):
+    frame = pd.DataFrame(
+        {
+            "qmgr": pd.Categorical(["APP", "APP"]),
+            "put_seq": [1.0, 2.0],
+            "put_time": pd.Timestamp("2026-01-01T12:00:00"),
+            "object_name": "ORDERS",
+            "open_id": float("nan"),
+            "payload": [{}, 3],
+        }
+    )
+    result = load_frame(context, frame)
+    assert (result.messages, result.unused) == (2, ("payload",))
+    assert load_frame(context, puts(spark, 1, 2)).already_loaded
+    assert load_frame(context, frame[:0]).messages == 0
+    assert [x["put_time"] for x in context.lake.rows("messages")] == [NOON, NOON]
+
+
+def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
+    frame = puts(spark, 1, 2)
+    with pytest.raises(MissingColumnsError, match="put_seq"):
+        load_frame(context, frame.drop("put_seq"))
+    bad_time = F.when(F.col("put_seq") == 2, "noon").otherwise(F.col("put_time"))
+    with pytest.raises(InputError, match=r"put_seq=2 .*put_time"):
+        load_frame(context, frame.withColumn("put_time", bad_time))
+    assert not context.lake.exists("messages")

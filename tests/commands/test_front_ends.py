@@ -1,0 +1,377 @@
+"""Each command has a service and a Python method, and both front ends give the same result."""
+
+import inspect
+import json
+import shutil
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import fields
+from datetime import UTC, datetime, timedelta
+from importlib import import_module
+from pathlib import Path
+from shlex import split
+from typing import NamedTuple
+
+import pandas as pd
+import pytest
+import requests
+import typer
+from api.api_worlds import PUTS, WORLD
+from mqweb import demo_cluster, mqweb, write_inventory
+from screens import check_fits, watch_screen
+from waiting_worlds import routed_lake
+
+import clwl_spark as cw
+from clwl_spark import api, cli
+from clwl_spark.api import OpenLake
+from clwl_spark.api.arguments import parameter_types
+from clwl_spark.cli.options import Common
+from clwl_spark.services import doctor
+from clwl_spark.spark.doctor import check_embedded
+from clwl_spark.traffic.samples import samples_folder
+
+COMMANDS = typer.main.get_command(cli.app).commands
+
+MODES = {
+    "ask": {
+        "sql": "sql_script",
+        "views": "views",
+        "create_views": "create_views",
+        "page": "ask_all",
+    },
+    "collect": {"script": "collect_script"},
+    "init": {"ddl": "ddl"},
+    "lint": {"rules": "lint_rules"},
+    "metrics": {"serve": "metrics_registry"},
+    "repository": {"events": "simulate_repository", "refresh_cost": "refresh_cost"},
+    "route": {"follow": "follow"},
+    "shares": {"traffic": "traffic_shares"},
+    "snapshots": {"drop": "drop_snapshot"},
+    "state": {"action": "verify_state", "file": "import_state", "exit": "repair_state"},
+    "what-if": {"sweep": "sweep"},
+}
+"""Options that select another method or function."""
+RENAMED = {
+    "conform": {"explained": "explain"},
+    "load": {"map": "fields", "synthesize": "seed"},
+    "shares": {"objects": "puts"},
+    "trace": {"link": "links"},
+    "what-if": {"change": "changes", "script": "scripts"},
+    "xmitq": {"moves": "moves_per_second", "looks": "balanced_per_second"},
+}
+ONLY_DISPLAY = {
+    "conform": {"limit"},
+    "diagnose": {"limit"},
+    "incident": {"limit"},
+    "insights": {"limit"},
+    "review": {"limit", "format"},
+    "validate": {"explain"},
+    "what-if": {"limit"},
+}
+"""Options that only shorten or extend the command's text."""
+
+
+def python_name(command):
+    return "assert_" if command == "assert" else command.replace("-", "_")
+
+
+def api_function(name):
+    return getattr(OpenLake, name, None) or getattr(api, name)
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_a_command_has_a_service_that_both_front_ends_call(command):
+    name = python_name(command)
+    # The explorer is itself a front end over the services, so it is in the layer above them.
+    package, module = ("web", "server") if command == "serve" else ("services", name)
+    service = import_module(f"clwl_spark.{package}.{module}")
+    assert service.__name__ in {
+        getattr(inspect.getmodule(x), "__name__", "")
+        for x in vars(import_module(f"clwl_spark.cli.handlers.{name}")).values()
+    }
+    function = inspect.unwrap(api_function(name))
+    assert function.__doc__
+    used = [function.__globals__.get(x) for x in function.__code__.co_names]
+    assert service in used or {f"clwl_spark.{package}", module} <= {*function.__code__.co_names}
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_each_option_of_a_command_is_available_in_python(command):
+    modes, renamed = MODES.get(command, {}), {"exit": "exit_function", **RENAMED.get(command, {})}
+    functions = map(api_function, [python_name(command), *modes.values()])
+    accepted = {x for function in functions for x in parameter_types(function)}
+    options = {x.name for x in COMMANDS[command].params} - {x.name for x in fields(Common)}
+    if "files" in options:
+        accepted |= {"files", *parameter_types(api.files)}
+    options -= modes.keys() | ONLY_DISPLAY.get(command, set())
+    assert {renamed.get(x, x) for x in options} - accepted == set()
+
+
+class Case(NamedTuple):
+    """A command line and the same call in Python.
+
+    If the call returns something without `to_json`, `part` picks the same from the JSON document.
+    """
+
+    line: str
+    call: Callable
+    part: Callable = lambda document: document
+    is_new: bool = False
+
+
+def without(*keys):
+    return lambda document: {x: y for x, y in document.items() if x not in keys}
+
+
+def first_message(lake):
+    waiting = lake.table("reallocations").where("outcome = 'MOVED'")
+    return waiting.orderBy("put_seq").first()["message_id"]
+
+
+PUT, PUT_OPTIONS = ("SHOP1", "PARCEL.IN"), "--from SHOP1 --object PARCEL.IN"
+STOP = "STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1"
+NINE = datetime(2026, 9, 14, 9, tzinfo=UTC)
+AT_NINE = "2026-09-14T09:00:00Z"
+CHANGE = samples_folder() / "change" / "next-day.mqsc"
+EVENTS = min(
+    (Path(__file__).parents[1] / "analyses/repository/scenarios/first_open").glob("*.toml")
+)
+FILES = {
+    "facts.yml": "assertions:\n  - destinations(PARCEL.IN from SHOP1) >= 3\n",
+    "puts.csv": "qmgr,put_time,target\nSHOP1,2026-09-14T13:00:00Z,PARCEL.IN\n",
+}
+CASES = [
+    Case("doctor --engine embedded", lambda _: cw.doctor(engine="embedded")),
+    Case("demo", lambda x: x.demo(), is_new=True),
+    Case(
+        "generate --qmgrs 4 --instances 2 --messages 60 --snapshot-interval 2h",
+        lambda x: x.generate(
+            qmgrs=4, instances=2, messages=60, snapshot_interval=timedelta(hours=2)
+        ),
+        is_new=True,
+    ),
+    Case(
+        "collect ../inventory.yml --snapshot live",
+        lambda x: x.collect("../inventory.yml", snapshot="live"),
+    ),
+    Case("diagnose", lambda x: x.diagnose()),
+    Case("collect --script", lambda _: cw.collect_script(), lambda x: x["script"]),
+    Case(
+        f"ingest {CHANGE} --snapshot next --base demo --valid-from 2026-09-16T06:00:00Z",
+        lambda x: x.ingest(CHANGE, "next", base="demo", valid_from="2026-09-16T06:00:00Z"),
+    ),
+    Case(
+        "snapshots",
+        lambda x: x.snapshots()[["snapshot_id", "status", "base"]],
+        lambda x: x["snapshots"],
+    ),
+    Case("snapshots --drop night", lambda x: x.drop_snapshot("night")),
+    Case(f"review --script {CHANGE}", lambda x: x.review(script=CHANGE)),
+    Case("review demo night", lambda x: x.review("demo", "night")),
+    Case("diff demo night", lambda x: x.diff("demo", "night")),
+    Case("export --snapshot demo --out mqsc", lambda x: x.export("demo", "mqsc")),
+    Case("validate --snapshot night", lambda x: x.validate("night")),
+    Case("lint --snapshot demo --strict", lambda x: x.lint("demo", strict=True)),
+    Case("lint --rules", lambda _: cw.lint_rules()),
+    Case("assert ../facts.yml", lambda x: x.assert_("../facts.yml")),  # noqa: PT009
+    Case(f"repository --qmgr SHOP2 --at {AT_NINE}", lambda x: x.repository("SHOP2", at=NINE)),
+    Case(f"repository --events {EVENTS}", lambda _: cw.simulate_repository(EVENTS)),
+    Case("repository --refresh-cost 5,9 --queues 2", lambda _: cw.refresh_cost([5, 9], queues=2)),
+    Case("topics --size 100", lambda x: x.topics(size=100)),
+    Case(
+        "load ../puts.csv --map object_name=target",
+        lambda x: x.load(["../puts.csv"], fields={"object_name": "target"}),
+    ),
+    Case(f"unload {samples_folder()}/records", lambda x: x.unload(samples_folder() / "records")),
+    Case(
+        "route --duplicates reject --binding-ttl 36h",
+        lambda x: x.route(duplicates="reject", binding_ttl=timedelta(hours=36)),
+        # The API returns only the counts, and logs the first two as warnings.
+        without("quarantined", "stale", "verdict", "verdict_text", "assumption"),
+    ),
+    Case(
+        f"explain {PUT_OPTIONS} --at {AT_NINE} --edition 1",
+        lambda x: x.explain(*PUT, at=NINE, edition=1),
+    ),
+    Case(f"trace {PUT_OPTIONS}", lambda x: x.trace(*PUT)),
+    Case(
+        f"incident --object PARCEL.IN --since {AT_NINE} --until 2026-09-14T20:00:00Z",
+        lambda x: x.incident("PARCEL.IN", NINE, until="2026-09-14T20:00:00Z"),
+    ),
+    Case("conform --from SHOP1", lambda x: x.conform(qmgr="SHOP1")),
+    Case("conform --fail-under 0.1", lambda x: x.conform(fail_under=0.1)),
+    Case(
+        f"shares {PUT_OPTIONS}",
+        lambda x: x.shares(*PUT)[["dest_qmgr", "channel", "share"]],
+        lambda x: x["requests"][0]["routes"],
+    ),
+    Case("shares --traffic", lambda x: x.traffic_shares()),
+    Case(
+        f"advise {PUT_OPTIONS} --want DEPOT1=1,DEPOT2=2",
+        lambda x: x.advise(*PUT, want={"DEPOT1": 1, "DEPOT2": 2}),
+    ),
+    Case(
+        f"what-if --change '{STOP}' --put SHOP1:PARCEL.IN=7",
+        lambda x: x.what_if(STOP, puts={PUT: 7}),
+    ),
+    Case(
+        "what-if --sweep clusters",
+        lambda x: x.sweep("clusters")[["messages_waiting", "requests_stranded"]],
+        lambda x: x["cases"],
+    ),
+    Case("insights", lambda x: x.insights()),
+    Case(
+        "ask failures",
+        lambda x: x.ask("failures")[["qmgr", "object_name", "reason"]],
+        lambda x: x["rows"],
+    ),
+    Case("ask", lambda _: cw.questions()),
+    Case("ask --views", lambda _: cw.views()),
+    Case("ask failures --sql", lambda x: x.sql_script("failures"), lambda x: x["sql"]),
+    Case("report --out pages", lambda x: x.report("pages"), lambda x: x["report"]),
+    Case(
+        f"where SHOP1:17 --at {AT_NINE}",
+        lambda x: x.where("SHOP1:17", at=NINE).drop(columns="message_id"),
+        lambda x: x[0]["hops"],
+    ),
+    Case("xmitq --qmgr SHOP1", lambda x: x.xmitq("SHOP1")),
+    Case(
+        "reallocate --qmgr SHOP1 --channel FREIGHT.DEPOT2 --status STOPPED "
+        "--at 2026-09-14T19:00Z --backlog 9",
+        lambda x: x.reallocate(
+            "SHOP1", "FREIGHT.DEPOT2", "STOPPED", NINE.replace(hour=19), backlog=9
+        ),
+    ),
+    Case("explain-reallocation MESSAGE", lambda x: x.explain_reallocation(first_message(x))),
+    Case("separation --qmgr SHOP1", lambda x: x.separation("SHOP1"), lambda x: x["lines"]),
+    Case(
+        "share-queue --get A=1 --get B=2 --put A=50 --messages 200 --runs 10",
+        lambda _: cw.share_queue(get={"A": 1, "B": 2}, put={"A": 50}, messages=200, runs=10),
+    ),
+    Case("init", lambda x: x.init(), is_new=True),
+    Case("ddl --clustered", lambda _: cw.ddl("lake", clustered=True)),
+    Case(
+        "maintain --keep 2d --dry-run", lambda x: x.maintain(keep=timedelta(days=2), dry_run=True)
+    ),
+    Case("restate --from 2026-09-14", lambda x: x.restate(since="2026-09-14")),
+    Case("upgrade --dry-run", lambda x: x.upgrade(dry_run=True)),
+    Case("state list --qmgr SHOP1", lambda x: x.state("SHOP1")),
+    Case("state verify", lambda x: x.verify_state()),
+    Case("state repair", lambda x: x.repair_state()),
+    Case("state export state.parquet", lambda x: x.export_state("state.parquet")),
+    Case("metrics", lambda x: x.metrics(), without("at")),
+]
+VARYING = {
+    "engine", "seconds", "run_id", "worker_peak_mib", "validation_id", "judged_at", "started",
+    "folder", "event_id",
+}  # fmt: skip
+
+
+def test_each_command_is_compared():
+    # `serve` runs until it is stopped, so it has its own test below.
+    assert {split(x.line)[0] for x in CASES} | {"serve"} == COMMANDS.keys()
+
+
+@pytest.fixture(scope="module")
+def demo(spark, tmp_path_factory):
+    """The demo lake, with MQ's records, a reallocation and one message that is not routed yet."""
+    folder = tmp_path_factory.mktemp("front-ends")
+    cw.demo(folder / "lake", spark=spark)
+    (folder / "late.csv").write_text(
+        "qmgr,put_time,object_name\nSHOP1,2026-09-14T20:00:00Z,PARCEL.IN\n"
+    )
+    with cw.lake(folder / "lake", spark=spark) as lake:
+        lake.load(samples_folder() / "records")
+        lake.route()
+        lake.reallocate("SHOP1", "FREIGHT.DEPOT1", "STOPPED", "2026-09-14T18:00:00Z", backlog=1200)
+        lake.load(folder / "late.csv")
+        return folder / "lake", bytes(first_message(lake)).hex()
+
+
+def stable(document, folder):
+    """Remove what differs between two runs: IDs, timings and the working folder."""
+    text = json.dumps(document, default=str).replace(str(folder), "")
+    return json.loads(text, object_hook=lambda x: {k: v for k, v in x.items() if k not in VARYING})
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda x: " ".join(x.line.split()[:2]).split("/")[0])
+def test_both_front_ends_give_the_same_result(case, demo, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(doctor, "check_spark", check_embedded)  # Do not start a JVM.
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text)
+    for side in ("cli", "api"):
+        (tmp_path / side).mkdir()
+        if not case.is_new:
+            shutil.copytree(demo[0], tmp_path / side / "lake")
+    words = split(case.line.replace("MESSAGE", demo[1]))
+    place = [] if words[0] == "share-queue" else ["--lake", "lake"]
+    with ExitStack() as stack:
+        if words[0] == "collect":
+            server = stack.enter_context(mqweb(demo_cluster()))
+            write_inventory(tmp_path, server.qmgrs, url=server.url)
+        monkeypatch.chdir(tmp_path / "cli")
+        parts = watch_screen(monkeypatch)
+        code = cli.main([*words, *place, "--json"])
+        check_fits(parts)
+        printed = capsys.readouterr()
+        monkeypatch.chdir(tmp_path / "api")
+        result = case.call(cw.lake("lake"))
+    assert code == int(getattr(result, "failed", False) is True), printed.err
+    expected = case.part(stable(json.loads(printed.out), tmp_path / "cli"))
+    if isinstance(result, pd.DataFrame):
+        expected = [{x: row[x] for x in result.columns} for row in expected]
+        result = result.astype(object).where(result.notna(), None).to_dict("records")
+    if isinstance(result, cw.Result):
+        assert repr(result).strip()
+        assert all(isinstance(x, pd.DataFrame) for x in result.frames.values())
+    actual = case.part(result.to_json()) if hasattr(result, "to_json") else result
+    assert expected
+    assert stable(actual, tmp_path / "api") == expected
+
+
+def test_both_front_ends_collect_the_same_files_without_a_lake(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    with mqweb(demo_cluster()) as server:
+        write_inventory(tmp_path, server.qmgrs, url=server.url)
+        assert cli.main(["collect", "inventory.yml", "--out", "cli", "--json"]) == 0
+        result = cw.collect_files("inventory.yml", out="api")
+    assert not result.failed
+    expected = json.loads(capsys.readouterr().out)
+    assert stable(result.to_json(), tmp_path) == stable(expected, tmp_path)
+    by_cli, by_api = ({x.name for x in tmp_path.glob(f"{y}/*/*")} for y in ("cli", "api"))
+    assert by_cli
+    assert by_api == by_cli
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("line", "call"),
+    [
+        ("xmitq --qmgr GATE", lambda x: x.xmitq("GATE")),
+        ("explain --from GATE --object IN", lambda x: x.explain("GATE", "IN")),
+        ("state", lambda x: x.state()),
+    ],
+)
+def test_both_front_ends_agree_on_a_small_lake(line, call, small, capsys):
+    assert cli.main([*split(line), "--lake", small, "--json"]) == 0
+    expected = stable(json.loads(capsys.readouterr().out), small)
+    assert stable(call(cw.lake(small)).to_json(), small) == expected
+
+
+def test_the_explorer_started_from_python_answers_as_the_command_does(small, capsys):
+    cli.main(["explain", "--from", "GATE", "--object", "IN", "--lake", small, "--json"])
+    expected = json.loads(capsys.readouterr().out)
+    with cw.lake(small) as lake:
+        explorer = lake.serve(port=0)
+        put = {"qmgr": "GATE", "object_name": "IN"}
+        answer = requests.get(f"{explorer.url}api/explain", params=put, timeout=120).json()
+        assert {x: answer.get(x) for x in expected} == expected, answer
+        with pytest.raises(cw.UsageError, match="port"):
+            lake.serve(port=70_000)
+    with pytest.raises(requests.ConnectionError):
+        requests.get(explorer.url, timeout=5)
+
+
+@pytest.fixture(scope="module")
+def small(spark, tmp_path_factory):
+    return routed_lake(spark, tmp_path_factory.mktemp("small") / "lake", WORLD, PUTS).root

@@ -1,0 +1,217 @@
+"""The what-if on plans, as the command line, the Python API and the explorer call it."""
+
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from lakes import lake_with
+from random_clusters import START
+from worlds import put_rows
+
+from clwl_spark.analyses.what_if import on_plans
+from clwl_spark.errors import InputError, MissingLakeError, UsageError
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
+from clwl_spark.services.context import Context
+from clwl_spark.services.explain import ExplainOptions, explain
+from clwl_spark.services.trace import TraceOptions
+from clwl_spark.services.what_if import WhatIfOptions, explain_change, trace_change, what_if
+from clwl_spark.settings import read_settings
+from clwl_spark.snapshots import snapshot as held_snapshot
+from clwl_spark.spark.materialize import releasing
+
+DEFINITIONS = {
+    "GATE": ["DEFINE QALIAS(IN) TARGET(ORDERS)"],
+    "QM1": ["DEFINE QLOCAL(ORDERS) CLUSTER(K)", "DEFINE QLOCAL(AUDIT) CLUSTER(K)"],
+    "QM2": ["DEFINE QLOCAL(ORDERS) CLUSTER(K)"],
+}
+PUTS = ["GATE:IN=100", "GATE:AUDIT=10"]
+
+
+def new_lake(spark, folder):
+    files = []
+    for qmgr, lines in DEFINITIONS.items():
+        head = f"Starting MQSC for queue manager {qmgr}."
+        receiver = f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CONNAME('{qmgr}') CLUSTER(K)"
+        files.append(folder / f"{qmgr}.mqsc")
+        files[-1].write_text("\n".join([head, receiver, *lines, ""]))
+    lake = lake_with(spark, folder / "lake", [])
+    ingest(lake, files, "S1", IngestOptions(valid_from=START))
+    return lake
+
+
+@pytest.fixture(scope="module")
+def context(spark, tmp_path_factory):
+    lake = new_lake(spark, tmp_path_factory.mktemp("what-if"))
+    return Context(lake, read_settings(), is_long_lived=True)
+
+
+def tried(context, *changes, puts=PUTS):
+    with releasing():
+        return what_if(context, WhatIfOptions(changes, puts=puts, method="plans")).to_json()
+
+
+def after(result):
+    return {x["dest_qmgr"]: x["after"] for x in result["by_queue_manager"]}
+
+
+def files_of(lake):
+    return {x: x.stat().st_mtime_ns for x in Path(lake.root).rglob("*")}
+
+
+@pytest.mark.core
+def test_a_stopped_channel_moves_puts_and_strands_those_without_another_route(context):
+    files = files_of(context.lake)
+    result = tried(context, "STOP CHANNEL(TO.QM1) ON GATE")
+    assert (result["moved"], result["waiting"]) == (50, {"before": 0, "after": 10})
+    assert after(result) == {"QM1": 10, "QM2": 100}
+    assert [x["object_name"] for x in result["stranded"]] == ["AUDIT"]
+    assert result["mqsc"] == [{"qmgr": "GATE", "text": "STOP CHANNEL(TO.QM1)"}]
+    (status,) = result["changed_objects"]
+    assert (status["key"]["remote_qmgr"], status["after"]["status"]) == ("QM1", "STOPPED")
+    assert files_of(context.lake) == files
+
+
+def test_changes_stack_and_only_touched_requests_are_planned_again(context):
+    weight = "ALTER CHANNEL(TO.QM2) CLWLWGHT(25)"
+    result = tried(context, "STOP CHANNEL(TO.QM2)", weight, "START CHANNEL(TO.QM2)")
+    assert after(result) == pytest.approx({"QM1": 10 + 200 / 3, "QM2": 100 / 3})
+    assert result["requests"] == {"total": 2, "replanned": 1}
+    commands = {x["qmgr"]: x["text"].splitlines() for x in result["mqsc"]}
+    assert commands["GATE"] == ["STOP CHANNEL(TO.QM2)", "START CHANNEL(TO.QM2)"]
+    assert commands["QM2"] == ["ALTER CHANNEL(TO.QM2) CHLTYPE(CLUSRCVR) CLWLWGHT(25)"]
+
+
+def test_a_lake_without_messages_uses_the_possible_puts(context):
+    changes = ["DELETE QLOCAL(AUDIT)", "DEFINE QLOCAL(NEW) CLUSTER(K) ON QM2"]
+    result = what_if(context, WhatIfOptions(changes)).to_json()
+    assert (result["method"], result["basis"]) == ("plans", "possible puts")
+    assert {(x["qmgr"], x["object_name"]) for x in result["stranded"]} == {
+        (qmgr, "AUDIT") for qmgr in DEFINITIONS
+    }
+    assert result["failed"] == {"before": 3, "after": 3}
+    with pytest.raises(MissingLakeError):
+        what_if(context, WhatIfOptions(changes, method="replay"))
+
+
+def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypatch):
+    monkeypatch.setattr(on_plans, "FEW_QMGRS", 2)
+    monkeypatch.setattr(on_plans, "MOST_POSSIBLE", 4)
+    fresh = Context(context.lake, context.settings)
+    result = tried(fresh, "STOP CHANNEL(TO.QM1) ON GATE", puts=())
+    assert (result["basis"], result["requests"]["total"]) == ("affected possible puts", 3)
+    assert [x["object_name"] for x in result["stranded"]] == ["AUDIT"]
+    assert "QM1" in {y["object_qmgr"] for x in result["findings"] for y in x["flows"]}
+    with pytest.raises(UsageError, match="--put"):
+        tried(fresh, "ENDMQM QM1", puts=())
+
+
+def test_a_snapshot_that_is_too_large_to_hold_gives_the_same_result(context, monkeypatch):
+    changes = ("ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM2", "STOP CHANNEL(TO.QM1)")
+    held = tried(context, *changes)
+    monkeypatch.setattr(held_snapshot, "MOST_HELD", 0)
+    unheld = tried(Context(context.lake, context.settings), *changes)
+    assert unheld | {"seconds": 0} == held | {"seconds": 0}
+    assert held["waiting"]["after"] == 110
+
+
+def test_new_messages_change_the_weights(spark, tmp_path):
+    lake = new_lake(spark, tmp_path)
+    context = Context(lake, read_settings(), is_long_lived=True)
+    lake_with(spark, lake.root, ["messages"])
+    for total in (4, 8):
+        put = {"qmgr": "GATE", "object_name": "IN", "put_time": START}
+        put_rows(lake, "messages", [{**put, "put_seq": total + x} for x in range(4)])
+        result = tried(context, "SUSPEND QMGR(QM1) CLUSTER(K)", puts=())
+        assert (result["basis"], after(result)) == ("messages", {"QM1": 0, "QM2": total})
+
+
+def test_without_amqsclm_puts_keep_going_to_an_instance_without_a_reader(context):
+    result = tried(context, "STOP CONSUMERS(ORDERS) ON QM1")
+    assert (result["moved"], result["without_reader"]) == (0, {"before": 0, "after": 50})
+    assert result["mqsc"] == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "on_qm2", "unread"),
+    [
+        (["STOP CONSUMERS(ORDERS) AMQSCLM ON QM1"], 100, 0),
+        (
+            ["STOP CONSUMERS(ORDERS) AMQSCLM ON QM1", "stop consumers(orders) amqsclm on QM2"],
+            50,
+            100,
+        ),
+        (["STOP CONSUMERS(ORDERS) ON *", "START CONSUMERS(ORDERS) AMQSCLM ON QM1"], 0, 0),
+        (
+            ["ALTER QLOCAL(ORDERS) CLWLRANK(1) ON QM1", "STOP CONSUMERS(ORDERS) AMQSCLM ON QM1"],
+            0,
+            100,
+        ),
+    ],
+    ids=["one reader", "no reader", "restarted", "rank wins"],
+)
+def test_amqsclm_prefers_instances_with_a_reader(context, changes, on_qm2, unread):
+    result = tried(context, *changes)
+    assert (after(result)["QM2"], result["without_reader"]["after"]) == (on_qm2, unread)
+
+
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        ("STOP CONSUMERS(ORDERS)", "QM1, QM2"),
+        ("STOP CONSUMERS(ORDERS) ON GATE", "QM1, QM2"),
+        ("STOP CONSUMERS(IN)", "no queue manager has a local queue IN"),
+        ("STOP CONSUMERS(ORDERS) NOW ON QM1", "no parameter NOW"),
+    ],
+)
+def test_consumers_of_an_unclear_queue_are_rejected(context, change, problem):
+    with pytest.raises(InputError, match=problem):
+        tried(context, change)
+
+
+def test_one_put_is_explained_and_traced_on_both_sides(context):
+    change = WhatIfOptions(["ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM1"])
+    put = ExplainOptions("GATE", "IN")
+    both = explain_change(context, change, put)
+    assert both.before.to_json() == explain(context, put).to_json()
+    assert {x["dest_qmgr"]: x["eliminated_by"] for x in both.after.candidates} == {
+        "QM1": 5,
+        "QM2": None,
+    }
+    assert explain_change(Context(context.lake, context.settings), change, put) == both
+    traces = trace_change(context, change, TraceOptions("GATE", "IN")).to_json()
+    assert len(traces["before"]["ends"]) == 2
+    assert traces["after"]["ends"] == [{"qmgr": "QM2", "queue": "ORDERS", "share": 1.0}]
+
+
+def test_an_untouched_put_is_explained_with_the_changed_readers(context):
+    change = WhatIfOptions(["STOP CONSUMERS(ORDERS) ON QM1"])
+    both = explain_change(context, change, ExplainOptions("GATE", "IN"))
+    assert both.after.routes == both.before.routes
+    assert (both.before.unread_share, both.after.unread_share) == (None, 0.5)
+
+
+def test_threads_that_share_a_context_get_their_own_results(context):
+    shared = Context(context.lake, context.settings, is_long_lived=True)
+    ended = ["QM1", "QM2"] * 3
+    with ThreadPoolExecutor(len(ended)) as pool:
+        results = [*pool.map(lambda x: tried(shared, f"ENDMQM {x}", puts=PUTS[:1]), ended)]
+    assert [after(x) for x in results] == [{"QM1": 0, "QM2": 100}, {"QM1": 100, "QM2": 0}] * 3
+
+
+@pytest.mark.parametrize("method", ["plans", "replay"])
+def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path, method):
+    lake = new_lake(spark, tmp_path)
+    context = Context(lake, read_settings())
+    change = ["ALTER QLOCAL(AUDIT) MAXMSGL(1000)"]
+    unaided = what_if(context, WhatIfOptions(change))
+    assert unaided.assessment.verdict == "unknown"
+    assert "MAXMSGL(1000)" in unaided.not_simulated[0]
+    lake_with(spark, lake.root, ["messages"])
+    put = {"qmgr": "GATE", "object_name": "AUDIT", "put_time": START}
+    lengths = enumerate([None, 10, 1000, 1001, 5000])
+    put_rows(lake, "messages", [{**put, "put_seq": at, "msg_length": x} for at, x in lengths])
+    result = what_if(context, WhatIfOptions(change, method=method)).to_json()
+    assert (result["verdict"], result["not_simulated"]) == ("harm", [])
+    assert [(x["qmgr"], x["reason"], x["messages"]) for x in result["new_harm"]] == [
+        ("QM1", 2030, 2)
+    ]

@@ -1,0 +1,280 @@
+"""After a restatement, the results equal those of a fresh lake with the same inputs."""
+
+import shutil
+import threading
+import uuid
+from datetime import date
+
+import pytest
+from deltalake import DeltaTable
+from pipeline_lakes import Pipeline, after_each_write, day, killed_at, puts
+from seed import SEED
+from shared_lakes import play_pipeline
+
+from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
+from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.pipeline.maintenance import restate
+from clwl_spark.pipeline.maintenance.deletion import read_expiry
+from clwl_spark.pipeline.run import RouteOptions, follow
+from clwl_spark.render.metrics import read_figures
+
+
+def routed(spark, folder, first_snapshot=0, days=4, **options):
+    """Return a lake in which one batch routed the first days."""
+    pipeline = Pipeline(spark, folder, **options)
+    pipeline.ingest(first_snapshot)
+    pipeline.load(0, days)
+    pipeline.route()
+    return pipeline
+
+
+@pytest.fixture
+def pipeline(spark, tmp_path):
+    return routed(spark, tmp_path)
+
+
+def metric(pipeline, name):
+    return next(x for x in read_figures(pipeline.lake).figures if x.name == name).samples[0].value
+
+
+@pytest.mark.core
+def test_a_late_snapshot_restates_only_the_days_from_its_own(pipeline):
+    pipeline.ingest(3.3)
+    before = pipeline.results()
+    assert metric(pipeline, "clwl_restate_needed") == 1
+    planned = pipeline.api.restate(dry_run=True).to_json()
+    assert pipeline.results() == before
+
+    done = pipeline.restate()
+
+    assert pipeline.results() != before
+    # Seven puts of each sender, and E's straggler from the evening before.
+    assert planned["messages"] == done["messages"] == 15
+    assert pipeline.api.outcomes(done["run"]["run_id"]).count() == 15
+    assert metric(pipeline, "clwl_restate_needed") == 0
+    assert metric(pipeline, "clwl_messages_taken") == 56
+
+
+def test_a_timely_pipeline_is_never_stale(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, days=1, hops=3)
+    for number in (1, 2):
+        pipeline.ingest(number)
+        pipeline.load(number, 1)
+        assert not pipeline.restate()["needed"]
+
+
+def test_a_snapshot_that_is_quarantined_later_is_restated(pipeline):
+    pipeline.ingest(2)
+    pipeline.api.restate()
+    name, _ = pipeline.snapshots.popitem()
+    snapshots = DeltaTable(pipeline.lake.path("snapshots"))
+    snapshots.update({"status": "'QUARANTINED'"}, predicate=f"snapshot_id = '{name}'")
+    assert pipeline.restate()["needed"]
+
+
+def test_rejected_messages_are_routed_once_a_snapshot_covers_them(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, first_snapshot=5)
+    pipeline.ingest(1.5)
+    pipeline.verify()
+    assert pipeline.lake.count("rejected_messages") == 22
+
+
+def test_a_sender_whose_puts_are_all_unloaded_starts_again(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path)
+    pipeline.ingest(0)
+    pipeline.load(0, 2, "E")
+    wrong = pipeline.load(3, 2, "A")
+    pipeline.route()
+    pipeline.unload(wrong)
+    assert pipeline.restate()["messages"] == 0
+    pipeline.load(2, 1, "A")
+    assert not pipeline.restate()["needed"]
+
+
+def test_a_day_that_an_unload_reopened_is_restated_from_its_start(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, days=1.5)
+    wrong = pipeline.load(3, 1)
+    pipeline.route()
+    pipeline.unload(wrong)
+    pipeline.api.restate()
+    pipeline.load(1.5, 1)
+    pipeline.route()
+    pipeline.ingest(1.2)
+    assert pipeline.restate()["from"] == "2026-03-01T18:20:00Z"
+
+
+def test_a_straggler_on_the_first_day(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path)
+    pipeline.ingest(0)
+    pipeline.load(0.7, 1)
+    pipeline.route()
+    pipeline.ingest(1.2)
+    pipeline.verify()
+
+
+def test_later_hops_are_restated_from_the_horizon(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, hops=3)
+    pipeline.expire(2)
+    pipeline.ingest(2.1)
+    pipeline.verify()
+
+
+def test_one_senders_late_file_changes_the_order_at_a_gateway(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, days=2, hops=3)
+    for sender in "AE":
+        pipeline.load(2, 2, sender)
+        pipeline.route()
+    assert pipeline.restate()["needed"]
+    pipeline.verify()
+
+
+def test_a_backdated_put_keeps_its_place_at_a_gateway(spark, tmp_path):
+    """E's last put of the second day has an early time, but A's evening puts arrive before it."""
+    pipeline = Pipeline(spark, tmp_path, hops=3)
+    pipeline.puts = [x | {"object_name": "FAR", "bind": "NOT_FIXED"} for x in puts(jitter=False)]
+    times = {14: day(1.3), 15: day(2.01), 16: day(1.45)}
+    for put in (x for x in pipeline.puts if x["qmgr"] == "E"):
+        put["put_time"] = times.get(put["put_seq"], put["put_time"])
+    pipeline.ingest(0)
+    pipeline.load(0, 4)
+    pipeline.route()
+    pipeline.ingest(2.5)
+    pipeline.verify()
+
+
+@pytest.mark.parametrize(("hops", "step"), [(0, 1), (2, 4)])
+def test_readers_see_old_or_new_results_and_a_kill_loses_nothing(spark, tmp_path, hops, step):
+    pipeline = routed(spark, tmp_path, hops=hops)
+    pipeline.ingest(2.3)
+    old, new, seen = pipeline.results(), pipeline.fresh(), []
+    shutil.copytree(pipeline.lake.root, tmp_path / "stale")
+    with after_each_write(lambda: seen.append(pipeline.results())):
+        pipeline.api.restate()
+    assert all(x[y] in (old[y], new[y]) for x in seen for y in ("outcomes", "hops"))
+
+    for write in range(1, len(seen) + 1, step):
+        shutil.rmtree(pipeline.lake.root)
+        shutil.copytree(tmp_path / "stale", pipeline.lake.root)
+        with killed_at(write):
+            pipeline.api.restate()
+        pipeline.route()
+        pipeline.api.restate()
+        assert pipeline.results() == new, write
+
+
+def test_runs_that_recorded_no_put_times_are_checked_by_their_outcomes(pipeline):
+    for table, column in (("runs", "newest_put_time"), ("outcomes", "run_id")):
+        DeltaTable(pipeline.lake.path(table)).update({column: "NULL"})
+    shutil.rmtree(pipeline.lake.path("saved_states"))
+    assert metric(pipeline, "clwl_restate_needed") == 0
+    pipeline.ingest(2.3)
+    assert metric(pipeline, "clwl_restate_needed") == 1
+    pipeline.load(4, 1)
+    pipeline.route()
+    assert pipeline.restate()["messages"] == 70
+
+
+def test_a_restatement_that_was_undone_is_repaired(pipeline):
+    pipeline.ingest(2.3)
+    pipeline.api.restate()
+    outcomes = DeltaTable(pipeline.lake.path("outcomes"))
+    outcomes.restore(outcomes.version() - 1)
+    with pytest.raises(LakeStateError, match="repair"):
+        pipeline.route()
+    pipeline.api.repair_state()
+    pipeline.verify()
+
+
+def test_restate_and_a_continuous_route_wait_for_each_other(pipeline, monkeypatch):
+    monkeypatch.setattr(restate, "PATIENCE", 0.3)
+    pipeline.load(4, 1)
+    runs = follow(pipeline.lake, RouteOptions(), 0.05, lambda: False)
+    next(runs)
+    pipeline.load(5, 1)
+    lock = one_runner(pipeline.lake)
+    lock.__enter__()
+    with pytest.raises(LakeBusyError):
+        pipeline.api.restate()
+    threading.Timer(1, lock.__exit__, (None, None, None)).start()
+    assert next(runs).messages == 13
+    runs.close()
+
+
+def test_routing_and_restating_continue_after_expiry(pipeline):
+    planned = pipeline.api.maintain(expire_before=date(2026, 3, 3), dry_run=True).to_json()
+    assert planned["expired"]["rows"]["outcomes"] == 28
+    assert pipeline.lake.count("outcomes") == 56
+    pipeline.expire(2)
+    assert not any(x["note"] for x in pipeline.api.maintain().to_json()["tables"])
+    pipeline.load(4, 1)
+    pipeline.ingest(3.3)
+    pipeline.verify()
+    DeltaTable(pipeline.lake.path("outcomes")).delete("qmgr = 'A' AND put_seq = 31")
+    assert pipeline.api.verify_state().failed
+
+
+@pytest.mark.parametrize("tables", [["messages"], ["messages", "outcomes"]])
+def test_days_that_a_user_deleted_are_never_restated(pipeline, tables):
+    for table in tables:
+        DeltaTable(pipeline.lake.path(table)).delete("put_time < '2026-03-03T00:00:00Z'")
+    assert not pipeline.api.verify_state().failed
+    pipeline.ingest(0.5)
+    before = pipeline.results()
+    with pytest.raises(LakeStateError, match="horizon"):
+        pipeline.api.restate()
+    assert pipeline.results() == before
+    pipeline.api.restate(since=day(2))
+    assert not pipeline.api.restate().to_json()["needed"]
+
+
+def test_messages_that_are_waiting_or_stale_do_not_expire(pipeline):
+    pipeline.load(4, 1)
+    with pytest.raises(LakeStateError, match="clwl route"):
+        pipeline.api.maintain(expire_before="2026-03-06")
+    pipeline.ingest(1)
+    with pytest.raises(LakeStateError, match="clwl restate"):
+        pipeline.api.maintain(expire_before="2026-03-03")
+    assert pipeline.lake.count("messages") == 70
+
+
+@pytest.mark.parametrize("given", ["", "soon", "2026-13-01", "-3d", "90", "999999999d"])
+def test_an_invalid_expiry_is_rejected(given):
+    with pytest.raises(UsageError, match="--expire-before"):
+        read_expiry(given)
+
+
+@pytest.mark.parametrize("lake", range(2))
+def test_any_sequence_of_steps(spark, tmp_path, lake):
+    play_pipeline(spark, tmp_path, SEED + lake, 20)
+
+
+def new_schema(spark, folder):
+    catalog = f"spark_catalog.restated_{uuid.uuid4().hex}"
+    spark.sql(f"CREATE SCHEMA {catalog} LOCATION '{folder}/schema'")
+    return catalog
+
+
+@pytest.mark.spark
+def test_later_hops_in_a_catalog(spark, tmp_path):
+    pipeline = routed(spark, tmp_path, hops=2, catalog=new_schema(spark, tmp_path))
+    pipeline.unload(pipeline.load(4, 1))
+    pipeline.api.restate(since=day(2))
+    pipeline.load(5, 1)
+    pipeline.route()
+    assert pipeline.results() == pipeline.fresh()
+
+
+@pytest.mark.spark
+@pytest.mark.parametrize("in_catalog", [False, True])
+def test_every_kind_of_step_on_spark(spark, tmp_path, in_catalog):
+    catalog = new_schema(spark, tmp_path) if in_catalog else ""
+    pipeline = routed(spark, tmp_path, first_snapshot=2.5, catalog=catalog)
+    pipeline.ingest(1.5)
+    with killed_at(5):
+        pipeline.api.restate()
+    pipeline.expire(2)
+    wrong = pipeline.load(3.5, 1)
+    pipeline.load(5, 1)
+    pipeline.route()
+    pipeline.unload(wrong)
+    pipeline.verify()

@@ -1,0 +1,110 @@
+"""`clwl upgrade`: lakes that earlier versions wrote get what tables of this one have."""
+
+import json
+import shutil
+import tarfile
+from pathlib import Path
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable
+
+from clwl_spark.cli import main
+from clwl_spark.store.creation import old_checks
+from clwl_spark.store.local_writes import append_rows, merge_rows, takes_spark
+from clwl_spark.tables import TABLES
+from clwl_spark.traffic.samples import samples_folder
+
+GOLDEN = Path(__file__).parents[2] / "pipeline" / "golden"
+
+
+@pytest.fixture(params=["state-1", "state-2"])
+def lake(request, tmp_path):
+    """A lake as a release wrote it."""
+    with tarfile.open(GOLDEN / f"{request.param}.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path / "lake"
+
+
+def document(capsys, words):
+    assert main([*words, "--json"]) == 0
+    return json.loads(capsys.readouterr().out)
+
+
+def tables_of(lake):
+    return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES}
+
+
+def test_lakes_of_releases_get_what_they_lack_and_no_row_changes(lake, capsys):
+    before = tables_of(lake)
+    rows = {name: table.to_pyarrow_dataset().to_table() for name, table in before.items()}
+    words = ["upgrade", "--lake", str(lake)]
+    told = document(capsys, [*words, "--dry-run"])
+    assert told["there"] == len(before)
+    assert {name: x.version() for name, x in tables_of(lake).items()} == {
+        name: x.version() for name, x in before.items()
+    }
+    lacked = {x["table"]: x for x in told["tables"]}
+    assert "memory_version" in lacked["runs"]["columns"]
+    assert document(capsys, words)["tables"] == told["tables"]
+    after = tables_of(lake)
+    assert after.keys() == before.keys()
+    for name, table in after.items():
+        contract = TABLES[name]
+        there = [x.name for x in table.schema().fields]
+        assert {x.name for x in contract.columns if x.optional} <= set(there), name
+        assert not old_checks(table.metadata().configuration, contract), name
+        found = table.to_pyarrow_dataset().to_table()
+        assert found.select(rows[name].column_names).equals(rows[name]), name
+        for column in lacked.get(name, {"columns": []})["columns"]:
+            assert found[column].null_count == found.num_rows
+    assert document(capsys, words)["tables"] == []
+    assert main(words) == 0
+    assert f"0 of {len(after)} tables changed" in capsys.readouterr().out
+
+
+def test_a_lake_of_a_release_takes_a_snapshot_without_java(lake, capsys):
+    words = ["ingest", str(samples_folder() / "topology"), "--snapshot", "new"]
+    assert document(capsys, [*words, "--lake", str(lake)])["engine"] == "embedded"
+    asked = ["explain", "--from", "SHOP1", "--object", "PARCEL.IN", "--snapshot", "new"]
+    assert document(capsys, [*asked, "--lake", str(lake)])["routes"]
+
+
+def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake, capsys):
+    document(capsys, ["upgrade", "--lake", str(lake)])
+    table, folder = TABLES["runs"], str(lake / "runs")
+    assert [x.name for x in DeltaTable(folder).schema().fields] != [*table.names]
+    schema = table.arrow(table.names)
+    numbers = {x.name: at for at, x in enumerate(schema) if x.type == pa.int64()}
+    rows = pa.Table.from_pylist([numbers | {"run_id": x} for x in ("one", "two", "three")], schema)
+    assert append_rows(folder, table, rows[:2])
+    assert merge_rows(folder, table, rows[1:])
+    found = DeltaTable(folder).to_pyarrow_dataset().to_table([*table.names]).to_pylist()
+    assert [found.count(x) for x in rows.to_pylist()] == [1, 1, 1]
+
+
+def test_no_table_takes_spark_for_what_it_will_be_given_before_it_is_written(lake):
+    assert not [x for x, y in TABLES.items() if takes_spark(str(lake / x), y)]
+
+
+@pytest.mark.parametrize("lake", ["state-2"], indirect=True)
+def test_a_snapshot_is_dropped_from_a_lake_of_a_release_without_java(lake, capsys):
+    left = document(capsys, ["snapshots", "--drop", "S3", "--lake", str(lake)])["snapshots"]
+    assert [x["snapshot_id"] for x in left] == ["S1", "S2", "S4"]
+
+
+@pytest.mark.parametrize("lake", ["state-2"], indirect=True)
+def test_a_snapshot_of_a_lake_of_a_release_is_quarantined_without_java(lake, capsys):
+    assert main(["validate", "--snapshot", "S1", "--lake", str(lake), "--json"]) == 1
+    assert json.loads(capsys.readouterr().out)["status"] == "QUARANTINED"
+    heads = DeltaTable(lake / "snapshots").to_pyarrow_dataset().to_table().to_pylist()
+    assert [x["status"] for x in heads if x["snapshot_id"] == "S1"] == ["QUARANTINED"]
+
+
+@pytest.mark.parametrize("lake", ["state-1"], indirect=True)
+def test_the_tables_of_later_hops_are_upgraded_too(lake, capsys):
+    for name in ("messages", "runs"):
+        shutil.copytree(lake / name, lake / f"{name}_hop2")
+    lacked = {x["table"]: x for x in document(capsys, ["upgrade", "--lake", str(lake)])["tables"]}
+    assert lacked["runs_hop2"]["columns"] == lacked["runs"]["columns"]
+    assert "memory_version" in [x.name for x in DeltaTable(lake / "runs_hop2").schema().fields]

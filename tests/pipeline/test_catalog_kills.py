@@ -1,0 +1,55 @@
+"""In a catalog, a run writes `runs` only twice. A kill anywhere still routes each message once."""
+
+import shutil
+import uuid
+from unittest import mock
+
+import pytest
+from pipeline_lakes import KilledError, Pipeline
+
+from clwl_spark.pipeline import commit
+from clwl_spark.pipeline.ledger.progress import newest
+from clwl_spark.pipeline.ledger.runs import begin
+
+pytestmark = pytest.mark.spark
+
+
+def route_until(pipeline, function):
+    with (
+        mock.patch(f"clwl_spark.pipeline.{function}", side_effect=KilledError),
+        pytest.raises(Exception, match=r"^$|KilledError"),
+    ):
+        pipeline.route()
+
+
+def test_kills_between_the_claim_and_the_finish(spark, tmp_path):
+    pipeline = Pipeline(spark, tmp_path, catalog=f"spark_catalog.kills_{uuid.uuid4().hex}")
+    spark.sql(f"CREATE SCHEMA {pipeline.lake.root}")
+    pipeline.ingest(0)
+    pipeline.load(0, 1, "A")
+    pipeline.route()
+
+    # Nothing is written yet, so the batch may take more than it has claimed.
+    pipeline.load(1, 1, "A")
+    route_until(pipeline, "run._plan_and_route")
+    pipeline.load(2, 1, "A")
+    # The stream has committed the batch, and its run is not finished.
+    route_until(pipeline, "engines.spark.finish")
+    pipeline.load(3, 1, "A")
+    # That batch is repeated and finished. The next one has written its outcomes, but no state.
+    second = mock.Mock(wraps=commit._write_state, side_effect=[mock.DEFAULT, KilledError])
+    with (
+        mock.patch.object(commit, "_write_state", second),
+        pytest.raises(Exception, match="KilledError"),
+    ):
+        pipeline.route()
+    assert pipeline.lake.count("outcomes") == 28
+    assert begin(pipeline.lake).upto == newest(pipeline.lake)
+    for checkpoint in tmp_path.glob("lake/buckets-*"):
+        shutil.rmtree(checkpoint)
+    pipeline.route()
+
+    assert pipeline.results() == pipeline.fresh()
+    runs = pipeline.lake.in_memory("runs").sort_by("batch_id").to_pylist()
+    assert [(x["status"], x["messages"]) for x in runs] == [("DONE", x) for x in (7, 14, 7)]
+    assert dict(runs[-1]["stream"])["numInputRows"] == 7

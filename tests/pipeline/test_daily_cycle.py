@@ -1,0 +1,71 @@
+"""A day with an unchanged cluster is not planned again, and starts few Spark jobs."""
+
+from collections import Counter
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.routing import plan_maker
+from clwl_spark.snapshots import views
+from clwl_spark.spark.conf import with_settings
+
+MOST_JOBS = 130
+SPARKS_DEFAULTS = {"spark.sql.adaptive.enabled": "true", "spark.sql.shuffle.partitions": "200"}
+
+
+def run_day(lake, folder, day, weight=25, *, validate=False):
+    folder.mkdir(exist_ok=True)
+    for qmgr, own in {"APP": 50, "BIG": 50, "SMALL": weight}.items():
+        script = f"DEFINE CHANNEL(TO.{qmgr}) CHLTYPE(CLUSRCVR) CLUSTER(K) CLWLWGHT({own})"
+        script += f" CONNAME('{qmgr}.example')\n"
+        if qmgr != "APP":
+            script += "ALTER QMGR REPOS(K)\nDEFINE QLOCAL(Q) CLUSTER(K) DEFBIND(NOTFIXED)\n"
+        (folder / f"{qmgr}.mqsc").write_text(script)
+    lake.ingest(folder, f"day{day}", valid_from=f"2026-03-0{day}T06:00:00Z")
+    if validate:
+        lake.validate(f"day{day}").raise_if_failed()
+    put = {"qmgr": "APP", "put_time": f"2026-03-0{day}T09:00:00Z", "object_name": "Q"}
+    lake.load_frame(pd.DataFrame({**put, "put_seq": range(60 * day, 60 * day + 60)}))
+    lake.route()
+
+
+def split(lake, day):
+    return Counter(x.dest_qmgr for x in lake.outcomes().collect() if x.snapshot_id == f"day{day}")
+
+
+@pytest.mark.parametrize("rows_held", [pytest.param(1000, marks=pytest.mark.core), 0])
+def test_only_a_changed_cluster_or_release_is_planned(spark, tmp_path, monkeypatch, rows_held):
+    calls, plan = [], plan_maker.make_plans
+    monkeypatch.setattr(plan_maker, "make_plans", lambda *x: calls.append(1) or plan(*x))
+    monkeypatch.setattr(views, "_MOST_HERE", rows_held)
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        run_day(lake, tmp_path / "in", 1)
+        run_day(lake, tmp_path / "in", 2)
+        assert (len(calls), split(lake, 2)) == (1, {"BIG": 40, "SMALL": 20})
+        run_day(lake, tmp_path / "in", 3, weight=50)
+        assert (len(calls), split(lake, 3)) == (2, {"BIG": 30, "SMALL": 30})
+        monkeypatch.setattr(plan_maker, "__version__", "99")
+        run_day(lake, tmp_path / "in", 4, weight=50)
+        assert len(calls) == 3
+
+
+@pytest.mark.spark
+def test_a_day_in_a_catalog_starts_few_jobs_and_leaves_the_settings(spark, tmp_path):
+    jobs = spark.sparkContext._jsc.sc().dagScheduler().numTotalJobs
+    place = {"catalog": "spark_catalog.daily", "settings": {"checkpoints": str(tmp_path / "c")}}
+    try:
+        with (
+            with_settings(spark, SPARKS_DEFAULTS),
+            cw.lake(**place, spark=spark, create=True) as lake,
+        ):
+            settings = spark.conf.getAll
+            run_day(lake, tmp_path / "in", 1, validate=True)
+            before = jobs()
+            run_day(lake, tmp_path / "in", 2, validate=True)
+            assert jobs() - before <= MOST_JOBS
+            changed = {name for name, _ in spark.conf.getAll.items() ^ settings.items()}
+            assert changed <= {"spark.databricks.delta.lastCommitVersionInSession"}
+            assert split(lake, 2) == {"BIG": 40, "SMALL": 20}
+    finally:
+        spark.sql("DROP SCHEMA IF EXISTS spark_catalog.daily CASCADE")

@@ -1,0 +1,86 @@
+"""`messages` that is partitioned by a column of its owner's, as by the hour."""
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable, write_deltalake
+from lakes import lake_with
+from small_worlds import messages, queue, rcvr, tables
+from worlds import put_rows
+
+from clwl_spark.errors import EngineError, MissingColumnsError
+from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.store import local_reads as reads
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES
+
+HOURS = ("2026-01-01 10:00", "plain", "ü [*] 50% {a}+/b", None)
+CLUSTER = tables(*map(rcvr, "ABC"), queue("B", "Q", "K"), queue("C", "Q", "K"))
+
+
+@pytest.fixture
+def lake(spark, tmp_path) -> Lake:
+    lake = lake_with(spark, tmp_path, [*CLUSTER])
+    for table, rows in CLUSTER.items():
+        put_rows(lake, table, rows)
+    return lake
+
+
+def puts(first: int, last: int) -> pa.Table:
+    """Neighbours are in different partitions."""
+    rows = messages(last, "A", "Q")[first - 1 :]
+    return pa.Table.from_pylist([x | {"hour": HOURS[x["put_seq"] % len(HOURS)]} for x in rows])
+
+
+def write(lake: Lake, rows: pa.Table, mode: str = "append", by: str = "hour") -> None:
+    write_deltalake(lake.path("messages"), rows, mode=mode, partition_by=[by])
+
+
+def routes_in_turn(lake: Lake, upto: int, engine: str = "embedded") -> None:
+    assert route(lake, RouteOptions(engine=engine, state_partitions=1)).engine == engine
+    found = sorted((x["put_seq"], x["dest_qmgr"]) for x in lake.rows("outcomes"))
+    assert found == [(x, "CB"[x % 2]) for x in range(1, upto + 1)]
+
+
+def test_it_is_routed_without_java_whatever_commit_brings_the_rows(lake):
+    write(lake, puts(1, 8))
+    routes_in_turn(lake, 8)
+    write(lake, puts(9, 16))
+    routes_in_turn(lake, 16)
+    write(lake, puts(5, 24), "overwrite")
+    routes_in_turn(lake, 24)
+    write(lake, puts(25, 32))
+    table = DeltaTable(lake.path("messages"))
+    table.optimize.compact()
+    table.vacuum(0, dry_run=False, enforce_retention_duration=False)
+    routes_in_turn(lake, 32)
+
+
+@pytest.mark.spark
+def test_spark_finds_new_files_in_folders_that_it_has_seen(spark, lake):
+    for upto, engine in ((8, "spark"), (16, "spark"), (24, "embedded")):
+        rows = spark.createDataFrame(puts(upto - 7, upto)).write.format("delta")
+        rows.partitionBy("hour").mode("append").save(lake.path("messages"))
+        routes_in_turn(lake, upto, engine)
+
+
+def test_its_rows_stay_in_their_files_until_they_are_asked_for(lake):
+    count = reads.INLINE_ROWS * 3
+    write(lake, puts(1, count))
+    folder = lake.path("messages")
+    frame = reads.frame_of(lake.spark, DeltaTable(folder), folder, like=MESSAGES)
+    assert rows_at_hand(frame) is None
+    assert lake.read("messages").select("put_seq").distinct().count() == count
+
+
+def test_a_column_of_the_contract_that_is_in_no_file_takes_spark(lake):
+    write(lake, puts(1, 4), by="bind")
+    with pytest.raises(EngineError, match="partitioned by bind; use --engine spark"):
+        route(lake, RouteOptions(engine="embedded"))
+
+
+@pytest.mark.parametrize("by", ["hour", "BIND"])
+def test_a_column_in_capitals_is_not_taken_for_one_that_is_left_out(lake, by):
+    write(lake, puts(1, 4).rename_columns({"bind": "BIND"}), by=by)
+    with pytest.raises(MissingColumnsError, match=r"'bind' \(string\) is spelled 'BIND'"):
+        route(lake, RouteOptions(engine="embedded"))

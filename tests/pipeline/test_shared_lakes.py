@@ -1,0 +1,299 @@
+"""Nothing is lost or doubled when other Delta writers share the lake."""
+
+import json
+from pathlib import Path
+
+import pytest
+from aged import grow_older
+from deltalake import DeltaTable, write_deltalake
+from seed import SEED
+from shared_lakes import RESULTS, SPARK_ONLY, SharedLake, drawn_steps, killed_after, play
+
+from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
+from clwl_spark.pipeline.engines import spark as spark_engine
+from clwl_spark.pipeline.hops.following import follow_messages
+from clwl_spark.pipeline.ledger.progress import losses
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.store.commits import unwritable
+from clwl_spark.store.creation import TRANSACTION_RETENTION
+from clwl_spark.tables import OUTCOMES
+
+
+@pytest.fixture
+def shared(spark, tmp_path):
+    """A lake with one routed batch: three outcomes and one rejected message."""
+    shared = SharedLake(spark, tmp_path, SEED)
+    shared.append()
+    shared.route("embedded")
+    return shared
+
+
+def edit_log(shared, table, edit):
+    for commit in Path(shared.lake.path(table), "_delta_log").glob("*.json"):
+        actions = [edit(json.loads(x)) for x in commit.read_text().splitlines()]
+        commit.unlink()  # so that cached snapshots notice
+        commit.with_name(f".{commit.name}.crc").unlink(missing_ok=True)
+        commit.write_text("".join(f"{json.dumps(x)}\n" for x in actions if x))
+
+
+def forget_transactions(shared, tables=RESULTS):
+    """Leave what expiry and log clean-up leave: the rows, and no trace of their transactions."""
+    for table in tables:
+        edit_log(shared, table, lambda x: None if "txn" in x else x)
+
+
+def edit_column(shared, name, **changes):
+    def edit(action):
+        if "metaData" in action:
+            schema = json.loads(action["metaData"]["schemaString"])
+            next(x for x in schema["fields"] if x["name"] == name).update(changes)
+            action["metaData"]["schemaString"] = json.dumps(schema)
+        return action
+
+    edit_log(shared, "outcomes", edit)
+
+
+def put_to_unknown_queue(shared):
+    """These messages get outcomes without a dest_qmgr."""
+    rows = shared.new_messages()
+    at = rows.schema.get_field_index("object_name")
+    write_deltalake(shared.table(), rows.set_column(at, "object_name", [["X"] * 4]), mode="append")
+
+
+def delete_and_restore(shared, name="messages"):
+    table = shared.table(name)
+    version = table.version()
+    table.delete()
+    table.restore(version)
+
+
+@pytest.mark.core
+def test_a_few_random_steps(shared):
+    play(shared, drawn_steps(SEED, 12))
+
+
+def test_many_random_steps(shared):
+    play(shared, drawn_steps(SEED + 1, 60))
+
+
+@pytest.mark.spark
+def test_random_steps_with_all_engines(shared):
+    play(shared, drawn_steps(SEED + 2, 15))
+
+
+@pytest.mark.core
+def test_restored_messages_are_not_routed_again(shared):
+    delete_and_restore(shared)
+    play(shared, ["append", "route"])
+    assert len(shared.results()) == 8
+
+
+@pytest.mark.spark
+def test_restored_messages_are_not_routed_again_where_only_spark_reads(shared):
+    delete_and_restore(shared)
+    shared.append()
+    shared.route(SPARK_ONLY)
+    assert len(shared.results()) == 8
+
+
+@pytest.mark.spark
+def test_a_restore_beyond_the_retention_period_routes_nothing_twice(shared, monkeypatch):
+    for _ in range(5):
+        shared.append()
+    shared.route("embedded")
+    grow_older(shared.lake.path("messages"), 10)
+    shared.append()
+    with monkeypatch.context() as patched:
+        patched.setattr(shared.chance, "getrandbits", lambda _: 0)
+        patched.setattr(shared.chance, "randint", max)
+        shared.restore()
+    assert next(iter(shared.table().history(1)))["engineInfo"].startswith("delta-rs")
+    shared.append()
+    shared.route("embedded")
+    assert len(dict(shared.results())) == len(shared.results()) == 32
+
+
+def test_expired_transactions_are_no_loss(shared):
+    forget_transactions(shared)
+    play(shared, ["repair", "append", "route"])
+
+
+def test_nor_where_old_outcomes_were_deleted(shared):
+    shared.table("outcomes").alter.set_table_properties({TRANSACTION_RETENTION: "interval 0 days"})
+    shared.table("outcomes").delete("put_seq = 1")
+    forget_transactions(shared)
+    assert losses(shared.lake).batches == []
+
+
+@pytest.mark.core
+def test_repair_adds_only_the_rows_that_are_missing_and_overwrites_no_file(shared):
+    shared.table("outcomes").delete("put_seq = 1")
+    forget_transactions(shared)
+    files = {x: x.stat().st_ino for x in Path(shared.lake.path("outcomes")).glob("*.parquet")}
+    assert losses(shared.lake).outcomes == (0,)
+    play(shared, ["repair"])
+    assert {x: x.stat().st_ino for x in files} == files
+
+
+def resume_after_expiry(shared, engine):
+    shared.append()
+    with killed_after("rejected_messages"):
+        shared.route(engine)
+    forget_transactions(shared)
+    shared.route(engine)
+    assert len(shared.results()) == 8
+
+
+def test_a_killed_batch_whose_transactions_expired_is_not_written_twice(shared):
+    resume_after_expiry(shared, "embedded")
+
+
+@pytest.mark.spark
+def test_nor_does_spark_write_it_twice(shared):
+    resume_after_expiry(shared, "spark")
+
+
+@pytest.mark.spark
+def test_a_stream_resumes_after_the_log_of_its_last_batch_was_cleaned(shared):
+    for _ in range(2):
+        shared.append()
+        shared.route("spark")
+    shared.append()
+    grow_older(shared.lake.root, 40)
+    shared.table().create_checkpoint()
+    shared.table().cleanup_metadata()
+    assert len([*shared.table().history()]) == 1
+    shared.route("spark")
+    assert len(shared.results()) == 16
+
+
+def test_a_killed_batch_by_key_survives_the_compaction_of_its_outcomes(shared):
+    shared.overwrite()
+    with killed_after("outcomes"):
+        shared.route()
+    shared.table("outcomes").optimize.compact()
+    play(shared, [])
+
+
+@pytest.mark.parametrize("point", ["runs", "outcomes", "router_memory"])
+@pytest.mark.parametrize("cleans_log", [False, True])
+def test_a_killed_batch_survives_the_vacuum_of_its_messages(shared, point, cleans_log):
+    shared.append()
+    with killed_after(point):
+        shared.route()
+    shared.overwrite()
+    grow_older(shared.lake.path("messages"), 40)
+    messages = shared.table()
+    assert messages.vacuum(dry_run=False)
+    if cleans_log:
+        messages.create_checkpoint()
+        messages.cleanup_metadata()
+    with killed_after("runs"):
+        shared.route()
+    play(shared, [])
+    assert len(shared.results()) == 12
+
+
+@pytest.mark.parametrize("table", RESULTS)
+def test_batches_that_a_restore_has_undone_are_repaired(shared, table):
+    version = shared.table(table).version()
+    play(shared, ["append", "route", "append"])
+    for _ in range(2):
+        shared.table(table).restore(version)
+        with pytest.raises(LakeStateError, match=r"has lost batch 1.*clwl state repair"):
+            route(shared.lake, RouteOptions())
+        play(shared, ["repair"])
+
+
+@pytest.mark.core
+def test_verify_reports_outcomes_that_were_written_twice(shared):
+    write_deltalake(shared.table("outcomes"), shared.rows("outcomes"), mode="append")
+    found = {x.what: x.replayed for x in verify(shared.lake).differences}
+    assert (found["rows of outcomes"], found["messages routed twice"]) == ("6", "3")
+
+
+def test_verify_tells_a_message_routed_twice_from_one_put_twice(shared):
+    once = shared.rows()
+    write_deltalake(shared.table(), once, mode="append")
+    route(shared.lake, RouteOptions())
+    assert verify(shared.lake).differences == []
+    write_deltalake(shared.table(), once, mode="overwrite")
+    (found,) = verify(shared.lake).differences
+    assert (found.qmgr, found.what, found.replayed) == ("A", "messages routed twice", "3")
+
+
+def followed(shared):
+    shared.append()
+    shared.route("embedded")
+    follow_messages(shared.lake, RouteOptions(state_partitions=1), 1)
+    return sorted(shared.rows("hops")["put_seq"].to_pylist())
+
+
+def test_hops_are_followed_once_after_a_restore_and_after_expiry(shared):
+    followed(shared)
+    delete_and_restore(shared, "outcomes")
+    assert followed(shared) == [x for x in range(12) if x % 4]
+    forget_transactions(shared, ["hops"])
+    assert followed(shared) == [x for x in range(16) if x % 4]
+
+
+@pytest.mark.spark
+def test_spark_follows_restored_outcomes_once(shared):
+    followed(shared)
+    delete_and_restore(shared, "outcomes")
+    assert followed(shared) == [x for x in range(12) if x % 4]
+
+
+def test_not_null_on_outcomes_is_enforced(shared):
+    edit_column(shared, "dest_qmgr", nullable=False)
+    play(shared, ["append"])
+    put_to_unknown_queue(shared)
+    with pytest.raises(InputError, match="dest_qmgr DROP NOT NULL"):
+        shared.route()
+    assert len([*Path(shared.lake.path("outcomes")).glob("*.parquet")]) == 2
+    edit_column(shared, "dest_qmgr", nullable=True)
+    play(shared, [])
+
+
+@pytest.mark.spark
+def test_an_invariant_on_outcomes_is_enforced_by_spark(shared):
+    invariant = json.dumps({"expression": {"expression": "dest_qmgr IS NOT NULL"}})
+    edit_column(shared, "dest_qmgr", metadata={"delta.invariants": invariant})
+    assert "invariant" in unwritable(shared.lake.path("outcomes"), OUTCOMES)
+    put_to_unknown_queue(shared)
+    with pytest.raises(InputError, match=r"violate a constraint.*dest_qmgr"):
+        shared.route("auto")
+    assert shared.lake.count("outcomes") == 3
+
+
+@pytest.mark.spark
+def test_routing_continues_after_a_producer_drops_its_own_column(shared):
+    lake = shared.lake
+    name, more = lake.sql_name("messages"), shared.new_messages()
+    shared.append()
+    lake.spark.sql(f"ALTER TABLE {name} SET TBLPROPERTIES ('delta.columnMapping.mode' = 'name')")
+    lake.spark.sql(f"ALTER TABLE {name} ADD COLUMNS (note string)")
+    assert route(lake, RouteOptions(state_partitions=1)).messages == 4
+    lake.spark.sql(f"ALTER TABLE {name} DROP COLUMN note")
+    lake.append("messages", more)
+    assert route(lake, RouteOptions(state_partitions=1)).messages == 4
+    assert len(dict(shared.results())) == len(shared.results()) == 12
+
+
+@pytest.mark.spark
+def test_the_spark_engine_leaves_no_files_when_the_disk_is_full(shared, monkeypatch):
+    def full(_file):
+        raise CannotWriteError("the disk is full")
+
+    folder = Path(shared.lake.path("outcomes"))
+    before = {*folder.rglob("*")}
+    shared.append()
+    with monkeypatch.context() as patched:
+        patched.setattr(spark_engine, "described", full)
+        with pytest.raises(CannotWriteError):
+            shared.route("spark")
+    assert {*folder.rglob("*")} == before
+    shared.route("spark")
+    files = DeltaTable(folder).get_add_actions(flatten=True)
+    assert sorted(files["max.put_seq"].to_pylist()) == [3, 7]

@@ -1,0 +1,89 @@
+"""Lakes that earlier versions of the package routed, whose memory is in a checkpoint alone."""
+
+import shutil
+import tarfile
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+from pyspark.sql import SparkSession
+from worlds import World, comparable, random_cases
+
+from clwl_spark.errors import EngineError
+from clwl_spark.pipeline.engines.choose import waiting_messages
+from clwl_spark.pipeline.maintenance.restate import restate
+from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.run import RouteOptions, route
+from clwl_spark.settings import read_settings
+from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.periods import Period
+
+GOLDEN = Path(__file__).with_name("golden")
+"""By version of the state: a lake of `random_cases(21, 6)`, batch 0 routed and batch 1 put."""
+CASES = (21, 6)
+CORRECTED = ("C001.QM1", "C005.QM1")
+"""Their stored plans accept puts that are rejected now. They keep those plans (SEMANTICS P45)."""
+
+
+def world_of(spark: SparkSession, folder: Path, version: int) -> World:
+    """The golden lake, with references that have routed what it has."""
+    with tarfile.open(GOLDEN / f"state-{version}.tar.xz") as archive:
+        archive.extractall(folder, filter="data")
+    return World(Lake(spark, str(folder / "lake")), random_cases(*CASES))
+
+
+def of_the_others(rows: Iterable[tuple[object, ...]]) -> Counter[tuple[object, ...]]:
+    """Count the rows, which start with a queue manager, except those of `CORRECTED`."""
+    return Counter({row: count for row, count in Counter(rows).items() if row[0] not in CORRECTED})
+
+
+@pytest.mark.fault(15)
+@pytest.mark.spark
+@pytest.mark.parametrize("version", [1, 2])
+def test_memory_is_taken_over_by_the_next_run(
+    spark: SparkSession, tmp_path: Path, version: int
+) -> None:
+    world = world_of(spark, tmp_path, version)
+    expected = Counter(comparable(row) for at in (0, 1) for row in world.expected(at))
+    stored = world.outcomes()
+    world.route(engine="spark")
+    assert of_the_others(world.outcomes()) == of_the_others(expected)
+    memories = {row["qmgr"] for row in world.lake.read("router_memory").collect()}
+    assert memories == {row["qmgr"] for row in world.lake.read("outcomes").collect()}
+    world.append("messages", world.batch(2))
+    expected.update(comparable(row) for row in world.expected(2))
+    assert world.route(engine="embedded").engine == "embedded"
+    assert of_the_others(world.outcomes()) == of_the_others(expected)
+    assert world.outcomes() >= stored
+    assert verify(world.lake).differences == []
+    assert of_the_others(world.history()) == of_the_others(
+        (x["qmgr"], x["dest_qmgr"], x["channel"], x["dest_seq_number"], x["dest_seq_factor"])
+        for reference in world.references
+        for x in reference.balance_history()
+    )
+
+
+@pytest.mark.spark
+@pytest.mark.parametrize("version", [1, 2])
+def test_it_is_restated_from_its_first_message(spark, tmp_path, version) -> None:
+    world = world_of(spark, tmp_path / "old", version)
+    since = max(x["put_time"] for x in world.lake.rows("outcomes"))
+    assert restate(world.lake, RouteOptions(state_partitions=1), since).period == Period()
+
+    fresh = world_of(spark, tmp_path / "fresh", version)
+    edition = semantics_of(fresh.lake).wanted
+    for table in ("runs", "outcomes", "rejected_messages", "balance_history"):
+        shutil.rmtree(fresh.lake.path(table))
+    route(fresh.lake, RouteOptions(edition, engine="embedded"))
+    assert (world.outcomes(), world.history()) == (fresh.outcomes(), fresh.history())
+    assert verify(world.lake).differences == []
+
+
+def test_spark_has_to_take_it_over(spark: SparkSession, tmp_path: Path) -> None:
+    world = world_of(spark, tmp_path, 2)
+    settings = read_settings(options={"lake": world.lake.root})
+    assert "only in the Spark checkpoint" in waiting_messages(settings).only_spark
+    with pytest.raises(EngineError, match="--engine spark"):
+        world.route()

@@ -1,0 +1,130 @@
+"""Events of commands, by OpenLineage's own client into a file."""
+
+import json
+from types import SimpleNamespace
+
+import pyarrow as pa
+import pytest
+from deltalake import write_deltalake
+
+from clwl_spark.cli import main
+from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.render import lineage
+from clwl_spark.render.lineage import lineage_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES
+
+TOLD = ("--set", "lineage=true", "--quiet")
+
+
+@pytest.fixture
+def events(tmp_path, monkeypatch):
+    """What was told since it was last asked, in order."""
+    file = tmp_path / "events.json"
+    transport = {"type": "file", "log_file_path": str(file), "append": True}
+    for name, value in transport.items():
+        monkeypatch.setenv(f"OPENLINEAGE__TRANSPORT__{name.upper()}", str(value).lower())
+
+    def read():
+        found = [json.loads(x) for x in file.read_text().splitlines()] if file.exists() else []
+        file.unlink(missing_ok=True)
+        return found
+
+    return read
+
+
+def names(datasets):
+    return {x["name"].rpartition("/")[2] for x in datasets}
+
+
+@pytest.mark.usefixtures("spark")
+def test_a_command_tells_what_it_reads_and_what_it_wrote(events, tmp_path):
+    lake = ("--lake", str(tmp_path / "lake"))
+    sizes = ("--messages", "50", "--qmgrs", "4", "--instances", "2")
+    assert main(["generate", *sizes, *lake, *TOLD]) == 0
+    start, end = events()
+    assert (start["eventType"], end["eventType"]) == ("START", "COMPLETE")
+    assert start["run"] == end["run"]
+    assert end["job"] | {"facets": {}} == {"namespace": "clwl", "name": "generate", "facets": {}}
+    assert {"messages", "snapshots", "queues"} <= names(end["outputs"])
+    assert main(["route", *lake, *TOLD]) == 0
+    _, end = events()
+    assert {"queues", "messages"} <= names(end["inputs"])
+    assert {"outcomes", "runs", "router_memory"} <= names(end["outputs"])
+    assert not {"messages", "queues"} & names(end["outputs"])
+    assert {x["namespace"] for x in end["outputs"]} == {"file"}
+    assert main(["explain", "--from", "QM1", "--object", "Q1", *lake, *TOLD]) == 0
+    assert events()[1]["outputs"] == []
+    assert main(["state", *lake, *TOLD]) == 0
+    assert "router_memory" in names(events()[1]["inputs"])
+
+
+def test_outputs_are_what_the_command_wrote_of_hops_too_and_not_what_others_did(
+    events, spark, tmp_path
+):
+    lake = Lake(spark, str(tmp_path))
+    with lineage_of("route", lake, ()):
+        write_deltalake(lake.path("snapshots"), pa.table({"snapshot_id": ["S"]}))
+        lake_at(lake, 2).create([MESSAGES])
+    outputs = names(events()[1]["outputs"])
+    assert outputs == {"messages_hop2"} | (set() if lake.is_embedded else {"snapshots"})
+
+
+def test_a_command_that_is_interrupted_has_not_failed(events, spark, tmp_path):
+    with pytest.raises(KeyboardInterrupt), lineage_of("route", Lake(spark, str(tmp_path)), ()):
+        raise KeyboardInterrupt
+    assert [x["eventType"] for x in events()] == ["START", "ABORT"]
+
+
+@pytest.mark.usefixtures("spark")
+def test_a_command_that_fails_tells_so_and_one_that_is_not_asked_tells_nothing(events, tmp_path):
+    lake = ("--lake", str(tmp_path / "lake"))
+    (tmp_path / "lake").mkdir()
+    assert main(["route", *lake, *TOLD]) == 2
+    assert [x["eventType"] for x in events()] == ["START", "FAIL"]
+    assert main(["route", *lake, "--quiet"]) == 2
+    assert events() == []
+
+
+@pytest.mark.usefixtures("spark")
+def test_a_server_that_does_not_answer_keeps_nobody_from_working(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("OPENLINEAGE__TRANSPORT__TYPE", "file")
+    monkeypatch.setenv("OPENLINEAGE__TRANSPORT__LOG_FILE_PATH", str(tmp_path / "none" / "x"))
+    monkeypatch.setenv("OPENLINEAGE__TRANSPORT__APPEND", "true")
+    lake = ("--lake", str(tmp_path / "lake"))
+    assert main(["init", *lake, "--set", "lineage=true", "--log", "text"]) == 0
+    assert "untold=START" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("root", "expected"),
+    [
+        ("/data/lake", ("file", "/data/lake/runs")),
+        ("file:///data/lake", ("file", "/data/lake/runs")),
+        ("s3a://bucket/lake", ("s3://bucket", "lake/runs")),
+        ("hdfs://node:8020/lake", ("hdfs://node:8020", "/lake/runs")),
+    ],
+)
+def test_folders_have_the_names_that_other_producers_give_them(root, expected):
+    assert lineage._dataset_name(Lake(None, root), "runs") == expected
+
+
+@pytest.mark.parametrize(
+    ("root", "settings", "expected"),
+    [
+        (
+            "main.mq",
+            {"spark.sql.catalog.main.uri": "https://uc/api"},
+            ("unitycatalog://uc", "main.mq.runs"),
+        ),
+        (
+            "spark_catalog.mq",
+            {"hive.metastore.uris": "thrift://a:9083,thrift://b:9083"},
+            ("hive://a:9083", "mq.runs"),
+        ),
+        ("main.mq", {}, ("unitycatalog", "main.mq.runs")),
+    ],
+)
+def test_a_catalog_is_named_by_its_server(root, settings, expected):
+    lake = Lake(SimpleNamespace(conf=settings), root, in_catalog=True)
+    assert lineage._dataset_name(lake, "runs", lineage._catalog_server(lake)) == expected

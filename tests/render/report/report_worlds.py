@@ -1,0 +1,97 @@
+"""Hand-made report data: a day of a parcel service."""
+
+from datetime import UTC, datetime, timedelta
+
+from clwl_spark.analyses.conform.model import Conformity, Disagreement
+from clwl_spark.render.report.data import (
+    ChannelStory,
+    Deviation,
+    FailedPuts,
+    Failures,
+    FlowSeries,
+    Funnel,
+    Head,
+    ObjectShares,
+    ReportData,
+    Share,
+    SnapshotUse,
+    TrafficShift,
+)
+
+FIRST = datetime(2026, 9, 14, 8, tzinfo=UTC)
+HOUR = timedelta(hours=1)
+STEP = 600_000_000
+
+
+def parcels() -> ReportData:
+    """Every section has something to tell; 4,300 outcomes, 50 failed, 7 rejected."""
+    start = int(FIRST.timestamp()) * 1_000_000
+    counts: dict[tuple[int, str | None], int] = {}
+    for step in range(26):
+        counts[start + step * STEP, "DEPOT1"] = 100 if step < 13 else 20
+        counts[start + step * STEP, "DEPOT2"] = 40 if step < 13 else 120
+        counts[start + step * STEP, None] = 3
+    return ReportData(
+        Head(
+            "build/lake", FIRST, FIRST + 4 * HOUR, 4_307, 4_300, 50, 7,
+            snapshots=(
+                SnapshotUse("monday", FIRST - HOUR, 2_000),
+                SnapshotUse("noon", FIRST + 2 * HOUR, 2_300),
+            ),
+        ),
+        (),
+        (
+            ObjectShares(
+                "SHOP1", "PARCEL.IN", 1_400,
+                (
+                    Share("DEPOT1", "FREIGHT.DEPOT1", 1_000, 0.5),
+                    Share("DEPOT2", "FREIGHT.DEPOT2", 300, 0.5),
+                ),
+                100, 5,
+            ),
+            ObjectShares("HUB1", "TARIFF", 500, (Share("HUB1", None, 500),), 0, 1),
+        ),
+        3, 2_000,
+        (
+            Deviation(
+                "SHOP1", "PARCEL.IN", 1_400, 300, "DEPOT1", "FREIGHT.DEPOT1", 0.714, 0.5
+            ),
+        ),
+        (TrafficShift("noon", "SHOP1", "PARCEL.IN", 900, 450, "DEPOT2", "FREIGHT.DEPOT2",
+                      0.25, 0.75),),
+        (ChannelStory("SHOP1", "HUB2", "RETAIL.HUB2", "INACTIVE", "TARIFF", 220),),
+        (
+            ChannelStory(
+                "SHOP1", "DEPOT1", "FREIGHT.DEPOT1.SAT", "RETRYING", "PARCEL.IN", 1_700, 8
+            ),
+        ),
+        Funnel(9_000, {1: 400, 2: 1_200, 8: 1_700, 12: 300, 0: 100}, 3_000),
+        FlowSeries(STEP, ("DEPOT1", "DEPOT2"), counts),
+        Failures(
+            (
+                FailedPuts("SHOP2", "PARCEL.BOOK", "", 2085, 25, 25),
+                FailedPuts("SHOP1", "PARCEL.BOOK", "DEPOT9", 2087, 20, 400),
+                FailedPuts("SHOP1", "fleet/van 7", "", 9999, 1, 1, "TOPIC"),
+            ),
+            4, {"NO_SNAPSHOT": 5, "UNKNOWN_BIND": 2}, {"SHOP3": 12},
+        ),
+    )  # fmt: skip
+
+
+def seen(name: str = "APP1") -> Conformity:
+    """Two queue managers: of one all records agree, of the other 30 of 40; the name is its own."""
+    ends = {"reason": 0, "dest_qmgr": name, "channel": name, "xmitq": None}
+    first = Disagreement(
+        name, 6, "2026-09-14T08:00:05Z", name, ends, {**ends, "dest_qmgr": "SRV2"}, "WEIGHT",
+        f"CLWLWGHT of {name} is 25, not 50", 40, 40, 1,
+        [{"cause": "WEIGHT", "told": name, "fits": 40, "of": 40, "also": [name]}],
+        f"on {name}: DISPLAY CLUSQMGR(*)", candidates=[{"dest_qmgr": name, "why": name}],
+    )  # fmt: skip
+    own, other = {"compared": 40, "agree": 30}, {"compared": 60, "agree": 60}
+    return Conformity(
+        103, 100, 90,
+        [{"qmgr": name, "object_name": name, **own}, {"qmgr": "APP2", "object_name": "Q", **other}],
+        [{"qmgr": name, **own}, {"qmgr": "APP2", **other}],
+        [{"qmgr": name, "channel": name, "predicted": 40, "seen": 40, "agree": 30}],
+        [{"reason": "the message is not in the messages table", "n": 3}], [first],
+    )  # fmt: skip

@@ -1,0 +1,202 @@
+"""What Spark tells of a table that it alone reads is what this process tells from the files."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pyarrow as pa
+import pytest
+from deltalake import DeltaTable, write_deltalake
+from worlds import put_rows
+
+from clwl_spark.cli import main
+from clwl_spark.errors import MissingLakeError
+from clwl_spark.filesystem import access
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
+from clwl_spark.store import spark_tables
+from clwl_spark.store.delta_log import Commit, Offsets
+from clwl_spark.store.history import commits_after
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.protocol import Transaction
+from clwl_spark.store.spark_tables import after_append, writing_through
+from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOTS
+
+pytestmark = pytest.mark.spark
+
+
+@pytest.fixture
+def here(spark, tmp_path):
+    return Lake(spark, str(tmp_path))
+
+
+@pytest.fixture
+def elsewhere(spark, tmp_path):
+    return Lake(spark, f"file:{tmp_path}")
+
+
+def test_commits_tell_whether_a_stream_misses_their_rows(here, elsewhere):
+    place, name = here.path("t"), here.sql_name("t")
+
+    def merge(*ids):
+        merging = DeltaTable(place).merge(pa.table({"id": ids}), "s.id = t.id", "s", "t")
+        merging.when_matched_update_all().when_not_matched_insert_all().execute()
+
+    write_deltalake(place, pa.table({"id": [1, 2, 3]}), mode="append")
+    merge(4, 5)
+    merge(1, 6)
+    DeltaTable(place).optimize.compact()
+    DeltaTable(place).delete("id = 2")
+    write_deltalake(place, pa.table({"id": [1]}), mode="overwrite")
+    here.spark.sql(f"INSERT INTO {name} VALUES (7), (8)")  # noqa: S608
+    here.spark.sql(
+        f"MERGE INTO {name} t USING (FROM range(8, 10)) s ON s.id = t.id "
+        "WHEN MATCHED AND s.id < 0 THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
+    )
+    here.spark.sql(f"DELETE FROM {name}")  # noqa: S608
+    here.spark.sql(f"RESTORE TABLE {name} TO VERSION AS OF 7").collect()
+    wanted = [
+        *(Commit(True, False, 3), Commit(True, False, 2), Commit(True, True, 1)),
+        *(Commit(False, False, 0), Commit(True, False, 0), Commit(True, True)),
+        *(Commit(True, False, 2), Commit(True, True, 1)),
+        *(Commit(True, False, 0), Commit(True, True)),
+    ]
+    assert commits_after(elsewhere, "t", -1) == wanted[::-1]
+    assert commits_after(elsewhere, "t", 1, 2) == [wanted[2]]
+    assert commits_after(elsewhere, "t", 9) == []
+    assert commits_after(here, "t", -1) == wanted
+    DeltaTable(place).create_checkpoint()
+    Path(place, "_delta_log", f"{0:020}.json").unlink()
+    assert [commits_after(x, "t", -1) for x in (here, elsewhere)] == [None, None]
+
+
+def test_a_checkpoint_is_read_alike(spark, tmp_path):
+    end = '{"reservoirId":"T","reservoirVersion":4,"index":-1,"isStartingVersion":false}'
+    folder = tmp_path / "_checkpoints" / "odd [name]"
+    for name in ("offsets/0", "offsets/1", "commits/0", "commits/.1.tmp"):
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(f"v1\n{end}")
+    for offsets in (Offsets(str(folder)), Offsets(str(folder), spark)):
+        assert (offsets.batches(), offsets.done()) == ([0, 1], [0])
+        assert (offsets.has_begun(1), offsets.is_done(1)) == (True, False)
+        assert (offsets.whole_end(1), offsets.whole_end(2)) == (("T", 3), None)
+    assert Offsets(str(tmp_path / "none"), spark).done() == []
+
+
+@pytest.fixture
+def readings(here, monkeypatch):
+    """Gets an entry for each reading of table `snapshots`, which has a row."""
+    here.create([SNAPSHOTS])
+    put_rows(here, "snapshots", [{"snapshot_id": "A", "status": "VALID"}])
+    found, read = [], spark_tables._few_rows
+    monkeypatch.setattr(spark_tables, "_few_rows", lambda x, **y: found.append(x) or read(x, **y))
+    return found
+
+
+def committed_at(lake, seconds):
+    os.utime(max(Path(lake.path("snapshots")).glob("_delta_log/*.json")), (seconds, seconds))
+
+
+def test_a_small_table_is_read_once_until_somebody_writes(here, elsewhere, readings):
+    committed_at(here, 1_700_000_000.5)
+    assert elsewhere.rows("snapshots") == here.rows("snapshots")
+    assert elsewhere.rows("snapshots", "snapshot_id", ["B"]) == []
+    assert rows_at_hand(elsewhere.read("snapshots")).num_rows == 1
+    assert len(readings) == 1
+    put_rows(here, "snapshots", [{"snapshot_id": "B", "status": "VALID"}])
+    assert len(elsewhere.rows("snapshots", "snapshot_id", ["B"])) == 1
+
+
+def test_it_is_read_again_while_another_commit_may_come_in_the_same_second(
+    here, elsewhere, readings, monkeypatch
+):
+    committed_at(here, 1_700_000_000)
+    for seconds in (3600, 3600, 0, 0):
+        monkeypatch.setattr(spark_tables, "_COARSEST_SECONDS", seconds)
+        elsewhere.rows("snapshots")
+    assert len(readings) == 3
+
+
+def test_to_read_it_again_takes_no_job_and_no_look_whether_it_is_there(
+    spark, here, elsewhere, readings, monkeypatch
+):
+    committed_at(here, 1_700_000_000.5)
+    rows = elsewhere.in_memory("snapshots")
+    monkeypatch.setattr("clwl_spark.store.lake.load_if_there", pytest.fail)
+    scheduler = spark.sparkContext._jsc.sc().dagScheduler()
+    jobs = scheduler.numTotalJobs()
+    assert (elsewhere.in_memory("snapshots"), elsewhere.steps()) == (rows, {})
+    assert (scheduler.numTotalJobs(), len(readings)) == (jobs, 1)
+
+
+@pytest.mark.usefixtures("readings")
+def test_one_that_was_read_and_is_gone_has_no_rows(here, elsewhere):
+    assert elsewhere.in_memory("snapshots").num_rows == 1
+    shutil.rmtree(here.path("snapshots"))
+    assert elsewhere.in_memory("snapshots").num_rows == 0
+    with pytest.raises(MissingLakeError):
+        elsewhere.read("snapshots")
+
+
+@pytest.mark.usefixtures("readings")
+def test_a_step_that_comes_later_is_seen(here, elsewhere):
+    assert (len(elsewhere.rows("snapshots")), elsewhere.steps()) == (1, {})
+    here.create([SNAPSHOT_CHANGES])
+    step = {"snapshot_id": "B", "status": "VALID", "base": "A", "changed_tables": "queues"}
+    put_rows(here, "snapshots", [step])
+    assert [*elsewhere.steps()] == ["B"]
+
+
+def test_a_larger_one_is_left_to_spark(here, elsewhere, readings, monkeypatch):
+    monkeypatch.setattr(spark_tables, "SMALL_ROWS", 0)
+    assert elsewhere.few_in_memory("snapshots") is None
+    assert elsewhere.rows("snapshots") == here.rows("snapshots")
+    assert readings
+
+
+def test_so_is_a_view(spark):
+    spark.sql("CREATE VIEW of_others AS SELECT 1 AS id")
+    try:
+        assert spark_tables.small_table(spark, "of_others", pytest.fail) is None
+    finally:
+        spark.sql("DROP VIEW of_others")
+
+
+@pytest.mark.parametrize("lake", ["s3a://b/l", "abfss://c@a.dfs.core.windows.net/l", "gs://b/l"])
+@pytest.mark.usefixtures("spark")
+def test_a_store_is_left_to_spark_whose_missing_connector_is_named(lake, capsys):
+    nobody = ["--set", "storage.endpoint=http://127.0.0.1:1", "--set", "storage.retries=0"]
+    try:
+        assert main(["route", "--lake", lake, *nobody]) == 2
+    finally:
+        access.use(access.Storage())
+    assert "add its JARs to spark.jars" in capsys.readouterr().err
+
+
+def test_own_writes_are_not_read_back_but_those_of_others_are(here, elsewhere, readings):
+    def row(name, status="VALID"):
+        given = [{"snapshot_id": name, "status": status}]
+        return pa.Table.from_pylist(given, here.arrow_schema("snapshots"))
+
+    def assert_current():
+        rows, wanted = (x.in_memory("snapshots").sort_by("snapshot_id") for x in (elsewhere, here))
+        assert rows.to_pylist() == wanted.to_pylist()
+
+    assert_current()
+    once = Transaction("test", 1)
+    elsewhere.append("snapshots", row("B"), once)
+    elsewhere.append("snapshots", row("skipped"), once)
+    elsewhere.merge("snapshots", pa.concat_tables([row("A", "QUARANTINED"), row("C")]))
+    elsewhere.replace("snapshots", row("B", "QUARANTINED"), "snapshot_id", ["B", "C"])
+    assert_current()
+    assert elsewhere.version("snapshots") == here.version("snapshots")
+    assert len(readings) <= 3  # 1, unless a commit falls on a whole second
+
+    # A rival commits during the write: with the same transaction, or in addition.
+    name, frame = elsewhere.sql_name("snapshots"), frame_from_arrow(here.spark, row("mine"))
+    with writing_through(here.spark, name, frame, after_append, may_be_skipped=True):
+        here.append("snapshots", row("rival"))
+    assert_current()
+    with writing_through(here.spark, name, frame, after_append):
+        here.append("snapshots", row("mine"))
+        here.append("snapshots", row("another"))
+    assert_current()
