@@ -24,8 +24,8 @@ pytestmark = pytest.mark.fault(26)
 PROGRAM = """
 import signal, time
 signal.signal(signal.SIGINT, signal.default_int_handler)
-from clwl_spark.pipeline.engines import fitness
-fitness.HERE_ROWS = 0
+from clwl_spark.pipeline.engines import choose
+choose.HERE_ROWS = 0
 from clwl_spark.cli import program, work
 work.start_soon = lambda start=work.start_soon: (start(), time.sleep(120))
 program()

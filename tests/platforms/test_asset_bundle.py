@@ -23,7 +23,7 @@ print(json.dumps(Job.from_dict(json.load(sys.stdin)).as_dict()))
 SESSION = """
 import tomllib
 from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.conf import SMALL_WORK
 with open({config!r}, "rb") as file:
     given = {{f"spark.{{x}}": y for x, y in tomllib.load(file)["spark"].items()}}
 running = spark_session({{**SMALL_WORK, **given}})

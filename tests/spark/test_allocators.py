@@ -6,7 +6,7 @@ import pytest
 
 THREAD_AND_STATISTICS = """
 import ctypes, threading
-from clwl_spark.spark.allocators import prepare_long_run
+from clwl_spark.spark.machine import prepare_long_run
 
 prepare_long_run()
 thread = threading.Thread(target=bytearray, args=(10_000,))

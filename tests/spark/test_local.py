@@ -18,7 +18,7 @@ PROGRAM = """
 import json, os, sys, tempfile, time
 from pyspark.sql import SparkSession
 from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.conf import SMALL_WORK
 
 def numbered(rows):
     import clwl_spark.errors

@@ -15,7 +15,7 @@ from clwl_spark.spark.machine import PREFIXES, TemporaryFolder
 
 HOLDS = """
 import sys
-from clwl_spark.spark.temporary import TemporaryFolder
+from clwl_spark.spark.machine import TemporaryFolder
 print(TemporaryFolder(sys.argv[1]).path, flush=True)
 sys.stdin.read()
 """

@@ -31,7 +31,7 @@ from traffic.reader_samples import (
 )
 from traffic.tool_texts import ALL
 
-from clwl_spark.mq.traffic import read as traffic
+from clwl_spark.mq import traffic
 from clwl_spark.mq.traffic.read import is_recorded, records_of
 from clwl_spark.text.encoding import decode
 from clwl_spark.traffic.ledger import LoadedContents

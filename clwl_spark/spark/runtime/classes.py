@@ -25,7 +25,7 @@ _QUIET: Final = "-Xlog:cds*=off -Xlog:class+path=off"
 _SESSION: Final = """
 import sys
 from clwl_spark.spark.local import spark_session
-from clwl_spark.spark.local_settings import SMALL_WORK
+from clwl_spark.spark.conf import SMALL_WORK
 
 with spark_session({**SMALL_WORK, "spark.master": "local[2]"}) as spark:
     rows = spark.range(1000).selectExpr("id", "cast(id % 7 AS string) AS name")
