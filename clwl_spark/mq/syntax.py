@@ -50,6 +50,11 @@ def cook_list(value: str) -> list[str]:
     return list(dict.fromkeys(name for name in names if name))
 
 
+def split_conname(conname: str | None) -> list[str]:
+    """Return the addresses in a CONNAME for comparison: in order, in lower case, without blanks."""
+    return [x for x in (conname or "").lower().replace(" ", "").split(",") if x]
+
+
 # MERGED syntax:
 # The rules of MQSC: which parameters each command takes, with which values.
 #

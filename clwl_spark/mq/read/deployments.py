@@ -14,6 +14,7 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse
 from clwl_spark.mq.read.records import Event, PieceRefusedError, Reject, Script, TextState
+from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
 from clwl_spark.text.parsers import YamlError, load_yaml
@@ -375,4 +376,4 @@ def with_repository_names(
 
 
 def _addresses(conname: str) -> set[str]:
-    return {x.removesuffix("(1414)") for x in conname.lower().replace(" ", "").split(",")} - {""}
+    return {x.removesuffix("(1414)") for x in split_conname(conname)} - {""}
