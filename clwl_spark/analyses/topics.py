@@ -34,7 +34,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, SUBSCRIPTIONS, TOPIC_CONFLICTS, TOPIC_COSTS, TOPICS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import (
+from clwl_spark.tables.topics import (
     ATTRIBUTE,
     CODE,
     DIRECT_CHANNELS,

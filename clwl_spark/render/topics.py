@@ -11,7 +11,7 @@ from clwl_spark.analyses.topics import STAYS, TopicCost, TopicDesign
 from clwl_spark.mq.vocabulary import ClusterRoute
 from clwl_spark.render.terminal import Listing
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import (
+from clwl_spark.tables.topics import (
     ATTRIBUTE,
     CODE,
     DIRECT_CHANNELS,

@@ -18,18 +18,14 @@ from clwl_spark.tables.administration import (
 )
 from clwl_spark.tables.analyses import (
     CHANNEL_EVENTS,
-    GATE_FAILURES,
-    GATE_RESULTS,
-    OBSERVED_COUNTS,
     REALLOCATION_CHOICES,
     REALLOCATION_EVENTS,
     REALLOCATIONS,
     SWITCHED_MESSAGES,
     SWITCHES,
-    TOPIC_CONFLICTS,
-    TOPIC_COSTS,
 )
 from clwl_spark.tables.declare import Column, Table
+from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
     HOP_BATCHES,
     HOP_ENDINGS,
@@ -43,6 +39,7 @@ from clwl_spark.tables.loading import (
     COUNTER_READINGS,
     LOAD_REJECTS,
     LOADS,
+    OBSERVED_COUNTS,
     OBSERVED_ROUTES,
     REPEATED_PUTS,
     STATUS_EVENTS,
@@ -62,6 +59,7 @@ from clwl_spark.tables.runs import (
     SAVED_STATES,
     SNAPSHOT_RESETS,
 )
+from clwl_spark.tables.topics import TOPIC_CONFLICTS, TOPIC_COSTS
 from clwl_spark.tables.topology import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,

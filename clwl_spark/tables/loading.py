@@ -159,3 +159,36 @@ COUNTER_READINGS: Final = Table(
         text(c.SOURCE, "Source of the record"),
     ),
 )
+
+OBSERVED_COUNTS: Final = Table(
+    "observed_counts",
+    "One row per message count that MQ reported for a channel or queue over an interval",
+    (
+        key(c.QMGR, "Queue manager that counted"),
+        Column(
+            c.OBJECT_TYPE,
+            "string",
+            "CHANNEL = messages sent over a CLUSSDR (CHSTATUS MSGS); QUEUE = put to a queue",
+            True,
+            "object_type IN ('CHANNEL', 'QUEUE')",
+            "is not one of 'CHANNEL', 'QUEUE'",
+        ),
+        key(c.OBJECT_NAME, "Channel or queue"),
+        key(
+            c.REMOTE_QMGR,
+            "Queue manager at the other end of the channel; blank = unknown, or the object is "
+            "a queue",
+        ),
+        key("from_time", "Start of the interval", "timestamp"),
+        key("to_time", "End of the interval (exclusive)", "timestamp"),
+        Column(
+            "messages",
+            "bigint",
+            "Number of messages",
+            False,
+            "messages IS NULL OR messages >= 0",
+            "is negative",
+        ),
+        text(c.SOURCE, "Source of the count"),
+    ),
+)

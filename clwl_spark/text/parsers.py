@@ -16,7 +16,6 @@ from clwl_spark.text import limits
 # The JSON parser for users' files. Every fault, excessive nesting too, is a JSONDecodeError.
 
 
-TOO_DEEP: Final = limits.TOO_DEEP
 _ESCAPED: Final = re.compile(rb"\\.")
 _STRING: Final = re.compile(rb'"[^"\n]*"?')
 _BRACKETS: Final = bytes.maketrans(b"[]{}", b"()()")
@@ -33,12 +32,12 @@ class JsonDecoder(json.JSONDecoder):
         except json.JSONDecodeError:
             raise
         except RecursionError:
-            raise json.JSONDecodeError(TOO_DEEP, s, idx) from None
+            raise json.JSONDecodeError(limits.TOO_DEEP, s, idx) from None
         except ValueError as error:
             raise json.JSONDecodeError("a number has too many digits", s, idx) from error
         is_large = s.count("{", idx, end) + s.count("[", idx, end) > limits.NESTING
         if is_large and is_too_deep(s[idx:end].encode(errors="replace")):
-            raise json.JSONDecodeError(TOO_DEEP, s, idx)
+            raise json.JSONDecodeError(limits.TOO_DEEP, s, idx)
         return value, end
 
 

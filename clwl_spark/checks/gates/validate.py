@@ -62,7 +62,7 @@ from clwl_spark.tables import (
     TABLES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import DIGEST, REPORT
+from clwl_spark.tables.gates import DIGEST, REPORT
 from clwl_spark.tables.require import require
 from clwl_spark.version import __version__
 

@@ -21,7 +21,8 @@ from clwl_spark.mq.traffic.records import (
 )
 from clwl_spark.mq.traffic.spans import is_of_spans, span_records
 from clwl_spark.text.encoding import decode
-from clwl_spark.text.parsers import TOO_DEEP, JsonDecoder
+from clwl_spark.text.limits import TOO_DEEP
+from clwl_spark.text.parsers import JsonDecoder
 
 # MERGED documents:
 # The JSON documents of a text, one after the other, and where they begin and end.

@@ -21,7 +21,7 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import JUDGED_AT, SNAPSHOT_LOADED_AT
+from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import moment_text
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED

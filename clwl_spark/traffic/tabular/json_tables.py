@@ -19,7 +19,8 @@ from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.mq.traffic.read import Bytes, is_truncated_document
 from clwl_spark.rows import Row
 from clwl_spark.text import limits
-from clwl_spark.text.parsers import DECODER, TOO_DEEP, is_too_deep, load_json
+from clwl_spark.text.limits import TOO_DEEP
+from clwl_spark.text.parsers import DECODER, is_too_deep, load_json
 from clwl_spark.traffic.spool import TableSpool, end_of_line
 from clwl_spark.traffic.tabular.file_table import (
     LINES,
