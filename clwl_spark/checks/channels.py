@@ -18,7 +18,6 @@ from clwl_spark.paths.connections import (
 )
 from clwl_spark.paths.model import Answer, Obstacle
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -29,6 +28,7 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 DOWN: Final = ("RETRYING", "STOPPED", "PAUSED")
 _STATUS_TABLES: Final = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)

@@ -10,7 +10,7 @@ from typing import Final
 from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
 from clwl_spark.checks.usage import Shares, Usage, if_used
 from clwl_spark.mq import commands
-from clwl_spark.mq.vocabulary import FailedStep, QueueType
+from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network, per_network
@@ -20,7 +20,6 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
 
 _NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
 

@@ -13,11 +13,12 @@ from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import listed, object_text
+from clwl_spark.paths.put_plans import object_text
 from clwl_spark.paths.queues import shadowed
 from clwl_spark.rows import Row
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 _PREFERENCES: Final = {
     3: (c.CLWLRANK, c.CHANNEL_RANK),

@@ -25,10 +25,10 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import Answer, Check, Obstacle
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.rows import Row
 from clwl_spark.tables import AUTHORITIES
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 _PRIVILEGED: Final = frozenset({"", "mqm", "MUSR_MQADMIN", "QMQM"})
 """A blank user is that of the channel's process."""

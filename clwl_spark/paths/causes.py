@@ -13,12 +13,13 @@ from clwl_spark.mq.syntax import named
 from clwl_spark.mq.vocabulary import SCTQ, DefBind, FailedStep, PlanKind, QueueType, Reason, Usage
 from clwl_spark.paths.model import Diagnosis
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import PlannedPut, listed, object_text
+from clwl_spark.paths.put_plans import PlannedPut, object_text
 from clwl_spark.paths.queues import dead_lettering
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 # MERGED instances:
 # Why a queue that exists in the snapshot is not a candidate of a put.

@@ -14,6 +14,7 @@ from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
     TIER_OF_WAITING,
     ChannelType,
+    Disposition,
     Reason,
 )
 from clwl_spark.paths.connections import Connection, can_put, can_start
@@ -31,7 +32,6 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
 
 _LONG_BACKLOG: Final = 1_000
 

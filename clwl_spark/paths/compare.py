@@ -6,14 +6,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from clwl_spark.mq.vocabulary import FailedStep
+from clwl_spark.mq.vocabulary import Disposition, FailedStep
 from clwl_spark.paths.flows import Endings, Flow
 from clwl_spark.paths.model import ARRIVED, Ending, Put
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
+from clwl_spark.text.lists import listed
 
 _TOLERANCE: Final = 1e-9
 

@@ -13,7 +13,6 @@ from clwl_spark.mq.vocabulary import CLIENT_CHANNELS, SCTQ, STATUS_TIERS, Object
 from clwl_spark.paths.access import Entrance, admission, authority, changed_identity, names_senders
 from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Put
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -25,6 +24,7 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 # MERGED triggering:
 # Whether a message on a transmission queue starts its channel.

@@ -6,7 +6,15 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from clwl_spark.mq.algorithm.resolution import Request, header_qmgr
-from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, PlanKind, QueueType, Via
+from clwl_spark.mq.vocabulary import (
+    ClusterRoute,
+    Disposition,
+    End,
+    ObjectType,
+    PlanKind,
+    QueueType,
+    Via,
+)
 from clwl_spark.paths.flows import Flow, Step, arrivals_of, flow_of, step_of
 from clwl_spark.paths.model import MOST_HOPS, Branch, Ending, Hop, Put, WayEnd
 from clwl_spark.paths.network import Network, with_later_hops
@@ -17,7 +25,6 @@ from clwl_spark.rows import Row
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import as_it_is
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition, End
 
 # MERGED hops:
 # Where each route of a planned put leads: to the next put, or to the end of the path.

@@ -14,6 +14,8 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     ClusterRoute,
+    Disposition,
+    End,
     ObjectType,
     PlanKind,
     QueueType,
@@ -52,7 +54,6 @@ from clwl_spark.paths.queues import (
 from clwl_spark.rows import Row
 from clwl_spark.tables import QUEUES, TOPICS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition, End
 
 # MERGED chances:
 # Where a message ends that goes from place to place by chance. Pure Python and numpy, no Spark.

@@ -11,6 +11,7 @@ from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
     ChannelType,
+    Disposition,
     FailedStep,
     ObjectType,
     PlanKind,
@@ -21,7 +22,7 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.paths.causes import StaleEntry, diagnosis_of, stale_queues, stale_topics
 from clwl_spark.paths.model import ANY_QUEUE, Diagnosis, Ending, Hit, Hits, Hop, refused, unknown
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, listed, topic_string
+from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, topic_string
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_of
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -34,7 +35,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
+from clwl_spark.text.lists import listed
 
 # MERGED repositories:
 # Whether a snapshot shows that a queue manager can reach the full repositories of a cluster.

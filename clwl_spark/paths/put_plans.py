@@ -34,7 +34,6 @@ from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
 from clwl_spark.spark.materialize import Materialize, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed as listed  # noqa: PLC0414
 
 # MERGED planned_put:
 # A planned put together with its snapshot: the input of causes and caveats.

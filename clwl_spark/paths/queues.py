@@ -12,6 +12,7 @@ from clwl_spark.mq.attributes import default_of
 from clwl_spark.mq.syntax import LONGEST_MESSAGE
 from clwl_spark.mq.vocabulary import (
     SHARED,
+    Disposition,
     FailedStep,
     PlanKind,
     QueueType,
@@ -22,7 +23,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.model import Ending, refused, unknown
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, listed
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut
 from clwl_spark.planning.topic_tree import handed_to
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.applications import ApplicationFinding, application_findings
@@ -39,7 +40,7 @@ from clwl_spark.tables import (
     QUEUES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
+from clwl_spark.text.lists import listed
 
 # MERGED readers:
 # Find out whether anything reads the queue instances that messages go to.

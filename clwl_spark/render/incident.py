@@ -8,13 +8,13 @@ from rich.text import Text
 
 from clwl_spark.analyses.incident.model import Incident, IncidentPut, IncidentWay
 from clwl_spark.mq.vocabulary import Via, reason_text
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.diagnose import cause_lines
 from clwl_spark.render.dispositions import disposition_lines
 from clwl_spark.render.snapshots import by_object, object_line, place_of
 from clwl_spark.render.terminal import Listing, counted
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.text.lists import listed
 
 
 def render(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:

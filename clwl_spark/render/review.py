@@ -13,10 +13,10 @@ from rich.text import Text
 from clwl_spark.analyses.review.result import ACCEPT_FILE, BackOut, Kind, Review, opened_name
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.filesystem.git import SourceLinks
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.terminal import printable
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.text.lists import listed
 
 # MERGED review:
 # A review for a terminal and as JUnit XML, and the texts that all formats share.

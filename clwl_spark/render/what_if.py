@@ -19,12 +19,12 @@ from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.paths.compare import Comparison, Impact
 from clwl_spark.paths.model import Ending
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Verdict, assess
 from clwl_spark.render.terminal import Listing, counted
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 # MERGED advise:
 # The results of `advise` as text.

@@ -51,7 +51,6 @@ from clwl_spark.paths.changes.apply import with_current_views
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, network_of
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.render.output_files import write_whole
 from clwl_spark.render.review import review_junit
 from clwl_spark.rows import Row
@@ -63,6 +62,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 from clwl_spark.traffic.load import read_files as read_traffic
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.options import reading_of

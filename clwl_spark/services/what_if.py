@@ -39,7 +39,6 @@ from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points, network_of
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import of_lake, route_options
@@ -60,6 +59,7 @@ from clwl_spark.tables import (
     TOPOLOGY_TABLES,
     WITH_MESSAGES,
 )
+from clwl_spark.text.lists import listed
 from clwl_spark.time_options import Moment
 
 _Answer = TypeVar("_Answer", Explanation, Trace)

@@ -29,14 +29,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.causes import exclusions, instances
 from clwl_spark.paths.opens import repository_problem
-from clwl_spark.paths.put_plans import (
-    UNKNOWN_NAMES,
-    PlannedPut,
-    PutPlan,
-    listed,
-    object_text,
-    topic_string,
-)
+from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, PutPlan, object_text, topic_string
 from clwl_spark.planning.put_authority import PutPermission, put_authority
 from clwl_spark.planning.topic_tree import REACH, STRING, scopes_with_origin
 from clwl_spark.planning.topics import matching_topics, published
@@ -55,6 +48,7 @@ from clwl_spark.tables import (
     TOPICS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 # MERGED authority:
 # Which profiles decide whether an application may make a put: a note of an explanation.

@@ -44,7 +44,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import walk
 from clwl_spark.paths.model import MOST_HOPS, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan, listed
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
 from clwl_spark.paths.queues import (
     ReaderState,
     applications_near,
@@ -63,6 +63,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.text.lists import listed
 from clwl_spark.time_options import Moment, micros_before, micros_if
 
 # MERGED flows:

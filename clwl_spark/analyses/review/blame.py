@@ -12,7 +12,7 @@ from clwl_spark.analyses.review.edits import AUTHREC, Edit
 from clwl_spark.analyses.review.statements import Key, Statement
 from clwl_spark.checks.findings import Cause
 from clwl_spark.mq.attributes import effective, steering
-from clwl_spark.mq.vocabulary import CHLAUTH, ObjectType, QmType, TargetType
+from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.scope import AT, NAME, PUBLICATION, TO, Node, edges, is_implicit
 from clwl_spark.paths.compare import FlowChange
@@ -23,7 +23,6 @@ from clwl_spark.paths.put_plans import topic_string
 from clwl_spark.snapshots.snapshot import LEADS_TO, Condition, every_row
 from clwl_spark.tables import AUTHORITIES, MESSAGE_CHANNELS, QUEUES, SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
 
 # MERGED steps:
 # Find the commands of a script that each put can meet, without applying or planning any.

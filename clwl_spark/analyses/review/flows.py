@@ -12,7 +12,7 @@ from clwl_spark.analyses.review.statements import Statement
 from clwl_spark.checks.findings import Cause, Finding, affected_flows
 from clwl_spark.mq import commands
 from clwl_spark.mq.read.security import is_about
-from clwl_spark.mq.vocabulary import CHLAUTH, QmType, Reason
+from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, QmType, Reason
 from clwl_spark.paths.access import has_all_rules
 from clwl_spark.paths.changes.effect import Effect, lost_sources
 from clwl_spark.paths.changes.outages import single_points_of_failure
@@ -20,12 +20,12 @@ from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Put
 from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES, listed
+from clwl_spark.paths.put_plans import UNKNOWN_NAMES
 from clwl_spark.paths.queues import Subscription
 from clwl_spark.paths.verdicts import Verdict, percent
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
+from clwl_spark.text.lists import listed
 
 # MERGED flows:
 # Describe how flows differ, grouped by the commands that are responsible.

@@ -21,6 +21,7 @@ from clwl_spark.analyses.review.scripts import applied
 from clwl_spark.analyses.review.statements import Statement
 from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.errors import first_names
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
@@ -28,7 +29,6 @@ from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.tables.hops import Disposition
 
 _MOST_ORDERS: Final = 20
 """Other orders to try before reporting that no safe one was found."""

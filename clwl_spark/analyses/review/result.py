@@ -12,10 +12,10 @@ from clwl_spark.checks.findings import AffectedFlow, Cause, Finding, Impact, ran
 from clwl_spark.errors import InputError
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 from clwl_spark.small_files import read_small_text
+from clwl_spark.text.lists import listed
 
 # MERGED result:
 # The result of a review: its findings, and the verdict that follows from them.

@@ -25,11 +25,11 @@ from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Verdict, assumption_of
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 _SMALL_ESTATE: Final = 150_000
 """Up to this product of queues and queue managers, old problems are counted in every flow."""

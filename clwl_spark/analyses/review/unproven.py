@@ -37,7 +37,6 @@ from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import listed
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.tables import (
     AUTHORITIES,
@@ -51,6 +50,7 @@ from clwl_spark.tables import (
     SUBSCRIPTIONS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 _SYSTEM: Final = "SYSTEM."
 _TEMPLATES: Final = {name for (_, subtype), name in DEFAULT_OBJECTS.items() if subtype != "QMODEL"}

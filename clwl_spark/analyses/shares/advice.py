@@ -22,13 +22,14 @@ from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, Que
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, listed
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Condition, among
 from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
 
 Channel = tuple[str, str]
 _BEFORE = "before"

@@ -13,7 +13,7 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Bind, RejectError, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put, ranked, unknown
-from clwl_spark.paths.put_plans import PutPlan, listed, planned
+from clwl_spark.paths.put_plans import PutPlan, planned
 from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_about, verdict_of
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
@@ -38,6 +38,7 @@ from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import AT_QMGR, Disposition
+from clwl_spark.text.lists import listed
 
 # MERGED stored_outcomes:
 # Follow outcomes that a lake stores. Their messages' options are in another table.
