@@ -34,25 +34,6 @@ from clwl_spark.tables import columns as c
 
 ALIAS_RANK: Final = "alias_rank"
 ALIAS_PRTY: Final = "alias_prty"
-COLUMNS: Final = (
-    c.PLAN_ID,
-    c.CHOICE,
-    c.KIND,
-    *VIEW_KEY,
-    c.DEST_QMGR,
-    c.DEST_OBJECT,
-    c.INSTANCE_CLUSTER,
-    c.IS_LOCAL,
-    c.IS_ALIAS,
-    ALIAS_RANK,
-    ALIAS_PRTY,
-    c.QUEUE_RANK,
-    c.QUEUE_PRTY,
-    c.PUT_ENABLED,
-    c.USES_LOCAL,
-    c.REASON,
-    c.FIRST_OPEN,
-)
 
 
 def queue_instances(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:

@@ -84,16 +84,16 @@ _RESOLVED: Final = (
 class LookupContext:
     """What requests of every type are looked up in: the senders, the tables, and how."""
 
-    known: DataFrame
+    senders: DataFrame
     topology: TopologyFrames
     edition: Edition
     is_onward: bool
-    keep: Materialize
+    materialize: Materialize
 
     def channels(self, known: DataFrame, ends: DataFrame) -> DataFrame:
         """`channels_asked` with status."""
         in_view = channels_asked(known, self.topology, ends)
-        return self.keep(with_channel_status(in_view, self.topology, ends))
+        return self.materialize(with_channel_status(in_view, self.topology, ends))
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,7 @@ class LookupResult:
 
 def _look_up_queues(requests: DataFrame, looking: LookupContext) -> LookupResult:
     """Puts to queues."""
-    known, topology, keep = looking.known, looking.topology, looking.keep
+    known, topology, keep = looking.senders, looking.topology, looking.materialize
     queues = keep(_resolved_queues(requests, known, topology, keep))
     parts = [
         instances_of(queues.where(F.col(c.KIND) == kind).drop(c.KIND), known, topology)
@@ -141,8 +141,8 @@ def _with_topic_aliases(
 ) -> LookupResult:
     """Plan the puts that resolve to a topic object as publications; 2082 if there is none."""
     is_alias = F.col(c.KIND) == PlanKind.TOPIC.value
-    requests = looking.keep(
-        aliased_publications(queues.where(is_alias), looking.known, looking.topology)
+    requests = looking.materialize(
+        aliased_publications(queues.where(is_alias), looking.senders, looking.topology)
     )
     unknown = {
         c.REASON: F.lit(Reason.UNKNOWN_ALIAS_BASE_Q.value),
@@ -159,7 +159,7 @@ def _with_topic_aliases(
         .join(requests.select(c.PLAN_ID, F.col(c.OBJECT_NAME).alias(c.TOPICSTR)), c.PLAN_ID)
     )
     return LookupResult(
-        looking.keep(others.unionByName(resolved)),
+        looking.materialize(others.unionByName(resolved)),
         puts.candidates.unionByName(topics.candidates),
         puts.opened.union(topics.opened),
     )
@@ -178,17 +178,19 @@ def _of_kinds(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
 def _look_up_topics(requests: DataFrame, looking: LookupContext) -> LookupResult:
     """Publications."""
     topology, edition = looking.topology, looking.edition
-    known = looking.known.join(requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
+    known = looking.senders.join(requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
     requests = published(requests, is_onward=looking.is_onward)
-    matched = looking.keep(matching_topics(requests, known, topology))
-    ends = broadcast_if_small(topic_ends(matched, topology), looking.keep)
+    matched = looking.materialize(matching_topics(requests, known, topology))
+    ends = broadcast_if_small(topic_ends(matched, topology), looking.materialize)
     channels = looking.channels(known, ends)
     going = not_kept_local(requests, matched, known, topology, edition)
-    chosen = looking.keep(destinations(going, channels, topology, edition, looking.keep))
+    chosen = looking.materialize(
+        destinations(going, channels, topology, edition, looking.materialize)
+    )
     disabled = None
     if has_row(topology.topics, lambda col: ~col(c.PUB_ENABLED)):
-        disabled = looking.keep(rejected(requests, chosen, known, topology))
-        chosen = looking.keep(chosen.join(disabled, c.PLAN_ID, "left_anti"))
+        disabled = looking.materialize(rejected(requests, chosen, known, topology))
+        chosen = looking.materialize(chosen.join(disabled, c.PLAN_ID, "left_anti"))
     instances = topic_instances(chosen)
     return LookupResult(
         topic_resolutions(requests, matched, chosen, disabled),
@@ -376,10 +378,6 @@ def patched(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> Da
 # Requests become plans: resolve the name, gather the candidates, apply the rules.
 #
 # Plans, not messages, meet the rules: distinct requests are few, messages are many.
-
-
-# Intermediate frames are materialized because Spark would otherwise recompute them for each later
-# step, which makes planning about seven times slower.
 
 
 _CHOOSING: Final = (PlanKind.QUEUE.value, PlanKind.QMGR.value, PlanKind.TOPIC.value)

@@ -243,28 +243,28 @@ class Answers:
 
     def __init__(self, plans: BucketPlans) -> None:
         """None yet, of these plans."""
-        self._named = AnswerCodes(plans)
-        self.codes = self._named.codes
+        self._coder = AnswerCodes(plans)
+        self.codes = self._coder.codes
         self._rows = Numbering()
-        self._known = ANSWER_SCHEMA.empty_table()
+        self._table = ANSWER_SCHEMA.empty_table()
         self._all: CodedAnswers | None = None
 
     def of_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
         """The answers of distinct codes: all that are known, where these are most of them."""
         rows = self.learn(codes)
-        if self._known.num_rows <= _MOST * len(codes):
-            self._all = self._all or _coded(self._known, rows)
+        if self._table.num_rows <= _MOST * len(codes):
+            self._all = self._all or _coded(self._table, rows)
             return replace(self._all, row=rows)
-        table = _compact(self._known.take(pa.array(rows)))
+        table = _compact(self._table.take(pa.array(rows)))
         return _coded(table, np.arange(len(codes), dtype=np.int32))
 
     def learn(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
         """(codes,) the row of each distinct code's answer; those not met before are worked out."""
         rows = self._rows.of(codes).astype(np.int32)
-        new = np.sort(codes[rows >= self._known.num_rows])
+        new = np.sort(codes[rows >= self._table.num_rows])
         if len(new):
-            tables = pa.concat_tables([self._known, self._named.answers(new)])
-            self._known = tables.unify_dictionaries().combine_chunks()
+            tables = pa.concat_tables([self._table, self._coder.answers(new)])
+            self._table = tables.unify_dictionaries().combine_chunks()
             self._all = None
         return rows
 

@@ -90,19 +90,19 @@ class Numbering:
 
     def __init__(self) -> None:
         """None yet."""
-        self._known = pd.Index([], dtype=np.int64)
+        self._values = pd.Index([], dtype=np.int64)
 
     def __len__(self) -> int:
-        return len(self._known)
+        return len(self._values)
 
     def of(self, values: NDArray[np.int64]) -> NDArray[np.int64]:
         """(values,) their numbers; values without one get the next."""
-        numbers: NDArray[np.int64] = self._known.get_indexer(pd.Index(values))
+        numbers: NDArray[np.int64] = self._values.get_indexer(pd.Index(values))
         is_new = numbers < 0
         if is_new.any():
             at, new = pd.factorize(values[is_new], sort=True)
-            numbers[is_new] = len(self._known) + at
-            self._known = pd.Index(np.concatenate([self._known, new]))
+            numbers[is_new] = len(self._values) + at
+            self._values = pd.Index(np.concatenate([self._values, new]))
         return numbers
 
 
@@ -117,10 +117,6 @@ class Numbering:
 #
 # A bucket is the queue managers whose memory is one state. Each block has its cost, whatever is in
 # it, and so has each state: thousands of queue managers share a few.
-
-
-# Each block has a fixed cost of about 0.5 ms, so queue managers share buckets instead of having
-# one state and one block each.
 
 
 BUCKET: Final = "bucket"

@@ -86,9 +86,9 @@ class Bucket:
             message_exit: `module:function` that is asked for each message; blank = none.
         """
         self._exit = load_message_exit(message_exit)
-        self._memories = memories
+        self._states = memories
         self._form = form
-        self._pins = pins
+        self._refs = pins
         self._binding = binding
         self._spool = Spool(memory_mib)
         self._plan_ids: set[int] = set()
@@ -122,12 +122,12 @@ class Bucket:
                 ids = pa.table({c.PLAN_ID: pa.array(sorted(missing), pa.int64())})
                 yield RoutedBlock(KIND_MISSING, data=to_ipc(ids))
                 return
-            known = self._memories
+            known = self._states
             memories = {
                 x: from_bytes(known[x], x) if x in known else RoutingState() for x in documents
             }
             batch = _BucketBatch(
-                documents, memories, self._pins, self._binding, self._form, self._exit
+                documents, memories, self._refs, self._binding, self._form, self._exit
             )
             if earlier is not None:
                 batch.refuse_duplicates(earlier)
@@ -163,24 +163,24 @@ class _BucketBatch:
         plans = self._plans = read_facts(documents, snapshots, restored)
         self._exit = message_exit
         self._form = form
-        self._memories = memories
+        self._states = memories
         self._ttl = binding.ttl
         self.chosen: dict[str, pa.Table] = {}
         self._bindings = Bindings(
             plans, [*stored.values()], restored, shares_null_opens=binding.shares_null_opens
         )
-        self._in_force = in_force(pins)
+        self._schedule = in_force(pins)
         self._senders = [
             Sender(plans, at, memories[x], snapshots) for at, x in enumerate(plans.qmgrs)
         ]
         self._answers = Answers(plans)
-        self._pieces = Pieces(self._answers, form, self._in_force)
-        self._own_opens: Counter[int] = Counter()
+        self._outcomes = Pieces(self._answers, form, self._schedule)
+        self._separate_opens: Counter[int] = Counter()
         self._duplicates = DuplicateFilter((), (), None)
 
     def refuse_duplicates(self, earlier: RoutedKeys) -> None:
         """Set duplicates aside from here on; see `DuplicateFilter`."""
-        highest = [self._memories[x].highest_put_seq for x in self._plans.qmgrs]
+        highest = [self._states[x].highest_put_seq for x in self._plans.qmgrs]
         self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
@@ -211,7 +211,7 @@ class _BucketBatch:
         block = spool.blocks[at]
         messages = block.messages - self._duplicates.rows[at]
         if messages and block.taken == block.messages:
-            yield self._pieces.routed(at, messages, spool, self._own_opens.pop(at, 0))
+            yield self._outcomes.routed(at, messages, spool, self._separate_opens.pop(at, 0))
 
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
         """Put the slices' messages in order, choose, and split the choices by block."""
@@ -248,7 +248,7 @@ class _BucketBatch:
         rows = []
         for at, put_time in zip(starts.sender.tolist(), starts.put_time.tolist(), strict=True):
             qmgr = self._plans.qmgrs[at]
-            memory = self._memories[qmgr]
+            memory = self._states[qmgr]
             put_seq, span = memory.highest_put_seq, memory.span
             if put_seq != NO_PUT_SEQ:
                 self._update_memory(at, memory, continues=True)
@@ -266,14 +266,16 @@ class _BucketBatch:
         outcomes: list[NDArray[Any]] = [window.put_seq, window.put_time, window.row, late]
         if code.shape != window.plan.shape:
             block, *outcomes = (np.repeat(x, copies) for x in (block, *outcomes))
-        self._pieces.add(block, code, outcomes)
+        self._outcomes.add(block, code, outcomes)
 
     def _window(self, slices: list[Slice]) -> Window:
         """The slices' messages, one slice's behind the other's."""
         keys = [x.keys for x in slices]
         plans = [self._plan_of(x) for x in keys]
         key, own_opens = self._bindings.keys_of(keys, plans)
-        self._own_opens.update({x.block: own for x, own in zip(slices, own_opens, strict=True)})
+        self._separate_opens.update(
+            {x.block: own for x, own in zip(slices, own_opens, strict=True)}
+        )
         plan = np.concatenate(plans)
         return Window.of(slices, self._plans.sender[plan], plan, key)
 
@@ -303,8 +305,8 @@ class _BucketBatch:
         chosen = np.full(total, NOT_CHOSEN, dtype=np.int64)
         bound = np.zeros(total, dtype=np.bool_)
         snapshot = self._plans.snapshot[plan]
-        if self._in_force is not None:
-            snapshot = self._in_force.places(window.put_time)
+        if self._schedule is not None:
+            snapshot = self._schedule.places(window.put_time)
         late = np.empty(len(plan), dtype=np.bool_)
         for at, own in _by_sender(window):
             one = self._senders[at]
@@ -323,7 +325,7 @@ class _BucketBatch:
 
     def _remember(self) -> None:
         """Write the arrays back into the memories of those that routed."""
-        for at, (qmgr, memory) in enumerate(self._memories.items()):
+        for at, (qmgr, memory) in enumerate(self._states.items()):
             if self._senders[at].has_routed:
                 self._update_memory(at, memory, continues=False)
                 self.chosen[qmgr] = chosen_channels(memory)

@@ -131,7 +131,7 @@ class DuplicateFilter:
         self.rows: Counter[int] = Counter()
         self._qmgrs = pa.array(qmgrs, pa.string())
         self._highest = np.array(highest, dtype=np.int64)
-        self._is_told = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
+        self._is_looked_up = np.array([x in earlier for x in qmgrs], dtype=np.bool_)
         self._earlier = {at: earlier[x] for at, x in enumerate(qmgrs) if x in earlier}
         self._pending: list[RoutedBlock] = []
 
@@ -146,7 +146,7 @@ class DuplicateFilter:
         at = np.flatnonzero(suspects)
         suspected, late = window.taken(at), late[at]
         ids = payloads.ids_of(suspected)
-        asking = late & ~self._is_told[suspected.sender]
+        asking = late & ~self._is_looked_up[suspected.sender]
         if asking.any():
             self._ask(suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False)
         is_duplicate = _is_repeated(suspected, ids)

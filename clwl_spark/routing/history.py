@@ -21,8 +21,6 @@ from numpy.typing import NDArray
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
 from clwl_spark.routing.blocks import from_ipc, to_ipc
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST
 
@@ -76,19 +74,12 @@ class Part:
         """Hold rows, compressed unless they are few. Pass `packed` if they already are."""
         if rows.num_rows <= PLAIN_ROWS:
             return cls(rows, rows.num_rows, None)
-        return cls(
-            _packed__from_stored_bindings(rows) if packed is None else packed,
-            rows.num_rows,
-            id_ranges(rows),
-        )
+        data = _compress_bindings(rows) if packed is None else packed
+        return cls(data, rows.num_rows, id_ranges(rows))
 
     def rows(self) -> pa.Table:
         """Unpack the bindings."""
-        return (
-            self.data
-            if isinstance(self.data, pa.Table)
-            else _unpacked__from_stored_bindings(self.data)
-        )
+        return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
 
     def may_have(self, wanted: IdRanges | None) -> bool:
         """Whether an id in these ranges can be in this part."""
@@ -131,11 +122,11 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
             return cls()
         stream = pa.BufferReader(data)
         if stream.read(len(_IN_PARTS)) != _IN_PARTS:
-            return cls(in_parts([_unpacked__from_stored_bindings(data)]))
+            return cls(in_parts([_read_bindings(data)]))
         parts = []
         while length := stream.read(_LENGTH_BYTES):
             packed = stream.read_buffer(int.from_bytes(length, "little"))
-            parts.append(Part.of(_unpacked__from_stored_bindings(packed), packed))
+            parts.append(Part.of(_read_bindings(packed), packed))
         return cls(parts)
 
     def to_bytes(self) -> bytes:
@@ -143,7 +134,7 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
         if len(self) <= PLAIN_ROWS:
             return b"".join(to_ipc(x.rows()) for x in self.parts)
         packed = (
-            x.data if isinstance(x.data, pa.Buffer) else _packed__from_stored_bindings(x.data)
+            x.data if isinstance(x.data, pa.Buffer) else _compress_bindings(x.data)
             for x in self.parts
         )
         framed = (y for x in packed for y in (x.size.to_bytes(_LENGTH_BYTES, "little"), x))
@@ -216,13 +207,13 @@ def _copied(rows: pa.Table) -> pa.Table:
     return rows.take(np.arange(rows.num_rows)).combine_chunks()
 
 
-def _packed__from_stored_bindings(rows: pa.Table) -> pa.Buffer:
+def _compress_bindings(rows: pa.Table) -> pa.Buffer:
     columns = [x.dictionary_encode() if x.type == pa.string() else x for x in rows.columns]
     table = pa.table(columns, names=rows.column_names).combine_chunks()
     return pa.py_buffer(to_ipc(table, compress=True))
 
 
-def _unpacked__from_stored_bindings(data: pa.Buffer) -> pa.Table:
+def _read_bindings(data: pa.Buffer) -> pa.Table:
     rows = from_ipc(data)
     rows.validate(full=True)
     return rows.cast(BINDINGS)
@@ -490,63 +481,6 @@ def table_of(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, schema, strict=True)]
     return pa.Table.from_arrays(arrays, schema=schema)
-
-
-# MERGED resets:
-# Which snapshots reset a queue manager's history, according to the table `snapshot_resets`.
-#
-# The table has a row per sender and snapshot, so it is searched with Arrow and not row by row.
-#
-# Source: SEMANTICS C1.
-
-
-_PLACE: Final = "place"
-Pair = tuple[str, str]
-"""A snapshot and the valid one before it."""
-
-
-def resets_among(lake: TableSource, neighbours: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
-    """Return by queue manager the snapshots that reset its history, among some pairs."""
-    rows = lake.in_memory(SNAPSHOT_RESETS.name)
-    rows = _among(rows.filter(rows[c.IS_RESET]), [*neighbours])
-    lists = rows.group_by(c.QMGR, use_threads=False).aggregate([(c.SNAPSHOT_ID, "distinct")])
-    names = lists[f"{c.SNAPSHOT_ID}_distinct"]
-    return dict(zip(lists[c.QMGR].to_pylist(), names.to_pylist(), strict=True))
-
-
-def unrecorded(
-    lake: TableSource, neighbours: Sequence[Pair], reached: Mapping[str, int]
-) -> list[tuple[str, str, str]]:
-    """Return the (queue manager, snapshot, previous snapshot) that have no row yet, in order.
-
-    Args:
-        lake: the lake.
-        neighbours: pairs of snapshots, in order.
-        reached: by queue manager, how many of the first pairs it needs.
-    """
-    qmgrs = sorted(x for x, count in reached.items() if count)
-    if not qmgrs:
-        return []
-    rows = _among(lake.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), neighbours)
-    sender = pc.index_in(rows[c.QMGR], pa.array(qmgrs, pa.string())).to_numpy()
-    is_missing = np.arange(len(neighbours)) < np.array([[reached[x]] for x in qmgrs])
-    is_missing[sender, rows[_PLACE].to_numpy()] = False
-    return [(qmgrs[x], *neighbours[y]) for x, y in np.argwhere(is_missing).tolist()]
-
-
-def recorded(lake: TableSource, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
-    """Return the (queue manager, snapshot, previous snapshot) of these snapshots' rows."""
-    rows = lake.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
-    columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
-    return set(zip(*columns, strict=True))
-
-
-def _among(rows: pa.Table, pairs: Sequence[Pair]) -> pa.Table:
-    """Keep the rows of some pairs, and add each pair's place. Pairs differ in their snapshot."""
-    later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
-    place = pc.index_in(rows[c.SNAPSHOT_ID], later)
-    is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(place))
-    return rows.append_column(_PLACE, place).filter(is_pair)
 
 
 # MERGED availability:

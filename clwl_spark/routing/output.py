@@ -86,10 +86,10 @@ class Pieces:
             form: of the blocks.
             in_force: tells the snapshot of each outcome; None = its answer does.
         """
-        self._in_force = in_force
+        self._schedule = in_force
         self._answers = answers
         self._form = form
-        self._of_block: dict[int, list[tuple[NDArray[Any], ...]]] = {}
+        self._by_block: dict[int, list[tuple[NDArray[Any], ...]]] = {}
 
     def add(
         self,
@@ -105,13 +105,13 @@ class Pieces:
             outcomes: (outcomes,) put_seq, put_time, row of the block, out_of_order.
         """
         if block[0] == block[-1] and bool(np.all(block == block[0])):
-            self._of_block.setdefault(int(block[0]), []).append((*outcomes, code))
+            self._by_block.setdefault(int(block[0]), []).append((*outcomes, code))
             return
         self._answers.learn(pd.unique(code))  # in one go for all its blocks
         by_block = np.argsort(block, kind="stable")
         in_order = block[by_block]
         for part in np.split(by_block, np.flatnonzero(in_order[1:] != in_order[:-1]) + 1):
-            pieces = self._of_block.setdefault(int(block[part[0]]), [])
+            pieces = self._by_block.setdefault(int(block[part[0]]), [])
             pieces.append((*(x[part] for x in outcomes), code[part]))
 
     def routed(self, at: int, messages: int, spool: Spool, own_opens: int = 0) -> RoutedBlock:
@@ -123,7 +123,7 @@ class Pieces:
             spool: has the block.
             own_opens: messages put ON_OPEN that name no open.
         """
-        pieces = self._of_block.pop(at)
+        pieces = self._by_block.pop(at)
         put_seq, put_time, row, late, code = (
             pieces[0]
             if len(pieces) == 1
@@ -143,8 +143,8 @@ class Pieces:
             [pa.array(x) for x in (put_seq, put_time, row, answer, late)], schema=_OUTCOME_SCHEMA
         )
         data = data.select(self._form.wanted_columns or data.column_names)
-        if self._in_force is not None:
-            data = data.append_column(c.SNAPSHOT_ID, self._in_force.words(put_time))
+        if self._schedule is not None:
+            data = data.append_column(c.SNAPSHOT_ID, self._schedule.words(put_time))
         return RoutedBlock(
             KIND_OUTCOMES,
             messages,

@@ -26,10 +26,10 @@ from clwl_spark.planning.facts import (
     sender_groups,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.history import encoded_changes, resets_among
+from clwl_spark.routing.history import encoded_changes, table_of
 from clwl_spark.routing.plan_maker import Lines, PlanMaker, PlanStep, ends_of
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.snapshots.history_resets import available_channels, neighbours
+from clwl_spark.snapshots.history_resets import available_channels, neighbours, resets_among
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.snapshots.views import VIEWER, check_qmgr
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, interpreting
@@ -109,7 +109,8 @@ def gather_facts(lake: TableSource, in_use: PlanScope) -> PlanFacts:
     snapshots = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
     topology = {x: lake.scan(x, c.SNAPSHOT_ID, snapshots) for x in SENDER_TABLES}
     resets = resets_among(lake, neighbours(in_use.snapshots))
-    step_rows = _step_rows(steps) if steps else None
+    cells = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
+    step_rows = table_of(cells, _STEP_ROWS) if steps else None
     documents = [DOCUMENTS.empty_table()] if not plans.num_rows else []
     for group in sender_groups(plans):
         ids, senders = group[c.PLAN_ID].to_pylist(), pc.unique(group[c.QMGR]).to_pylist()
@@ -178,15 +179,6 @@ def _used(
     heads = [in_use.heads.get(x, x) for x in plans[c.SNAPSHOT_ID].to_pylist()]
     at = plans.schema.get_field_index(c.SNAPSHOT_ID)
     return plans.set_column(at, c.SNAPSHOT_ID, pa.array(heads, pa.string()))
-
-
-def _step_rows(steps: Sequence[PlanStep]) -> pa.Table:
-    """(qmgr, *STEP_COLUMNS), in the order of the steps."""
-    rows = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
-    columns = zip(*rows, strict=True) if rows else ((),) * len(_STEP_ROWS)
-    return pa.table(
-        [pa.array(x, y.type) for x, y in zip(columns, _STEP_ROWS, strict=True)], schema=_STEP_ROWS
-    )
 
 
 # MERGED held_plans:

@@ -29,14 +29,16 @@ from clwl_spark.planning.plans import (
     patched,
     unjudged,
 )
-from clwl_spark.routing.history import recorded, resets_among, unrecorded
 from clwl_spark.snapshots.catalog import SnapshotRef, heads_of
 from clwl_spark.snapshots.history_resets import (
     AVAILABLE,
     Differences,
     neighbours,
     pair_rows,
+    recorded,
     resets,
+    resets_among,
+    unrecorded,
 )
 from clwl_spark.snapshots.snapshot import consistent_topology
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
@@ -403,13 +405,13 @@ class PlanMaker:
             pins: the snapshots in force, by (valid_from, snapshot_id).
             ladder: the rules.
         """
-        self._lake = lake
-        self._pins = pins
-        self._ladder = ladder
-        self._read_snapshots: Written = {}
-        self._read: TopologyFrames | None = None
-        self._compared: dict[frozenset[tuple[str, ...]], Differences] = {}
-        self._same: dict[tuple[str, str], bool] = {}
+        self._source = lake
+        self._refs = pins
+        self._rule_set = ladder
+        self._versions: Written = {}
+        self._topology: TopologyFrames | None = None
+        self._differences_cache: dict[frozenset[tuple[str, ...]], Differences] = {}
+        self._same_content: dict[tuple[str, str], bool] = {}
         self._planned: set[int] = set()
         self.lines = Lines(lake, pins)
 
@@ -440,7 +442,7 @@ class PlanMaker:
             LakeStateError: another request has the plan_id of one of them.
         """
         names = (c.PLAN_ID, *REQUEST)
-        known = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests], names=names)
+        known = self._source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests], names=names)
         new = dict(requests)
         for plan_id, *request in zip(*(known[x].to_pylist() for x in names), strict=True):
             new.pop(plan_id, None)
@@ -453,11 +455,11 @@ class PlanMaker:
 
         Planning has mostly fixed costs, so copying only some of the plans would gain little.
         """
-        lake, snapshots = self._lake, {x.snapshot_id for x in new.values()}
-        if len(snapshots) != 1 or len(new) > _PLANNED_AT_ONCE or self._ladder.exit_function:
+        lake, snapshots = self._source, {x.snapshot_id for x in new.values()}
+        if len(snapshots) != 1 or len(new) > _PLANNED_AT_ONCE or self._rule_set.exit_function:
             return False
         (snapshot,) = snapshots
-        earlier = dict(neighbours([x.snapshot_id for x in heads_of(self._pins)])).get(snapshot)
+        earlier = dict(neighbours([x.snapshot_id for x in heads_of(self._refs)])).get(snapshot)
         if earlier is None:
             return False
         ids = {spark_hash(x._replace(snapshot_id=earlier)): new_id for new_id, x in new.items()}
@@ -473,24 +475,24 @@ class PlanMaker:
         for name, cells in ((c.SNAPSHOT_ID, [snapshot] * len(own)), (c.RESET_EPOCH, own)):
             at, column = copies.schema.get_field_index(name), copies.schema.field(name)
             copies = copies.set_column(at, column, pa.array(cells, column.type))
-        refuse_changed(lake, self._read_snapshots)
+        refuse_changed(lake, self._versions)
         lake.add_rows(ROUTE_PLANS.name, copies)
         return True
 
     def _is_same(self, later: str, earlier: str) -> bool:
         """Whether two snapshots have the same content; compared once per run."""
-        if (later, earlier) not in self._same:
+        if (later, earlier) not in self._same_content:
             topology = self.topology([earlier, later])
-            self._same[later, earlier] = is_same_content(topology, earlier, later)
-        return self._same[later, earlier]
+            self._same_content[later, earlier] = is_same_content(topology, earlier, later)
+        return self._same_content[later, earlier]
 
     def _rows(self, requests: Mapping[int, Request]) -> DataFrame:
         rows = ((x, *y) for x, y in requests.items())
-        return frame_from_rows(self._lake.spark, rows, REQUESTS)
+        return frame_from_rows(self._source.spark, rows, REQUESTS)
 
     def _make_variants(self, requests: Mapping[int, Request]) -> None:
         """Plan what requests lead to where statuses change along a line."""
-        ends = ends_of(self._lake, requests)
+        ends = ends_of(self._source, requests)
         steps = {x.to: x for x in self.lines.steps(requests, ends)}
         new = self._unplanned({x: step.request for x, step in steps.items() if x not in requests})
         if not new:
@@ -500,8 +502,8 @@ class PlanMaker:
         keep = fitting(len(new))
         topology = self.topology(sorted({x.snapshot_id for x in bases.values()}))
         types = {x.object_type for x in bases.values()}
-        base_plans = unjudged(self._rows(bases), topology, self._ladder, keep, types)
-        plans = judged_by(self._ladder, after_steps(base_plans, wanted, keep), keep)
+        base_plans = unjudged(self._rows(bases), topology, self._rule_set, keep, types)
+        plans = judged_by(self._rule_set, after_steps(base_plans, wanted, keep), keep)
         self._write(plans, new.values(), keep)
 
     def _make_heads(self, new: Mapping[int, Request]) -> None:
@@ -514,14 +516,14 @@ class PlanMaker:
         if len(new) >= _PLANNED_AT_ONCE:
             rows = checkpoint(rows)  # otherwise every query of the planning holds all the rows
         with topology.planning(len(new)):
-            self._write(make_plans(rows, topology, self._ladder, keep, types), new.values(), keep)
+            self._write(make_plans(rows, topology, self._rule_set, keep, types), new.values(), keep)
 
     def _write(self, planned: Plans, requests: Iterable[Request], keep: Materialize) -> None:
         """Append plans, after their candidates."""
-        self._lake.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
+        self._source.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
         plans = keep(self._with_epochs(planned.plans, requests))
-        refuse_changed(self._lake, self._read_snapshots)
-        self._lake.add_rows(ROUTE_PLANS.name, plans)
+        refuse_changed(self._source, self._versions)
+        self._source.add_rows(ROUTE_PLANS.name, plans)
 
     def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
         """The topology of these snapshots, read once per run; it is small beside messages.
@@ -529,10 +531,10 @@ class PlanMaker:
         Raises:
             LakeStateError: it has a key more than once.
         """
-        if self._read is None or not set(snapshot_ids) <= self._read_snapshots.keys():
-            self._read_snapshots = as_written(self._lake, snapshot_ids) | self._read_snapshots
-            self._read = consistent_topology(self._lake, sorted(self._read_snapshots), checkpoint)
-        return self._read
+        if self._topology is None or not set(snapshot_ids) <= self._versions.keys():
+            self._versions = as_written(self._source, snapshot_ids) | self._versions
+            self._topology = consistent_topology(self._source, sorted(self._versions), checkpoint)
+        return self._topology
 
     def _make_resets(self, requests: Iterable[Request]) -> None:
         """Find out, for queue managers that send, which snapshots reset their history.
@@ -548,28 +550,28 @@ class PlanMaker:
             for head, line in self.lines.by_head.items()
         }
         if later := [x[1] for may in may_reset.values() for x in may]:
-            known = recorded(self._lake, later)
+            known = recorded(self._source, later)
             for head, may in may_reset.items():
                 self._make_resets_along(head, [x for x in may if x[:3] not in known])
         neighbouring = self._judged_here
         counts = {
             x: bisect_right(neighbouring, y, key=lambda z: at[z[0]]) for x, y in reached.items()
         }
-        new = unrecorded(self._lake, neighbouring, counts)
+        new = unrecorded(self._source, neighbouring, counts)
         if not new:
             return
         if len({x[1:] for x in new}) == 1 and self._is_same(*new[0][1:]):
-            unchanged = self._lake.arrow_rows(SNAPSHOT_RESETS.name, ((*x, False) for x in new))
-            refuse_changed(self._lake, self._read_snapshots)
-            self._lake.add_rows(SNAPSHOT_RESETS.name, unchanged)
+            unchanged = self._source.arrow_rows(SNAPSHOT_RESETS.name, ((*x, False) for x in new))
+            refuse_changed(self._source, self._versions)
+            self._source.add_rows(SNAPSHOT_RESETS.name, unchanged)
             return
         keep = fitting(len(new))
-        pairs = frame_from_rows(self._lake.spark, new, _VIEWED_PAIRS)
+        pairs = frame_from_rows(self._source.spark, new, _VIEWED_PAIRS)
         differences = self._differences({(x, y) for _, x, y in new}, keep)
         with differences.topology.planning(len(new)):
             rows = resets(pairs, differences, keep)
-        refuse_changed(self._lake, self._read_snapshots)
-        self._lake.add_rows(SNAPSHOT_RESETS.name, keep(rows))
+        refuse_changed(self._source, self._versions)
+        self._source.add_rows(SNAPSHOT_RESETS.name, keep(rows))
 
     def _make_resets_along(
         self, head: str, may: Sequence[tuple[str, str, str, frozenset[End]]]
@@ -581,7 +583,7 @@ class PlanMaker:
         if not may:
             return
         senders = frame_from_rows(
-            self._lake.spark,
+            self._source.spark,
             sorted({(head, x[0]) for x in may}),
             f"{c.SNAPSHOT_ID} string, {VIEWER} string",
         )
@@ -593,9 +595,9 @@ class PlanMaker:
             (qmgr, later, earlier, any((qmgr, x) in visible for x in ends))
             for qmgr, later, earlier, ends in may
         ]
-        refuse_changed(self._lake, self._read_snapshots)
-        self._lake.add_rows(
-            SNAPSHOT_RESETS.name, self._lake.arrow_rows(SNAPSHOT_RESETS.name, judged)
+        refuse_changed(self._source, self._versions)
+        self._source.add_rows(
+            SNAPSHOT_RESETS.name, self._source.arrow_rows(SNAPSHOT_RESETS.name, judged)
         )
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
@@ -603,12 +605,12 @@ class PlanMaker:
         rows = [(*x, y) for x, y in self._epochs(requests).items()]
         if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
-        epochs = F.broadcast(frame_from_rows(self._lake.spark, rows, _EPOCHS))
+        epochs = F.broadcast(frame_from_rows(self._source.spark, rows, _EPOCHS))
         return plans.join(epochs, [c.QMGR, c.SNAPSHOT_ID], "left").fillna({c.RESET_EPOCH: 0})
 
     def _epochs(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:
         """Count the resets up to each (qmgr, snapshot_id), for queue managers that have any."""
-        known, at = resets_among(self._lake, self._neighbours), self._position
+        known, at = resets_among(self._source, self._neighbours), self._position
         places = {qmgr: sorted(at[x] for x in names) for qmgr, names in known.items()}
         return {
             (qmgr, snapshot_id): bisect_right(places[qmgr], at.get(snapshot_id, -1))
@@ -619,16 +621,16 @@ class PlanMaker:
     def _differences(self, pairs: Collection[tuple[str, ...]], keep: Materialize) -> Differences:
         """What differs between neighbouring snapshots, worked out once per run."""
         wanted = frozenset(pairs)
-        if wanted not in self._compared:
+        if wanted not in self._differences_cache:
             topology = self.topology(sorted({x for pair in wanted for x in pair}))
-            rows = pair_rows(self._lake.spark, wanted)
-            self._compared[wanted] = Differences(rows, topology, keep)
-        return self._compared[wanted]
+            rows = pair_rows(self._source.spark, wanted)
+            self._differences_cache[wanted] = Differences(rows, topology, keep)
+        return self._differences_cache[wanted]
 
     @cached_property
     def _neighbours(self) -> list[tuple[str, str]]:
         """Each snapshot with the one before it."""
-        return neighbours([pin.snapshot_id for pin in self._pins])
+        return neighbours([pin.snapshot_id for pin in self._refs])
 
     @cached_property
     def _judged_here(self) -> list[tuple[str, str]]:
@@ -637,7 +639,7 @@ class PlanMaker:
 
     @cached_property
     def _position(self) -> dict[str, int]:
-        return {pin.snapshot_id: at for at, pin in enumerate(self._pins)}
+        return {pin.snapshot_id: at for at, pin in enumerate(self._refs)}
 
 
 def shared_id(plan_id: int) -> LakeStateError:

@@ -15,6 +15,7 @@ from clwl_spark.mq.algorithm.choose import (
     NOT_CHOSEN,
     Choices,
     History,
+    Longs,
     Puts,
     Routed,
     bring_resets,
@@ -37,8 +38,6 @@ from clwl_spark.tables.timestamps import DAY, FIRST, LAST, SECOND, WRONG_CLOCK
 # twice, even if they look at no number or factor: an answer that was the algorithm's choice is left
 # to it again, and it may choose otherwise then.
 
-
-Longs = NDArray[np.int64]
 
 AT_ONCE: Final = 4096
 """Messages that are asked about at once, at the most."""
@@ -286,7 +285,7 @@ class Sender:
         self.oldest = self.overtaken_from = self.backdated_from = LAST
         self._before = (memory.highest_put_seq, memory.span.newest)
         self._choices = plans.choices_of(at)
-        self._memory = memory
+        self._state = memory
         self._snapshots = snapshots
         self._channels = list(dict.fromkeys([*plans.channels_of(at), *memory.balance]))
         self._counter = np.array([memory.counter], dtype=np.int64)
@@ -301,9 +300,9 @@ class Sender:
         """Whether it has chosen for a message of the batch."""
         return self.newest > _BEFORE_ALL
 
-    def day_starts(self, put_seq: NDArray[np.int64], put_time: NDArray[np.int64]) -> list[int]:
+    def day_starts(self, put_seq: Longs, put_time: Longs) -> list[int]:
         """Return the indexes of the next messages that are the first to reach a new UTC day."""
-        memory, put_time = self._memory, self._credible(put_time)
+        memory, put_time = self._state, self._credible(put_time)
         if put_time.max() // DAY <= memory.span.newest // DAY:
             return []
         reached = np.maximum.accumulate(np.append(memory.span.newest, put_time) // DAY)
@@ -314,13 +313,13 @@ class Sender:
             if put_seq[at] > memory.highest_put_seq and (not at or put_seq[at] > put_seq[at - 1])
         ]
 
-    def _credible(self, put_time: NDArray[np.int64]) -> NDArray[np.int64]:
+    def _credible(self, put_time: Longs) -> Longs:
         """Replace the times that are far ahead of both today and the other puts with FIRST.
 
         Otherwise one such put would stop the daily saved states, and drop all stored bindings.
         """
         if self._credible_until is None:
-            newest = self._memory.span.newest
+            newest = self._state.span.newest
             usual = newest if newest > FIRST else np.quantile(put_time, 0.5, method="lower")
             self._credible_until = max(int(usual), int(time.time()) * SECOND) + WRONG_CLOCK
         if put_time.max() <= self._credible_until:
@@ -331,11 +330,11 @@ class Sender:
                 self._credible_until = ahead + WRONG_CLOCK
         return np.where(put_time > self._credible_until, FIRST, put_time)
 
-    def note_times(self, put_seq: NDArray[np.int64], put_time: NDArray[np.int64]) -> None:
+    def note_times(self, put_seq: Longs, put_time: Longs) -> None:
         """Record the times of the next messages."""
-        (after, oldest, newest), first = self._memory.span, int(put_time.min())
+        (after, oldest, newest), first = self._state.span, int(put_time.min())
         last = int(self._credible(put_time).max())
-        self._memory.span = Span(after, min(oldest, first), max(newest, last))
+        self._state.span = Span(after, min(oldest, first), max(newest, last))
         self.reached = max(self.reached, last if last > FIRST else newest)
         self.oldest = min(self.oldest, first)
         passed_seq, passed_time = self._before
@@ -344,20 +343,20 @@ class Sender:
         if first < passed_time:
             self.backdated_from = min(self.backdated_from, first)
 
-    def late(self, put_seq: NDArray[np.int64]) -> NDArray[np.bool_]:
+    def late(self, put_seq: Longs) -> NDArray[np.bool_]:
         """(messages,) whether each was overtaken: put_seqs, ascending, are routed from here on."""
-        highest = self._memory.highest_put_seq
+        highest = self._state.highest_put_seq
         late = put_seq <= highest
         late[1:] |= put_seq[1:] == put_seq[:-1]
-        self._memory.highest_put_seq = max(highest, int(put_seq[-1]))
+        self._state.highest_put_seq = max(highest, int(put_seq[-1]))
         return late
 
     def choose(
         self,
         puts: Puts,
-        bound_to: tuple[NDArray[np.int64], NDArray[np.int64]],
+        bound_to: tuple[Longs, Longs],
         ttl: int,
-        chosen: NDArray[np.int64],
+        chosen: Longs,
         bound: NDArray[np.bool_],
         asks: Chooser | None = None,
     ) -> None:
@@ -381,13 +380,13 @@ class Sender:
 
     def remember(self) -> None:
         """Write the arrays back into the memory; bindings are not here."""
-        self._memory.counter = int(self._counter[0])
-        self._memory.balance = {
+        self._state.counter = int(self._counter[0])
+        self._state.balance = {
             channel: (number, factor)
             for channel, (number, factor) in zip(
                 self._channels, self._balance.tolist(), strict=True
             )
         }
         passed = self._snapshots[: int(self._brought[0]) + 1]
-        brought = frozenset(self._memory.brought)
-        self._memory.brought = brought if brought.issuperset(passed) else brought.union(passed)
+        brought = frozenset(self._state.brought)
+        self._state.brought = brought if brought.issuperset(passed) else brought.union(passed)

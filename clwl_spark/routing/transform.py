@@ -107,10 +107,6 @@ def _copied(document: Document, wanted: Mapping[int, Mapping[int, str]]) -> Docu
 # starting state reach the function as data. A bucket that lacks a plan routes nothing, and says so.
 
 
-# Empty rows between blocks limit a worker's memory: without them, 40 million messages took 1.8 GB
-# in one worker.
-
-
 FIGURES: Final = "figures"
 KIND_HELD: Final = "HELD"
 """Counts the messages of a side group, and negatively those that a bucket takes from its own."""
@@ -400,7 +396,7 @@ class _HeldBlocks:
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
-        self._places: dict[str, list[tuple[int, int, int, int]]] = {}
+        self._offsets: dict[str, list[tuple[int, int, int, int]]] = {}
 
     def take_group(
         self, bucket: str, frames: Iterable[pd.DataFrame], outbox: "_OutputBuffer"
@@ -417,17 +413,17 @@ class _HeldBlocks:
             return RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
         file = self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
         place = (file.seek(0, os.SEEK_END), file.write(row.keys), file.write(row.payload))
-        self._places.setdefault(bucket, []).append((*place, row.messages))
+        self._offsets.setdefault(bucket, []).append((*place, row.messages))
         return RoutedBlock(KIND_HELD, row.messages)
 
     def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes]]:
         """Yield the messages, keys and payload of each of a bucket's blocks."""
         if (file := self._file) is None:
             return
-        for start, keys, payload, messages in self._places.pop(bucket, ()):
+        for start, keys, payload, messages in self._offsets.pop(bucket, ()):
             file.seek(start)
             yield messages, file.read(keys), file.read(payload)
-        if not self._places:
+        if not self._offsets:
             file.close()
             self._file = None
 

@@ -68,12 +68,12 @@ class Spool:
         """Hold at most half of `memory_mib` in memory; windows get the other half."""
         self._file = SpooledTemporaryFile(max_size=1)  # noqa: SIM115 - closed by close()
         half = memory_mib * 2**20 // 2
-        self._most = min(half, _MOST_HELD)
+        self._max_bytes = min(half, _MOST_HELD)
         self._window = min(max(half // BYTES_PER_MESSAGE, SAMPLE_EVERY), _FASTEST_WINDOW)
         self._samples: list[NDArray[np.int64]] = []
         self._next: dict[int, int] = {}
         """By block that has messages left, the put_seq of the first."""
-        self._held = 0
+        self._bytes_in_memory = 0
         self._on_disk = 0
         self._mapped: pa.Buffer | None = None
         self.blocks: list[Block] = []
@@ -85,8 +85,8 @@ class Spool:
         self._next[len(self.blocks)] = int(put_seq[0])
         self.blocks.append(Block(len(put_seq), split, keys, payload))
         self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
-        self._held += len(keys) + len(payload)
-        if self._held > self._most:
+        self._bytes_in_memory += len(keys) + len(payload)
+        if self._bytes_in_memory > self._max_bytes:
             self._write()
         return table
 
@@ -142,7 +142,7 @@ class Spool:
         """Let what is in memory wait on disk."""
         for block in self.blocks[self._on_disk :]:
             block.keys, block.payload = map(self._written, (block.keys, block.payload))
-        self._held, self._on_disk = 0, len(self.blocks)
+        self._bytes_in_memory, self._on_disk = 0, len(self.blocks)
 
     def _written(self, piece: bytes | tuple[int, int]) -> bytes | tuple[int, int]:
         """Where bytes are on disk."""

@@ -95,17 +95,14 @@ def _problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str
     if not (states & {"NO", "LOW", "HIGH"} or (is_stuck and members)):
         return
     parts = ["MQ does not balance it" if is_stuck else "its instances are not balanced"]
-    if counts := [f"{x} has {y[c.INSTANCES]}" for x, y in by_member.items() if _has_count(y)]:
+    instances = {name: x[c.INSTANCES] for name, x in by_member.items()}
+    if counts := [f"{name} has {x}" for name, x in instances.items() if x is not None]:
         parts.append(first_names(counts))
     if count and size:
         low, high = count // size, -(-count // size)
         each = f"{low} to {high}" if low < high else str(low)
         parts.append(f"an even spread of {_instances(count)} is {each} on each of {size} members")
     yield UNBALANCED, "; ".join([*parts, *_why(count, movable, reasons)])
-
-
-def _has_count(row: Row) -> bool:
-    return row[c.INSTANCES] is not None
 
 
 def _total(column: str, summaries: Sequence[Row], by_member: Mapping[str, Row]) -> int | None:

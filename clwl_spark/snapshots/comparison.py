@@ -16,7 +16,7 @@ from clwl_spark.errors import InputError, TopologyError
 from clwl_spark.mq.attributes import Role, columns_of, effective
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
     ACTIONS,
@@ -268,7 +268,7 @@ def inspect_all(
     queries = [
         _inspected(lake, TABLES[name], frame, snapshot_ids, is_new=name in new)
         for name, frame in frames.items()
-        if not (name in new and _is_seen_to_be_empty(frame))
+        if not (name in new and is_known_empty(frame))
     ]
     rows = reduce(DataFrame.unionAll, queries).collect() if queries else []
     by_table = dict.fromkeys(frames, _NOTHING) | {row["table"]: row for row in rows}
@@ -311,11 +311,6 @@ def _is_new(lake: TableSource, table: str, snapshot_ids: Sequence[str]) -> bool:
     """Whether a table is seen to have no rows of these snapshots."""
     existing = lake.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, 0, names=[c.SNAPSHOT_ID])
     return existing is not None
-
-
-def _is_seen_to_be_empty(frame: DataFrame) -> bool:
-    rows = rows_at_hand(frame)
-    return rows is not None and not rows.num_rows
 
 
 def _inspected(

@@ -16,16 +16,16 @@ from typing import Final
 from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.read.records import BY_NAME, FILTERED
 from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.qmgr_rows import (
-    EVERYBODY,
     Inventories,
     Key,
-    Values,
     as_displayed,
     filled,
     is_displayed,
     is_own,
 )
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
@@ -68,12 +68,12 @@ def is_shown(source: str | None) -> bool:
     return (source or "").endswith(SHOWS_IT)
 
 
-def filter_of(row: Values) -> str:
+def filter_of(row: Row) -> str:
     """Return the mark of a filtered DISPLAY in a row's source, or ''."""
     return next((x for x in (FILTERED, BY_NAME) if x in (row.get(c.SOURCE) or "")), "")
 
 
-def full_repositories(channels: Sequence[Values]) -> set[tuple[str, str]]:
+def full_repositories(channels: Sequence[Row]) -> set[tuple[str, str]]:
     """Return (queue manager, cluster) of each full repository, according to its own channels."""
     kinds = {
         (x[c.QMGR], x[c.CLUSTER], x[c.CHANNEL]): x[c.QMTYPE]
@@ -97,7 +97,7 @@ class ViewMerge:
         conflicts: the objects that full repositories show differently.
     """
 
-    rows: dict[Key, Values]
+    rows: dict[Key, Row]
     stated: AbstractSet[Key]
     merging: bool
     inventories: Inventories
@@ -207,7 +207,7 @@ class ViewMerge:
             self.rows.pop((*key[:4], ""), None)
         return placed
 
-    def _agreed(self, key: Key, views: Sequence[Key]) -> Values:
+    def _agreed(self, key: Key, views: Sequence[Key]) -> Row:
         """Return the first known value of each attribute, and note any disagreement."""
         rows = [self.rows[x] for x in views]
         known = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}

@@ -1,14 +1,18 @@
 """Decide whether a new snapshot resets a queue manager's balancing history."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
 from itertools import pairwise
 from typing import Final
 
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.snapshots.comparison import Comparison
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     EVERYBODY,
     VIEW_KEY,
@@ -23,6 +27,7 @@ from clwl_spark.snapshots.views import (
 )
 from clwl_spark.spark.frames import frame_from_rows, is_known_empty
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
+from clwl_spark.tables import SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
 # MERGED neighbour_deltas:
@@ -56,7 +61,7 @@ class Differences:
         """
         self.pairs = pairs
         self.topology = topology
-        self._keep = keep
+        self._materialize = keep
         self._rows: dict[str, DataFrame] = {}
 
     def rows(self, table: str) -> DataFrame:
@@ -65,7 +70,7 @@ class Differences:
         Grain: one row per (later snapshot_id, distinct row of the table).
         """
         if table not in self._rows:
-            self._rows[table] = self._keep(self._differing(getattr(self.topology, table)))
+            self._rows[table] = self._materialize(self._differing(getattr(self.topology, table)))
         return self._rows[table]
 
     def in_pairs(self, table: DataFrame) -> DataFrame:
@@ -206,3 +211,60 @@ def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:
 def neighbours(snapshots: Sequence[str]) -> list[tuple[str, str]]:
     """(snapshot, the valid one before it), for snapshots in order of validity."""
     return [(later, earlier) for earlier, later in pairwise(snapshots)]
+
+
+# MERGED resets:
+# Which snapshots reset a queue manager's history, according to the table `snapshot_resets`.
+#
+# The table has a row per sender and snapshot, so it is searched with Arrow and not row by row.
+#
+# Source: SEMANTICS C1.
+
+
+_POSITION: Final = "position"
+Pair = tuple[str, str]
+"""A snapshot and the valid one before it."""
+
+
+def resets_among(source: TableSource, neighbours: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
+    """Return by queue manager the snapshots that reset its history, among some pairs."""
+    rows = source.in_memory(SNAPSHOT_RESETS.name)
+    rows = _among(rows.filter(rows[c.IS_RESET]), [*neighbours])
+    lists = rows.group_by(c.QMGR, use_threads=False).aggregate([(c.SNAPSHOT_ID, "distinct")])
+    names = lists[f"{c.SNAPSHOT_ID}_distinct"]
+    return dict(zip(lists[c.QMGR].to_pylist(), names.to_pylist(), strict=True))
+
+
+def unrecorded(
+    source: TableSource, neighbours: Sequence[Pair], reached: Mapping[str, int]
+) -> list[tuple[str, str, str]]:
+    """Return the (queue manager, snapshot, previous snapshot) that have no row yet, in order.
+
+    Args:
+        source: the source.
+        neighbours: pairs of snapshots, in order.
+        reached: by queue manager, how many of the first pairs it needs.
+    """
+    qmgrs = sorted(x for x, count in reached.items() if count)
+    if not qmgrs:
+        return []
+    rows = _among(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), neighbours)
+    sender = pc.index_in(rows[c.QMGR], pa.array(qmgrs, pa.string())).to_numpy()
+    is_missing = np.arange(len(neighbours)) < np.array([[reached[x]] for x in qmgrs])
+    is_missing[sender, rows[_POSITION].to_numpy()] = False
+    return [(qmgrs[x], *neighbours[y]) for x, y in np.argwhere(is_missing).tolist()]
+
+
+def recorded(source: TableSource, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
+    """Return the (queue manager, snapshot, previous snapshot) of these snapshots' rows."""
+    rows = source.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
+    columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
+    return set(zip(*columns, strict=True))
+
+
+def _among(rows: pa.Table, pairs: Sequence[Pair]) -> pa.Table:
+    """Keep the rows of some pairs, and add each pair's place. Pairs differ in their snapshot."""
+    later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
+    place = pc.index_in(rows[c.SNAPSHOT_ID], later)
+    is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(place))
+    return rows.append_column(_POSITION, place).filter(is_pair)

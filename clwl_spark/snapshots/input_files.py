@@ -109,7 +109,7 @@ def sources_of(
     """
     decode(b"", encoding)
     folders = [path for path in paths if str(path) != STANDARD_INPUT]
-    text = _standard_input() if len(folders) < len(paths) else None
+    text = _limited(sys.stdin.buffer, _INPUT_NAME) if len(folders) < len(paths) else None
     listed, passed = _files_in([*hidden, *folders])
     if not listed and text is None:
         places = ", ".join(map(str, paths))
@@ -178,11 +178,6 @@ def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
 def _name(path: Path) -> str:
     """A path as tables can hold it."""
     return str(path).encode(errors="surrogateescape").decode(errors="replace")
-
-
-def _standard_input() -> bytes:
-    """All of standard input."""
-    return _limited(sys.stdin.buffer, _INPUT_NAME)
 
 
 def _size(path: Path) -> int:
@@ -329,7 +324,8 @@ def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
     passed: list[PassedOver] = []
     for reading in readings:
         if reading.needless:
-            why = f"it has no cluster information; it contains {_counts_text(reading.needless)}"
+            counts = ", ".join(f"{count} x {kind}" for kind, count in reading.needless.items())
+            why = f"it has no cluster information; it contains {counts}"
             passed.append(PassedOver(reading.source, why))
         passed += [
             PassedOver(reading.source, _ACTS, line, text) for text, line in reading.actions.items()
@@ -340,7 +336,3 @@ def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
             for keyword, line in state.unknown.items()
         ]
     return passed
-
-
-def _counts_text(counts: Mapping[str, int]) -> str:
-    return ", ".join(f"{count} x {kind}" for kind, count in counts.items())

@@ -27,7 +27,7 @@ from clwl_spark.snapshots.definitions import (
     shown,
     stamp_pairs,
 )
-from clwl_spark.snapshots.qmgr_rows import EVERYBODY
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import columns as c
 
 # MERGED display_rows:

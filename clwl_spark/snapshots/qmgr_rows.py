@@ -17,8 +17,10 @@ from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import PARTIAL, TextState
 from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import (
     CAPTURES,
     CLUSTER_CHANNELS,
@@ -42,7 +44,6 @@ TEXT_OF: Final = "text_of"
 
 OF: Final = "of"
 ROW: Final = "row"
-EVERYBODY: Final = "*"
 
 
 def owner(row: Mapping[str, Any]) -> str:
@@ -81,9 +82,9 @@ def owned_rows(lake: TableSource, snapshot_id: str) -> DataFrame:
     return reduce(DataFrame.unionByName, frames)
 
 
-def by_table(rows: Sequence[tuple[str, dict[str, Any]]]) -> dict[str, list[dict[str, Any]]]:
+def by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
     """(table, row) pairs as rows by table."""
-    tables: dict[str, list[dict[str, Any]]] = {}
+    tables: dict[str, list[Row]] = {}
     for table, row in rows:
         tables.setdefault(table, []).append(row)
     return tables
@@ -100,9 +101,8 @@ def by_table(rows: Sequence[tuple[str, dict[str, Any]]]) -> dict[str, list[dict[
 # Source: CONTRACT, "What MQ's texts become", 1.
 
 
-Values = dict[str, Any]
 Key = tuple[Any, ...]
-Tables = Mapping[str, Sequence[Values]]
+Tables = Mapping[str, Sequence[Row]]
 
 TABLES_DISPLAYED: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
 """The tables with rows of what queue managers display of their own."""
@@ -147,7 +147,7 @@ def is_own(row: Mapping[str, Any]) -> bool:
     return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
 
 
-def as_displayed(table: str, row: Values) -> Values:
+def as_displayed(table: str, row: Row) -> Row:
     """A row without what a definition filled."""
     place, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
     if not is_filled:
@@ -160,7 +160,7 @@ def as_displayed(table: str, row: Values) -> Values:
     return displayed
 
 
-def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Values]]:
+def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
     """What a queue manager displays of its own, as if that were the definitions.
 
     Grain: one row per such row, with observer `*`; a table without one is left out.
@@ -176,7 +176,7 @@ def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Values]]:
     return {table: rows for table, rows in by_table.items() if rows}
 
 
-def supersede(rows: dict[Key, Values], key: Key, stated: Values, own: Key) -> None:
+def supersede(rows: dict[Key, Row], key: Key, stated: Row, own: Key) -> None:
     """Let what a later text tells of an object count against what was displayed of it.
 
     Args:
@@ -199,13 +199,13 @@ def supersede(rows: dict[Key, Values], key: Key, stated: Values, own: Key) -> No
     rows[own] = {**shown, **dict.fromkeys(new)}
 
 
-def _has_no_rname(displayed: Values) -> bool:
+def _has_no_rname(displayed: Row) -> bool:
     """Whether a QREMOTE's own name stands for its RNAME, which no display of the cluster shows."""
     is_remote = displayed.get(c.QTYPE) == QueueType.QREMOTE
     return is_remote and displayed[c.RNAME] == displayed[c.QUEUE]
 
 
-def filled(table: str, row: Values, definition: Values) -> Values:
+def filled(table: str, row: Row, definition: Row) -> Row:
     """Complete a displayed row from the object's definition, and note that in its source."""
     columns = ATTRIBUTES[table] if is_own(row) else _ADVERTISED.get(table, ())
     lacks_rname = is_own(row) and _has_no_rname(row)
@@ -270,7 +270,7 @@ class Inventories:
 
 
 def note_completeness(
-    rows: dict[Key, Values], states: Sequence[TextState], earlier: Tables, *, merging: bool
+    rows: dict[Key, Row], states: Sequence[TextState], earlier: Tables, *, merging: bool
 ) -> bool:
     """Set `queues_complete` in a queue manager's row, and add the row if it is missing.
 

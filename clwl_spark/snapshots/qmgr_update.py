@@ -9,8 +9,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES, OBJECT_TABLES
-from clwl_spark.mq.read import values
-from clwl_spark.mq.read import values as other_attributes
 from clwl_spark.mq.read.assemble import cluster_topics, rows_of, surroundings, together, with_remote
 from clwl_spark.mq.read.base import earlier_state
 from clwl_spark.mq.read.deployments import with_repository_names
@@ -25,9 +23,10 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     TextState,
 )
-from clwl_spark.mq.read.values import INCOMPLETE, PREFIX
+from clwl_spark.mq.read.values import INCOMPLETE, PREFIX, TABLE, overlaid, stamp
 from clwl_spark.mq.syntax import cook_list
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, QmType
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import (
     NOT_PLACED,
     OUTSIDE_FILTER,
@@ -36,11 +35,9 @@ from clwl_spark.snapshots.default_view import (
     full_repositories,
     is_shown,
 )
-from clwl_spark.snapshots.qmgr_rows import EVERYBODY as EVERYBODY__FROM_ROW_OWNERS
 from clwl_spark.snapshots.qmgr_rows import (
     Key,
     Tables,
-    Values,
     as_displayed,
     is_displayed,
     is_own,
@@ -50,6 +47,7 @@ from clwl_spark.snapshots.qmgr_rows import (
     own_objects,
     supersede,
 )
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
 
@@ -65,9 +63,7 @@ _CHANNELS: Final = {
 """Table -> the types of its channels."""
 
 
-def move(
-    rows: dict[Key, Values], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
-) -> None:
+def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool) -> None:
     """Drop the rows of objects in clusters that a text no longer has them in.
 
     The other attributes of a row that is told in part go along to its new cluster, or to one more;
@@ -83,10 +79,7 @@ def move(
         return
     objects: dict[Key, list[SourcedRow]] = {}
     for row in merged:
-        if (
-            row.values.get(c.OBSERVER) == EVERYBODY__FROM_ROW_OWNERS
-            and row.values.get(c.CLUSTER) is not None
-        ):
+        if row.values.get(c.OBSERVER) == EVERYBODY and row.values.get(c.CLUSTER) is not None:
             objects.setdefault(key_of(row.table, row.values)[:-1], []).append(row)
     earlier: dict[Key, list[Key]] = {}
     for key in rows:
@@ -103,9 +96,7 @@ def move(
         _join(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
 
 
-def _leave(
-    rows: dict[Key, Values], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]
-) -> None:
+def _leave(rows: dict[Key, Row], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
     """Drop an object's rows elsewhere, unless they are newer than the ones that move it."""
     newest = max(row.stamp for row in new_rows)
     for key in elsewhere:
@@ -118,7 +109,7 @@ def _leave(
                 rows.setdefault((*key[:-1], cluster), {**old, c.CLUSTER: cluster})
 
 
-def _join(rows: dict[Key, Values], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
+def _join(rows: dict[Key, Row], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
     """Let a row of a cluster that is new have what is known of the object in one that stays."""
     for key in sorted(old_keys):
         for row in new_rows:
@@ -127,7 +118,7 @@ def _join(rows: dict[Key, Values], old_keys: Sequence[Key], new_rows: Sequence[S
                 rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
 
 
-def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: bool) -> bool:
+def take_out(rows: dict[Key, Row], states: Sequence[TextState], *, merging: bool) -> bool:
     """Drop the rows of channels that a text has in no cluster, or of another type.
 
     No row of the text takes their place.
@@ -141,14 +132,14 @@ def take_out(rows: dict[Key, Values], states: Sequence[TextState], *, merging: b
         Whether there were any.
     """
     qmgr = states[0].qmgr
-    observers = (EVERYBODY__FROM_ROW_OWNERS,) if merging else (EVERYBODY__FROM_ROW_OWNERS, qmgr)
+    observers = (EVERYBODY,) if merging else (EVERYBODY, qmgr)
     channels = _channels(states) if rows else {}
     gone = [
         key
         for key, row in rows.items()
         if key[0] in _CHANNELS
         and row[c.QMGR] == qmgr
-        and row.get(c.OBSERVER, EVERYBODY__FROM_ROW_OWNERS) in observers
+        and row.get(c.OBSERVER, EVERYBODY) in observers
         and _is_out(key[0], row, channels.get(row[c.CHANNEL]))
     ]
     for key in gone:
@@ -162,9 +153,9 @@ def _channels(states: Sequence[TextState]) -> dict[str, Definition]:
     return {x.name: x for x in definitions if x.kind == "channel"}
 
 
-def _is_out(table: str, row: Values, new: Definition | None) -> bool:
+def _is_out(table: str, row: Row, new: Definition | None) -> bool:
     """Whether a channel's definition, no older than a row, is none of the row's table."""
-    if new is None or new.implied or is_newer(row, values.stamp(new.attributes, "ALT")):
+    if new is None or new.implied or is_newer(row, stamp(new.attributes, "ALT")):
         return False
     if new.subtype not in _CHANNELS[table]:
         return bool(new.subtype)
@@ -174,9 +165,9 @@ def _is_out(table: str, row: Values, new: Definition | None) -> bool:
     )
 
 
-def is_newer(old: Mapping[str, Any], stamp: str) -> bool:
+def is_newer(old: Mapping[str, Any], timestamp: str) -> bool:
     """True where MQ says that a row was altered after this moment."""
-    return bool(stamp) and (old.get(c.ALTERED) or "") > stamp
+    return bool(timestamp) and (old.get(c.ALTERED) or "") > timestamp
 
 
 # MERGED memberships:
@@ -185,7 +176,7 @@ def is_newer(old: Mapping[str, Any], stamp: str) -> bool:
 # Source: CONTRACT, "What MQ's texts become", 2, 4 and 10.
 
 
-def say_memberships(rows: Mapping[Key, Values], states: Sequence[TextState]) -> None:
+def say_memberships(rows: Mapping[Key, Row], states: Sequence[TextState]) -> None:
     """Say of own channels that are only displayed what texts say of the queue manager.
 
     Args:
@@ -197,7 +188,7 @@ def say_memberships(rows: Mapping[Key, Values], states: Sequence[TextState]) -> 
         for key, row in rows.items()
         if key[0] == CLUSTER_CHANNELS.name
         and is_own(row)
-        and (key[0], EVERYBODY__FROM_ROW_OWNERS, *key[2:]) not in rows
+        and (key[0], EVERYBODY, *key[2:]) not in rows
     ]
     if not displayed:
         return
@@ -210,7 +201,7 @@ def say_memberships(rows: Mapping[Key, Values], states: Sequence[TextState]) -> 
             row[c.SUSPENDED] = around.suspended.get(row[c.CLUSTER])
 
 
-def seen_of_new_repository(rows: Mapping[Key, Values], earlier: Tables, qmgr: str) -> set[Key]:
+def seen_of_new_repository(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
     """What a queue manager shows of others in clusters of which it is a full repository since now.
 
     Of texts that are merged it does not matter which come first. A later text (`--base`) does not
@@ -234,7 +225,7 @@ def seen_of_new_repository(rows: Mapping[Key, Values], earlier: Tables, qmgr: st
     }
 
 
-def _full_in(channels: Sequence[Values], qmgr: str) -> set[str]:
+def _full_in(channels: Sequence[Row], qmgr: str) -> set[str]:
     return {cluster for name, cluster in full_repositories(channels) if name == qmgr}
 
 
@@ -335,13 +326,12 @@ def _lists_named(script: Script) -> Iterator[str]:
 # Source: CONTRACT, "What MQ's texts become", 1, 6, 8 and 9.
 
 
-EVERYBODY: Final = "*"
 _EARLIER: Final = "\0earlier"
 """Source of definitions that come of the snapshot's rows; no file can have this name."""
 
 _IDENTITY: Final = frozenset({c.QMID, c.QSGNAME, c.UNIFORM_CLUSTER})
 _KINDS: Final = {table: x.kind for table, x in OBJECT_TABLES.items()}
-UNCOUNTED: Final = ("captures", other_attributes.TABLE)
+UNCOUNTED: Final = ("captures", TABLE)
 """Tables that only add detail to other rows, and that summaries leave out."""
 
 
@@ -357,7 +347,7 @@ class SettledRows:
         stated_keys: keys of the rows that the texts tell, as a whole or in part.
     """
 
-    rows: dict[Key, Values]
+    rows: dict[Key, Row]
     given: dict[str, int] = field(default_factory=dict)
     rejects: list[Reject] = field(default_factory=list)
     used: bool = False
@@ -607,7 +597,7 @@ def _change_displayed(
     return [x for x in rejects if (x.file, x.line) in still or _refused_object(x)]
 
 
-def _new_of(before: SourcedRow | None, after: SourcedRow) -> Values:
+def _new_of(before: SourcedRow | None, after: SourcedRow) -> Row:
     """The attributes that commands changed."""
     old = {} if before is None else before.values
     return {x: value for x, value in after.values.items() if x not in old or old[x] != value}
@@ -643,7 +633,7 @@ def _with_remote(
     return list(with_remote([*fresh, *helpers]))[: len(fresh)]
 
 
-def _aimed_at(settled: SettledRows, row: SourcedRow) -> list[tuple[Key, Values]]:
+def _aimed_at(settled: SettledRows, row: SourcedRow) -> list[tuple[Key, Row]]:
     """The keys that a row is about, and its values with that key."""
     key = key_of(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
@@ -656,7 +646,7 @@ def _aimed_at(settled: SettledRows, row: SourcedRow) -> list[tuple[Key, Values]]
     return [(key, row.values)]
 
 
-def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Values) -> Values:
+def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Row) -> Row:
     """Take a row in: whole, or what it tells of one that is there; give what it told."""
     old = settled.rows.get(key)
     if old is not None:
@@ -665,8 +655,8 @@ def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Values) -> Va
         is_assumed = (old.get(c.SOURCE) or "").endswith(OUTSIDE_FILTER)
         old = None if is_assumed else as_displayed(row.table, old)
     settled.stated_keys.add(key)
-    if row.table == other_attributes.TABLE and old and row.partial:
-        values = other_attributes.overlaid(old, values)
+    if row.table == TABLE and old and row.partial:
+        values = overlaid(old, values)
     known = _stated_columns(row, values)
     stated = values if known is None else {x: values[x] for x in values if x in known}
     place = _read_from(row, values)
@@ -685,13 +675,13 @@ def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Values) -> Va
     return stated
 
 
-def _read_from(row: SourcedRow, values: Values) -> str:
+def _read_from(row: SourcedRow, values: Row) -> str:
     """The source of a row that a text tells."""
     is_placed = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
     return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
 
 
-def _source(old: Values, stated: Values) -> str | None:
+def _source(old: Row, stated: Row) -> str | None:
     """Where a row was read from of which nothing new is told; else None."""
     same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
@@ -699,7 +689,7 @@ def _source(old: Values, stated: Values) -> str | None:
     return source if same and not is_shown(source) and not is_open else None
 
 
-def _stated_columns(row: SourcedRow, values: Values) -> frozenset[str] | None:
+def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
     """The columns that a row tells; None = all.
 
     ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone. What a dump leaves out

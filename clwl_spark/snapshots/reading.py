@@ -15,6 +15,7 @@ from clwl_spark.errors import IngestError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import PassedOver, Reject, TextState
 from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT, effective_values
 from clwl_spark.snapshots.default_view import (
     OUTSIDE_FILTER,
@@ -24,17 +25,10 @@ from clwl_spark.snapshots.default_view import (
     ViewMerge,
 )
 from clwl_spark.snapshots.input_files import Sources, passed_over, read_with_notes, sources_of
-from clwl_spark.snapshots.qmgr_rows import (
-    EVERYBODY,
-    TABLES_DISPLAYED,
-    Inventories,
-    Key,
-    Values,
-    key_of,
-    owners_of,
-)
+from clwl_spark.snapshots.qmgr_rows import TABLES_DISPLAYED, Inventories, Key, key_of, owners_of
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, settle
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import ADMINISTRATION, CAPTURES, INGEST_REJECTS, TABLES
 from clwl_spark.tables import columns as c
 
@@ -216,12 +210,12 @@ def _apply(
     *,
     merging: bool,
 ) -> _Part:
-    earlier: dict[str, dict[str, list[Values]]] = {x: defaultdict(list) for x in states}
+    earlier: dict[str, dict[str, list[Row]]] = {x: defaultdict(list) for x in states}
     for name, table in base.items():
         old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
         for qmgr, row in zip(owners_of(table).to_pylist(), old, strict=True):
             earlier[qmgr][name].append(row)
-    part, rows = _Part(), dict[Key, Values]()
+    part, rows = _Part(), dict[Key, Row]()
     for qmgr, own in states.items():
         settled = settle(qmgr, own, earlier[qmgr], neighbours, merging=merging)
         rows |= settled.rows
@@ -269,14 +263,14 @@ def _schema(table: str) -> pa.Schema:
     return TABLES[table].arrow(TABLES[table].names)
 
 
-def _as_tables(rows: Mapping[Key, Values]) -> Tables:
+def _as_tables(rows: Mapping[Key, Row]) -> Tables:
     by_table = defaultdict(list)
     for key, row in rows.items():
         by_table[key[0]].append(row)
     return {x: as_table(x, own) for x, own in by_table.items()}
 
 
-def as_table(table: str, rows: Iterable[Values]) -> pa.Table:
+def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
     """Convert rows to Arrow. Columns that they lack are null."""
     return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_schema(table))))
 

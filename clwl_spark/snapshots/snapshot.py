@@ -302,7 +302,7 @@ class Memo:
 
     def __init__(self, most: int | None = None) -> None:
         """Keep all values, or only the `most` recently used ones."""
-        self._most = most
+        self._max_size = most
         self._lock = Lock()
         self._entries: dict[Hashable, tuple[Lock, list[Any]]] = {}
 
@@ -310,7 +310,7 @@ class Memo:
         """Return the key's value. Only threads that ask for the same key wait for each other."""
         with self._lock:
             lock, box = self._entries[key] = self._entries.pop(key, (Lock(), []))
-            if self._most is not None and len(self._entries) > self._most:
+            if self._max_size is not None and len(self._entries) > self._max_size:
                 del self._entries[next(iter(self._entries))]
         with lock:
             if not box:

@@ -55,7 +55,9 @@ class Found:
 
     def __init__(self, world, known, requests):
         self.requests = requests
-        looking = LookupContext(known, world.topology, Edition(2), is_onward=False, keep=inline)
+        looking = LookupContext(
+            known, world.topology, Edition(2), is_onward=False, materialize=inline
+        )
         met = MET_BY[ObjectType(requests[0].object_type)](world.asked(requests), looking)
         self.resolved, self.candidates = met.resolved.collect(), met.candidates.collect()
         self.opened = {x.plan_id for x in met.opened.collect()}

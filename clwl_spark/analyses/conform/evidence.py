@@ -24,10 +24,10 @@ from clwl_spark.paths.put_plans import CANDIDATE_ORDER
 from clwl_spark.pipeline.maintenance.verify import first_memories
 from clwl_spark.planning.facts import PLAN_COLUMNS, senders
 from clwl_spark.routing.bucket_plans import BucketPlans, SnapshotSchedule, in_force
-from clwl_spark.routing.history import RoutingState, resets_among
+from clwl_spark.routing.history import RoutingState
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
-from clwl_spark.snapshots.history_resets import neighbours
+from clwl_spark.snapshots.history_resets import neighbours, resets_among
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake

@@ -43,10 +43,11 @@ from clwl_spark.snapshots.project import (
     project_of,
     refusal,
 )
-from clwl_spark.snapshots.qmgr_rows import EVERYBODY, TABLES_DISPLAYED, owners_of
+from clwl_spark.snapshots.qmgr_rows import TABLES_DISPLAYED, owners_of
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import Tables, read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.tables import columns as c
 from clwl_spark.text.limits import DUMP_BYTES

@@ -67,11 +67,11 @@ from clwl_spark.planning.facts import FACTS, read_document
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, read_facts
-from clwl_spark.routing.history import Key, Route, RoutingState, from_bytes, resets_among
+from clwl_spark.routing.history import Key, Route, RoutingState, from_bytes
 from clwl_spark.routing.hops import no_trail, timeline_heads, unpacked
 from clwl_spark.routing.plan_cache import HeldPlans, PlanScope, gather_facts
 from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
-from clwl_spark.snapshots.history_resets import neighbours
+from clwl_spark.snapshots.history_resets import neighbours, resets_among
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import read_among

@@ -16,7 +16,8 @@ from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies, rows_in
 from clwl_spark.snapshots.default_view import is_shown
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.mqsc_writer import texts_of
-from clwl_spark.snapshots.qmgr_rows import EVERYBODY, OF, TEXT_OF, by_table, owned_rows
+from clwl_spark.snapshots.qmgr_rows import OF, TEXT_OF, by_table, owned_rows
+from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import columns as c
 
