@@ -1,6 +1,7 @@
-"""The package has no import cycle."""
+"""The package has no import cycle, and hides its back ends."""
 
 import ast
+import re
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -26,3 +27,19 @@ def test_no_module_imports_itself_by_way_of_others():
     graph = {name: {*imported(path)} - {name} for name, path in MODULES.items()}
     assert sum(map(len, graph.values())) > 1000
     TopologicalSorter(graph).prepare()
+
+
+# The front ends start the session, so they know its engine. `TableSource` only forwards.
+MAY_ASK = ("store", "spark", "pipeline.engines.choose", "snapshots.table_source")
+FRONT_ENDS = ("api", "cli", "commands", "services", "web")
+
+
+def test_only_the_store_and_the_choice_of_engine_ask_which_back_end_runs():
+    allowed = tuple(f"clwl_spark.{x}." for x in (*MAY_ASK, *FRONT_ENDS))
+    asking = {
+        name
+        for name, path in MODULES.items()
+        if re.search(r"\b(is_embedded|uses_delta_rs|DeltaRsBackend)\b", path.read_text("utf-8"))
+    }
+    assert "clwl_spark.store.lake" in asking
+    assert {x for x in asking if not f"{x}.".startswith(allowed)} == set()

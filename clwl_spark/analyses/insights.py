@@ -41,7 +41,7 @@ from clwl_spark.snapshots.views import (
     own_qmgrs,
     own_rows,
 )
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.tables import columns as c
 
@@ -473,7 +473,7 @@ def _planned_in_parts(
     traffic: DataFrame, topology: TopologyFrames, ladders: Sequence[RuleSet]
 ) -> list[Baseline]:
     """As `bases_of`. Sail's joins and windows cannot spill, so it plans some requests at a time."""
-    if not is_embedded(traffic.sparkSession):
+    if capabilities(traffic.sparkSession).spills_joins:
         return bases_of(traffic, topology, ladders)
     traffic = checkpoint(traffic)
     requests = traffic.count()

@@ -14,7 +14,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.shares.expected import copies_set_aside
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.mq.vocabulary import Duplicates
@@ -30,7 +29,7 @@ from clwl_spark.routing.plan_maker import PlanMaker
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.spark.conf import setting
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.files import refuse_lasting
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
@@ -91,7 +90,7 @@ def replayed(
         progress("sides", 0, len(sides))
         common = Lake(lake.spark, f"{folder}/common")
         _write(common, sides)
-        if lake.is_embedded and puts:
+        if puts and not capabilities(lake.spark).runs_jobs:
             _plan(common, sides, puts, options)
         shared = (*CONTENT, ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
         locations = {MESSAGES.name: lake, **dict.fromkeys(shared, common)}
@@ -110,19 +109,14 @@ def replayed(
 
 @contextmanager
 def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
-    # The executors of a cluster do not see this machine's folders.
-    if prefers_temp_folder and (
-        lake.is_embedded
-        or (lake.uses_delta_rs and setting(lake.spark, "spark.master", "").startswith("local"))
-    ):
+    if prefers_temp_folder and lake.backend.shares_temp_folder():
         with tempfile.TemporaryDirectory(prefix="clwl-replay-") as folder:
             yield folder
         return
     place = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
     refuse_lasting(lake.spark, place)
     try:
-        if lake.uses_delta_rs and not is_uri(place):
-            Path(place).mkdir(parents=True)
+        lake.backend.make_folder(place)
     except OSError as error:
         raise UsageError(
             f"what-if cannot write to its working directory {Path(place).parent} "

@@ -166,7 +166,7 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
 
     tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
     # A resumed batch starts from the version that it claimed, so the order does not matter.
-    if lake.uses_delta_rs or run.restates is not None:
+    if not lake.backend.needs_jobs or run.restates is not None:
         for table in tables:
             write(table)
     else:

@@ -33,7 +33,12 @@ from clwl_spark.errors import (
 from clwl_spark.filesystem.files import refusal
 from clwl_spark.filesystem.locations import is_store
 from clwl_spark.logs import OnProgress
-from clwl_spark.pipeline.engines.choose import EMBEDDED, count_waiting, routes_here
+from clwl_spark.pipeline.engines.choose import (
+    EMBEDDED,
+    count_waiting,
+    requires_embedded,
+    routes_here,
+)
 from clwl_spark.pipeline.engines.embedded import EmbeddedEngine
 from clwl_spark.pipeline.engines.plans import FactsCache, PlanProvider
 from clwl_spark.pipeline.engines.spark import (
@@ -372,8 +377,8 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
 def _route_new(call: _Call, run: Run) -> RunSummary:
     """Route the run's micro-batch, if there is one; else nothing is written."""
     if not run.resumed and run.restates is None and all_taken(call.lake, run):
-        is_embedded = call.lake.is_embedded or call.options.engine == EMBEDDED
-        return RunSummary(run.run_id, engine=EMBEDDED if is_embedded else SparkEngine.name)
+        embedded = requires_embedded(call.lake, call.options.engine)
+        return RunSummary(run.run_id, engine=EMBEDDED if embedded else SparkEngine.name)
     if run.exit_function not in (None, call.options.exit_function):
         structlog.get_logger().warning(
             "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
@@ -429,7 +434,7 @@ def _route_stream(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
 
 def _with_expected_end(lake: Lake, run: Run) -> Run:
     """Claim the batch's likely end in advance, where a second write to `runs` would take jobs."""
-    if run.resumed or lake.uses_delta_rs or run.taken is None:
+    if run.resumed or not lake.backend.needs_jobs or run.taken is None:
         return run
     now = newest(lake)
     return replace(run, expected=now) if now and now.table_id == run.taken.table_id else run
@@ -448,7 +453,7 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
             write_again(call.lake, run)
-    if run.resumed and not call.lake.uses_delta_rs:
+    if run.resumed and call.lake.backend.needs_jobs:
         reopen_batch(call.lake, run)
     refuse_foreign_checkpoint(call.lake, run)
     return run

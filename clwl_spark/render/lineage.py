@@ -78,9 +78,8 @@ class _Emitter:
     def end(self, state: str, used: TableAccess) -> None:
         lake, after = self._lake, _versions(self._lake)
         new = [x for x, version in after.items() if version != self._before.get(x)]
-        # Spark's commits are not told from those of other writers.
-        written = [x for x in new if not lake.is_embedded or lake.path(x) in used.written]
-        read = [x for x in after if lake.uses_delta_rs and lake.path(x) in used.read]
+        written = [x for x in new if lake.backend.may_have_written(x, used)]
+        read = [x for x in after if lake.backend.shows_files and lake.path(x) in used.read]
         self._emit(state, dict.fromkeys([*self._reads, *read]), written)
         self._client.close()
 
@@ -112,14 +111,14 @@ class _Emitter:
 
     def _is(self, table: str) -> bool:
         """Whether a table is there; of a catalog's one that is read, it is taken for granted."""
-        return not self._lake.uses_delta_rs or self._before.get(table) is not None
+        return not self._lake.backend.shows_files or self._before.get(table) is not None
 
 
 def _versions(lake: Lake) -> Mapping[str, int | None]:
     """The newest version of each table, those of hops too; None = not there, or in a catalog."""
     from clwl_spark.pipeline.hops.migration import later_hops  # noqa: PLC0415  (all of routing)
 
-    if not lake.uses_delta_rs:
+    if not lake.backend.shows_files:
         return dict.fromkeys(TABLES)
     names = dict.fromkeys(here.name_of(x) for here in (lake, *later_hops(lake)) for x in TABLES)
     return {x: newest_version(lake.path(x)) for x in names}

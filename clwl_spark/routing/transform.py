@@ -53,7 +53,7 @@ from clwl_spark.routing.options import TRANSFORM, RouteOptions
 from clwl_spark.routing.output import ANSWERS, DATA, KIND_MEMORY, RoutedBlock
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.conf import setting
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.frames import repartition_by_number
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
@@ -219,10 +219,7 @@ def _routed_batch(
     facts = facts.withColumns({BUCKET: own.cast("int"), KIND: F.lit(KIND_FACTS)})
     blocks = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
     rows = blocks.unionByName(facts, allowMissingColumns=True)
-    if hasattr(DataFrame, "repartitionById") and not is_embedded(blocks.sparkSession):
-        rows = rows.repartitionById(options.buckets, F.col(BUCKET))
-    else:  # The number is hashed, so some tasks get several buckets and others none.
-        rows = rows.repartition(options.buckets, BUCKET)
+    rows = repartition_by_number(rows, options.buckets, BUCKET)
     route = partial(_route_partition, options, unpack and unpack[0])
     return rows.select(*_Input._fields).mapInArrow(route, unpack[1] if unpack else ROUTED_SCHEMA)
 

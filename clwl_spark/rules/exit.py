@@ -36,7 +36,7 @@ from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.function_references import FAULTS, named_function
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
 from clwl_spark.snapshots.views import EVERYBODY, VIEWER, TopologyFrames
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.embedded import missing_jvm_hint
 from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
@@ -174,12 +174,7 @@ def _naming_itself(reference: str, exit_function: Rule) -> Rule:
 def _failure(reference: str, error: BaseException, destinations: DataFrame) -> ExitFunctionError:
     """Describe an error of the user's exit, which may have used more than the engine offers."""
     problem = f"exit '{reference}' raised {type(error).__name__}: {str(error).rstrip('.')}"
-    if is_embedded(destinations.sparkSession):
-        problem += (
-            ". It ran on the embedded engine, which has no JVM, RDDs or sparkContext. If it needs "
-            'them, use --engine spark, or in Python cw.lake(..., engine="spark")'
-        )
-    return ExitFunctionError(problem)
+    return ExitFunctionError(problem + missing_jvm_hint(destinations.sparkSession))
 
 
 def _attributes(table: DataFrame, key: dict[str, str], columns: tuple[str, ...]) -> DataFrame:

@@ -18,8 +18,12 @@ from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import Role, columns_of, default_of
 from clwl_spark.mq.vocabulary import Edition, QmType
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.conf import INTERPRETED_REQUESTS, ONE_TASK_ROWS, in_one_task
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.conf import (
+    INTERPRETED_REQUESTS,
+    capabilities,
+    in_one_task,
+    max_driver_rows,
+)
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
 from clwl_spark.spark.materialize import (
     Materialize,
@@ -59,8 +63,6 @@ FILLED: Final = {
 }
 """Defaults in `TopologyFrames`. A null usage may be unknown, and a null PUB is ASPARENT."""
 
-_MOST_HERE: Final = 100_000
-"""Rows of a table that this process reads for the engine within it."""
 _MOST_CANDIDATES: Final = 200_000
 """Candidates that the driver holds while it plans inline."""
 _LEAST_WIDTH: Final = 10
@@ -102,7 +104,7 @@ class TopologyFrames:
 
         On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
         """
-        if is_embedded(self.queues.sparkSession) or not self._is_at_hand:
+        if not (capabilities(self.queues.sparkSession).runs_jobs and self._is_at_hand):
             return fitting(requests)
         is_few = requests <= INTERPRETED_REQUESTS
         return inline if is_few or requests * self._widest() <= _MOST_CANDIDATES else checkpoint
@@ -138,7 +140,7 @@ def read_topology(
 
     Grain: as CONTRACT has it, one row per object, cluster and observer.
     """
-    most = _MOST_HERE if lake.is_embedded else ONE_TASK_ROWS
+    most = max_driver_rows(lake.spark)
 
     def read(name: str) -> DataFrame:
         few = lake.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, most)

@@ -4,6 +4,7 @@ import threading
 import uuid
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from dataclasses import dataclass
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -37,6 +38,30 @@ SETTINGS_TAKEN: Final = frozenset(
 tell."""
 _FOLDER: Final = "clwl_rows_in"
 """Attribute of a limited session: the folder of the rows that it keeps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Capabilities:
+    """How the engines differ, for the callers that must adapt to it.
+
+    Attributes:
+        has_catalogs: tables can be read by their name in a catalog.
+        spills_joins: joins and windows spill to disk, so their input may be larger than memory.
+        runs_jobs: each query costs a JVM job, however few rows it has.
+    """
+
+    has_catalogs: bool
+    spills_joins: bool
+    runs_jobs: bool
+
+
+_SPARK: Final = Capabilities(has_catalogs=True, spills_joins=True, runs_jobs=True)
+_SAIL: Final = Capabilities(has_catalogs=False, spills_joins=False, runs_jobs=False)
+
+
+def capabilities(spark: SparkSession) -> Capabilities:
+    """Return what the session's engine can do."""
+    return _SAIL if is_embedded(spark) else _SPARK
 
 
 def limit(spark: SparkSession, folder: str) -> None:
@@ -243,6 +268,8 @@ that asks for plans, or for what is known of duplicates, ends with one and is tr
 
 ONE_TASK_ROWS: Final = 50_000
 """Up to this many rows, one task is faster than several."""
+EMBEDDED_DRIVER_ROWS: Final = 100_000
+"""Up to this many rows of a table are read into memory for the embedded engine."""
 INTERPRETED_REQUESTS: Final = 2_000
 """Up to this many requests, compiling the planning queries takes longer than interpreting them."""
 _LOG_PARTITIONS: Final = "spark.databricks.delta.snapshotPartitions"
@@ -254,6 +281,11 @@ _ONE_TASK: Final = {
     "spark.sql.autoBroadcastJoinThreshold": "-1",
     "spark.sql.optimizer.disableHints": "true",
 }
+
+
+def max_driver_rows(spark: SparkSession) -> int:
+    """Return how many rows of a table are better held in this process than read by each query."""
+    return EMBEDDED_DRIVER_ROWS if is_embedded(spark) else ONE_TASK_ROWS
 
 
 def small_logs(spark: SparkSession) -> dict[str, str]:

@@ -136,6 +136,16 @@ def is_embedded(spark: SparkSession) -> bool:
     return hasattr(spark, _SCRATCH)
 
 
+def missing_jvm_hint(spark: SparkSession) -> str:
+    """Return sentences to append to an error of a user's code, which may have needed a JVM."""
+    if not is_embedded(spark):
+        return ""
+    return (
+        ". It ran on the embedded engine, which has no JVM, RDDs or sparkContext. If it needs "
+        'them, use --engine spark, or in Python cw.lake(..., engine="spark")'
+    )
+
+
 def port_of(spark: SparkSession) -> int:
     """Return the loopback port of an embedded session's server."""
     return int(getattr(spark, _PORT))

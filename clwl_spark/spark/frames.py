@@ -202,6 +202,14 @@ def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[
     return frame.join(F.broadcast(wanted), column, "left_semi")
 
 
+def repartition_by_number(frame: DataFrame, partitions: int, column: str) -> DataFrame:
+    """Put the rows with each number in a column into a partition of their own, if Spark can."""
+    if hasattr(DataFrame, "repartitionById") and not is_embedded(frame.sparkSession):
+        return frame.repartitionById(partitions, F.col(column))
+    # The number is hashed, so some partitions get several numbers and others none.
+    return frame.repartition(partitions, column)
+
+
 def to_arrow(frame: DataFrame) -> pa.Table:
     """A frame's rows, as by `toArrow`."""
     if not is_embedded(frame.sparkSession):

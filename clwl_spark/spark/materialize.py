@@ -177,6 +177,15 @@ def rows_in_files(frame: DataFrame, schema: pa.Schema) -> Iterator[Dataset]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
+def collect_in_parts(frame: DataFrame, schema: pa.Schema) -> Iterator[pa.Table]:
+    """Yield a frame's rows as Arrow tables. The embedded engine streams them through files."""
+    if not is_embedded(frame.sparkSession):
+        yield frame.toArrow().cast(schema)
+    elif not frame.isEmpty():
+        with rows_in_files(frame, schema) as files:
+            yield from map(pa.table, files.to_batches(batch_readahead=1, use_threads=False))
+
+
 @contextmanager
 def releasing() -> Iterator[None]:
     """When the block ends, the engine gives back what `checkpoint` has kept: memory or files.

@@ -1,20 +1,25 @@
-"""What a lake's backend can tell about a table, and do to it, apart from reading and writing rows.
+"""The two back ends of a lake, with their capabilities and the operations that differ.
 
 delta-rs sees a table's log and files. Spark shows only what its SQL offers, so `SparkBackend` is
 the common minimum and `DeltaRsBackend` adds to it. `Lake` chooses the writer of rows per table
-(`local_writes` or `spark_writes`), because a local table can have features that need Spark.
+(`local_writes` or `spark_tables`), because a local table can have features that need Spark.
 """
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import ClassVar
 
+import pyarrow as pa
+from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyspark.sql import SparkSession
 
-from clwl_spark.filesystem.locations import is_uri
+from clwl_spark.filesystem.locations import is_store, is_uri
+from clwl_spark.spark.conf import setting
+from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.store import local_reads
 from clwl_spark.store.commits import mark_transaction, unwritable
-from clwl_spark.store.creation import delta_table, has_log
-from clwl_spark.store.local_reads import active_files, new_files
+from clwl_spark.store.creation import TableAccess, delta_table, has_log
 from clwl_spark.store.maintenance import compact_in_passing
 from clwl_spark.store.protocol import (
     NO_TRANSACTION,
@@ -24,7 +29,13 @@ from clwl_spark.store.protocol import (
     opened,
     unknown_features,
 )
-from clwl_spark.store.spark_tables import TableNames, load_if_there, table_detail
+from clwl_spark.store.spark_tables import (
+    TableNames,
+    is_appended,
+    is_only_appended,
+    load_if_there,
+    table_detail,
+)
 from clwl_spark.tables import TABLES
 
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)
@@ -35,37 +46,69 @@ class SparkBackend:
     """Tables that only Spark reaches: in a catalog, an object store, or through Spark Connect.
 
     Attributes:
-        place: the lake.
         shows_transactions: `newest_transaction` is reliable, and `mark` works.
         shows_files: this process can list a commit's data files, and read them.
+        needs_jobs: even the smallest read or write is a Spark job, so callers combine them.
     """
 
-    place: TableNames
+    lake: TableNames
     shows_transactions: ClassVar[bool] = False
     shows_files: ClassVar[bool] = False
+    needs_jobs: ClassVar[bool] = True
+
+    def open_log(self, table: str) -> DeltaTable | None:
+        """Return the table's newest version in delta-rs; None if delta-rs cannot open it."""
+        return None
 
     def has_table(self, table: str) -> bool:
-        """Whether a table exists. One in a folder need not be readable."""
-        return load_if_there(self.place, table) is not None
+        """Return whether a table exists. One in a folder need not be readable."""
+        return load_if_there(self.lake, table) is not None
+
+    def is_known_absent(self, table: str) -> bool:
+        """Return whether a table certainly does not exist, without asking Spark."""
+        return False
 
     def identity(self, table: str) -> tuple[str, int] | None:
         """Return Delta's ID of a table, and its newest version; None if its log is unreadable."""
-        detail = table_detail(self.place.spark, self.place.sql_name(table))
-        return detail.id, self.place.version(table)
+        detail = table_detail(self.lake.spark, self.lake.sql_name(table))
+        return detail.id, self.lake.version(table)
+
+    def greatest_rows(self, table: str, column: str) -> pa.Table | None:
+        """Return the rows with the greatest number in a column; None if that takes a query."""
+        return None
+
+    def streams_from_start(self, table: str, *, is_early: bool) -> bool:
+        """Return whether a stream can read the table commit by commit, from version 0.
+
+        That needs a history of nothing but appends. It takes Spark a job to find out, so it only
+        does for the first batches (`is_early`).
+        """
+        return is_early and is_only_appended(self.lake.spark, self.lake.sql_name(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
         """Return an application's newest transaction version; NO_TRANSACTION if none is known."""
         return NO_TRANSACTION
 
+    def probe_transaction(self, table: str, transaction: Transaction) -> bool:
+        """Return whether an existing table has a transaction. Spark needs the right to write."""
+        return is_appended(self.lake, TABLES[table], transaction)
+
     def mark(self, table: str, transaction: Transaction) -> None:
         """Commit a transaction without rows, if it could be read back."""
+
+    def may_have_written(self, table: str, access: TableAccess) -> bool:
+        """Return whether this process may have committed to a table while `access` was recorded.
+
+        Apache Spark's commits are not recorded, so they look like those of other writers.
+        """
+        return not is_embedded(self.lake.spark) or self.lake.path(table) in access.written
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
         """Return the known (path, rows) appended between two versions; -1 = from the start."""
         return []
 
     def takes_files(self, table: str) -> bool:
-        """Whether Parquet files in the table's folder can be committed with `Lake.add_files`."""
+        """Return whether `Lake.add_files` can commit Parquet files in the table's folder."""
         return False
 
     def unknown_features(self, table: str) -> list[str]:
@@ -77,7 +120,18 @@ class SparkBackend:
 
     def session_for(self, folder: str) -> SparkSession | None:
         """Return the session that reads a checkpoint folder; None if this process reads it."""
-        return self.place.spark
+        return self.lake.spark
+
+    def can_list(self, folder: str) -> bool:
+        """Return whether this process can list a checkpoint folder without Apache Spark."""
+        return False
+
+    def make_folder(self, folder: str) -> None:
+        """Create a working folder now if it is local, so that a missing right shows early."""
+
+    def shares_temp_folder(self) -> bool:
+        """Return whether a lake can be in this machine's temporary folder. A cluster's cannot."""
+        return is_embedded(self.lake.spark)
 
 
 @dataclass(frozen=True)
@@ -86,52 +140,83 @@ class DeltaRsBackend(SparkBackend):
 
     shows_transactions: ClassVar[bool] = True
     shows_files: ClassVar[bool] = True
+    needs_jobs: ClassVar[bool] = False
+
+    def open_log(self, table: str) -> DeltaTable | None:
+        return opened(self.lake.path(table))
 
     def has_table(self, table: str) -> bool:
-        """Look for the log."""
-        return has_log(self.place.path(table))
+        return has_log(self.lake.path(table))
+
+    def is_known_absent(self, table: str) -> bool:
+        return local_reads.is_absent(self.lake.path(table))
 
     def identity(self, table: str) -> tuple[str, int] | None:
-        """Read it from the log."""
+        """Return Delta's ID of a table, and its newest version; None if its log is unreadable."""
         try:
-            return identity_of(self.place.path(table))
+            return identity_of(self.lake.path(table))
         except (DeltaError, OSError):
             return None
 
+    def greatest_rows(self, table: str, column: str) -> pa.Table | None:
+        """Return the rows with the greatest number in a column, using the files' statistics."""
+        return local_reads.greatest_rows(self.lake.path(table), column)
+
+    def streams_from_start(self, table: str, *, is_early: bool) -> bool:
+        """Return whether the log has only appends, so that a stream can start at version 0."""
+        return local_reads.is_only_appended(self.lake.path(table))
+
     def newest_transaction(self, table: str, application: str) -> int:
-        """Read it from the log, even if it has expired."""
-        folder = self.place.path(table)
+        """Read an application's newest transaction version from the log, even if it has expired."""
+        folder = self.lake.path(table)
         delta = opened(folder)
         return NO_TRANSACTION if delta is None else newest_transaction(folder, delta, application)
 
+    def probe_transaction(self, table: str, transaction: Transaction) -> bool:
+        """Return whether the table's log has a transaction, or a later one."""
+        return self.newest_transaction(table, transaction.application) >= transaction.version
+
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Write an empty commit."""
-        mark_transaction(self.place.path(table), transaction.application, transaction.version)
+        """Commit a transaction without rows."""
+        mark_transaction(self.lake.path(table), transaction.application, transaction.version)
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """Read them from the log."""
+        """Read from the log the (path, rows) appended between two versions."""
         if after < 0:
-            return active_files(self.place.path(table), upto) or []
-        added = new_files(self.place.path(table), after, upto)
+            return local_reads.active_files(self.lake.path(table), upto) or []
+        added = local_reads.new_files(self.lake.path(table), after, upto)
         return [] if added is None else added.appended
 
     def takes_files(self, table: str) -> bool:
-        """Check the table's protocol, constraints and partitions."""
-        folder = self.place.path(table)
+        """Return whether the table's protocol, constraints and partitions allow adding files."""
+        folder = self.lake.path(table)
         return not is_odd_place(folder) and not unwritable(folder, TABLES[table])
 
     def unknown_features(self, table: str) -> list[str]:
-        """Check the table's protocol."""
-        delta = opened(self.place.path(table))
+        """Return the features in the table's protocol that this package does not support."""
+        delta = self.open_log(table)
         return [] if delta is None else unknown_features(delta)
 
     def compact_small_files(self, table: str) -> None:
         """Compact once there are enough small files."""
-        compact_in_passing(self.place.path(table))
+        compact_in_passing(self.lake.path(table))
 
     def session_for(self, folder: str) -> SparkSession | None:
-        """Only a URI needs Spark."""
-        return self.place.spark if is_uri(folder) else None
+        """Return the session if a checkpoint folder is a URI; this process reads other folders."""
+        return self.lake.spark if is_uri(folder) else None
+
+    def can_list(self, folder: str) -> bool:
+        """Return whether a folder is local, or in an object store while no Apache Spark runs."""
+        return not is_uri(folder) or (is_store(folder) and is_embedded(self.lake.spark))
+
+    def make_folder(self, folder: str) -> None:
+        if not is_uri(folder):
+            Path(folder).mkdir(parents=True)
+
+    def shares_temp_folder(self) -> bool:
+        """Return whether the session's tasks run on this machine, and see its temporary folder."""
+        spark = self.lake.spark
+        return is_embedded(spark) or setting(spark, "spark.master", "").startswith("local")
 
 
 def identity_of(folder: str) -> tuple[str, int] | None:

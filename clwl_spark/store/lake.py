@@ -18,8 +18,10 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError, MissingLakeError, UsageError
+from clwl_spark.filesystem.files import copy_into
 from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
+from clwl_spark.spark.embedded import new_scratch_folder, scratch_released
 from clwl_spark.spark.files import delete_folder, keeps_files_here
 from clwl_spark.spark.frames import (
     frame_from_arrow,
@@ -48,7 +50,6 @@ from clwl_spark.store.local_writes import (
     append_rows,
     change_rows,
     clear_rows,
-    columns_in,
     deletable,
     delete_rows,
     expire_rows,
@@ -77,7 +78,6 @@ from clwl_spark.store.spark_tables import (
     clear_by_spark,
     ddl_named,
     delete_by_spark,
-    is_only_appended,
     load_if_there,
     load_table,
     merge_frame,
@@ -260,7 +260,7 @@ class Lake(WritableSource):
         """Whether the table is there."""
         if self.memory is not None:
             return self.memory.exists(table)
-        delta = opened(self.path(table)) if self.uses_delta_rs else None
+        delta = self.backend.open_log(table)
         return (delta is not None and not unread_features(delta)) or self._load(table) is not None
 
     def read(
@@ -316,7 +316,7 @@ class Lake(WritableSource):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        delta = opened(self.path(table)) if self.uses_delta_rs else None
+        delta = self.backend.open_log(table)
         if delta is None or unread_features(delta):
             self.read(table)
             return
@@ -342,7 +342,7 @@ class Lake(WritableSource):
         """The snapshots that are stored as changes, by name, in the order of their lines."""
         if self.memory is not None:
             return {}
-        if self.uses_delta_rs and delta_files.is_absent(self.path(SNAPSHOT_CHANGES.name)):
+        if self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
             return {}
         heads = self._small_again(SNAPSHOTS.name)  # Spark takes longer to miss a table
         if heads is not None and heads[c.CHANGED_TABLES].null_count == heads.num_rows:
@@ -376,11 +376,7 @@ class Lake(WritableSource):
         return with_one_of(frame, column, values)
 
     def _is_absent(self, table: str) -> bool:
-        return (
-            delta_files.is_absent(self.path(table))
-            if self.uses_delta_rs
-            else not self.exists(table)
-        )
+        return self.backend.is_known_absent(table) if self.uses_delta_rs else not self.exists(table)
 
     def few_in_memory(
         self,
@@ -477,7 +473,7 @@ class Lake(WritableSource):
             MissingLakeError: there is no such table.
             MissingColumnsError: it lacks columns, or they have other types.
         """
-        rows = delta_files.greatest_rows(self.path(table), column) if self.uses_delta_rs else None
+        rows = self.backend.greatest_rows(table, column)
         wanted = self.arrow_schema(table)
         if rows is None or rows.schema.types != wanted.types:
             return super().greatest(table, column)
@@ -507,11 +503,7 @@ class Lake(WritableSource):
         )
         if after is not None and after >= 0:
             reader = reader.option("startingVersion", str(after + 1))
-        elif (
-            delta_files.is_only_appended(self.path(table))
-            if self.uses_delta_rs
-            else is_early and is_only_appended(self.spark, self.sql_name(table))
-        ):
+        elif self.backend.streams_from_start(table, is_early=is_early):
             reader = reader.option("startingVersion", "0")
         frame = (
             reader.table(self.sql_name(table)) if self.in_catalog else reader.load(self.path(table))
@@ -540,16 +532,15 @@ class Lake(WritableSource):
         Raises:
             MissingLakeError: there is no such table.
         """
-        here = delta_files.newest_version(self.path(table)) if self.uses_delta_rs else None
-        if here is not None:
-            return here
-        if self.is_embedded or (self.uses_delta_rs and self._is_absent(table)):
+        if (delta := self.backend.open_log(table)) is not None:
+            return int(delta.version())
+        if self.is_embedded or self.backend.is_known_absent(table):
             raise MissingLakeError(table, f"lake {self.root}")
         return table_version(self.spark, self.sql_name(table))
 
     def properties(self, table: str) -> Mapping[str, str]:
         """Return the properties of a table that exists."""
-        here = opened(self.path(table)) if self.uses_delta_rs else None
+        here = self.backend.open_log(table)
         if here is not None:
             return here.metadata().configuration
         self._refuse_if_embedded(table)
@@ -558,7 +549,7 @@ class Lake(WritableSource):
 
     def count(self, table: str) -> int:
         """Count the rows of a table, from its log if possible."""
-        here = opened(self.path(table)) if self.uses_delta_rs else None
+        here = self.backend.open_log(table)
         if here is None or unread_features(here):
             return self.read_or_empty(table).count()
         return delta_files.count_rows(self.path(table), here)
@@ -743,9 +734,8 @@ class Lake(WritableSource):
 
     def _columns(self, table: str) -> list[str] | None:
         """Names of the table's columns; None = there is no such table."""
-        here = columns_in(self.path(table)) if self.uses_delta_rs else None
-        if here is not None:
-            return here
+        if (delta := self.backend.open_log(table)) is not None:
+            return [x.name for x in delta.schema().fields]
         frame = self._load(table)
         return None if frame is None else frame.columns
 
@@ -784,6 +774,31 @@ class Lake(WritableSource):
         if transaction is None or not self.has_transaction(table, transaction):
             append_frame(self, TABLES[table], self._as_frame(table, rows), transaction)
 
+    def append_staged(
+        self, table: str, rows: DataFrame, once: Transaction, describe: Callable[[Path], DataFile]
+    ) -> None:
+        """Append many rows exactly once. The caller guarantees the table's CHECK constraints.
+
+        The embedded engine's Parquet files are committed as they are, with the statistics from
+        `describe`. `append` would read them back so that delta-rs can check and write them again,
+        which takes three times as long. On Spark, and for an altered table, this is `append`.
+        """
+        if not self.is_embedded or takes_spark(self.path(table), TABLES[table]):
+            self.append(table, rows, once)
+            return
+        if self.has_transaction(table, once):
+            return
+        with scratch_released():
+            folder, schema = new_scratch_folder(self.spark), TABLES[table].schema
+            typed = rows.select(*(F.col(x.name).cast(x.dataType).alias(x.name) for x in schema))
+            # Sail's Arrow schema declares string views, which pyarrow cannot filter.
+            writer = typed.write.option("skip_arrow_metadata", "true")
+            writer.option("allow_single_file_parallelism", "false").parquet(str(folder))
+            files = [describe(x) for x in sorted(folder.glob("*.parquet"))]
+            for file in files:
+                copy_into(self.path(table), folder / file.name)
+            self.add_files(table, files, once)
+
     def replace_period(
         self, table: str, rows: DataFrame | Dataset, period: Period, once: Transaction | None = None
     ) -> None:
@@ -802,8 +817,7 @@ class Lake(WritableSource):
         self._delete(table, lambda _: f"{column} < {time_literal(time)}")
 
     def _delete(self, table: str, condition: Callable[[OneOf], str]) -> None:
-        if not (self.uses_delta_rs and expire_rows(self.path(table), condition(one_of))):
-            self._refuse_if_embedded(table)
+        if not self._try_delta_rs(table, lambda x: expire_rows(x, condition(one_of))):
             delete_by_spark(self, TABLES[table], condition(spark_one_of))
 
     def _streamed(
@@ -914,10 +928,8 @@ class Lake(WritableSource):
     def delete(self, table: str, column: str, *values: str | int) -> None:
         """Delete the rows that have one of the values, one at least, in a column."""
         which = one_of(column, values)
-        if self.uses_delta_rs and delete_rows(self.path(table), TABLES[table], which):
-            return
-        self._refuse_if_embedded(table)
-        delete_by_spark(self, TABLES[table], spark_one_of(column, values))
+        if not self._try_delta_rs(table, lambda x: delete_rows(x, TABLES[table], which)):
+            delete_by_spark(self, TABLES[table], spark_one_of(column, values))
 
     def clear(
         self, table: str, columns: str | Sequence[str], which: Mapping[str, Sequence[str | int]]
@@ -925,11 +937,9 @@ class Lake(WritableSource):
         """Set columns to null in the rows that have one of the values in each column of `which`."""
         names = [columns] if isinstance(columns, str) else columns
         condition = " AND ".join(one_of(x, values) for x, values in which.items())
-        if self.uses_delta_rs and clear_rows(self.path(table), TABLES[table], names, condition):
-            return
-        self._refuse_if_embedded(table)
-        condition = " AND ".join(spark_one_of(x, values) for x, values in which.items())
-        clear_by_spark(self, TABLES[table], names, condition)
+        if not self._try_delta_rs(table, lambda x: clear_rows(x, TABLES[table], names, condition)):
+            for_spark = " AND ".join(spark_one_of(x, values) for x, values in which.items())
+            clear_by_spark(self, TABLES[table], names, for_spark)
 
     def remove_folder(self, folder: str) -> None:
         """Take a folder away, with all that is in it, wherever Spark can write."""
@@ -962,7 +972,11 @@ class Lake(WritableSource):
             if not (self.is_embedded or (self.uses_delta_rs and _are_few(rows, most))):
                 return False
             rows = self._in_memory(table, rows, more)
-        if self.uses_delta_rs and write(self.path(table), TABLES[table], rows):
+        return self._try_delta_rs(table, lambda x: write(x, TABLES[table], rows))
+
+    def _try_delta_rs(self, table: str, write: Callable[[str], bool]) -> bool:
+        """Let delta-rs write to the table's folder; False = Spark must. Without Spark, raise."""
+        if self.uses_delta_rs and write(self.path(table)):
             return True
         self._refuse_if_embedded(table)
         return False

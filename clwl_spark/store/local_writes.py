@@ -448,12 +448,6 @@ def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str
     return _changed(folder, table, clear)
 
 
-def columns_in(folder: str) -> list[str] | None:
-    """Names of a table's columns; None where only Spark can tell."""
-    delta = opened(folder)
-    return None if delta is None else [field.name for field in delta.schema().fields]
-
-
 def _changed(
     folder: str,
     table: Table,

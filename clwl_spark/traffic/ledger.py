@@ -12,7 +12,6 @@ import pyarrow.compute as pc
 
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
-from clwl_spark.store.spark_tables import is_appended
 from clwl_spark.tables import (
     CONFIG_EVENTS,
     COUNTER_READINGS,
@@ -22,7 +21,6 @@ from clwl_spark.tables import (
     OBSERVED_ROUTES,
     REPEATED_PUTS,
     STATUS_EVENTS,
-    TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
@@ -235,7 +233,7 @@ def _not_written(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str
     Each lookup reads the table's log, or takes a write on Spark, so finished loads are trusted.
     """
     doubted = [x for x in rows if x[c.LOADED_AT] is None]
-    if lake.uses_delta_rs:
+    if lake.backend.shows_transactions:
         finished = sorted((x for x in rows if x[c.LOADED_AT]), key=lambda x: x[c.LOADED_AT])
         oldest = dict(map(_write_of, reversed(finished)))
         recreated = {x for x in oldest if x and not _is_written(lake, x, oldest[x])}
@@ -246,8 +244,4 @@ def _not_written(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str
 
 def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
     """Whether a table has a run's transaction; a MERGE of Spark's has none, and is done again."""
-    if not lake.exists(table):
-        return False
-    if lake.uses_delta_rs:
-        return lake.has_transaction(table, once(transaction_id))
-    return is_appended(lake, TABLES[table], once(transaction_id))
+    return lake.exists(table) and lake.backend.probe_transaction(table, once(transaction_id))

@@ -19,7 +19,7 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.spark.materialize import checkpoint, rows_in_files
+from clwl_spark.spark.materialize import checkpoint, collect_in_parts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -120,11 +120,7 @@ def stored_rows(
     start, end = (F.timestamp_micros(F.lit(micros(x))) for x in (first, last))
     rows = lake.read_from(table, {c.PUT_TIME: micros(first)})
     rows = rows.where(F.col(c.PUT_TIME).between(start, end)).select(*names)
-    if not lake.is_embedded:
-        yield rows.toArrow().cast(schema)
-    elif not rows.isEmpty():
-        with rows_in_files(rows, schema) as files:
-            yield from map(pa.table, files.to_batches(batch_readahead=1, use_threads=False))
+    yield from collect_in_parts(rows, schema)
 
 
 def _has_ids(file: LoadFile) -> bool:

@@ -7,7 +7,6 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.routing import plan_maker
-from clwl_spark.snapshots import views
 from clwl_spark.spark.conf import with_settings
 
 MOST_JOBS = 130
@@ -38,7 +37,7 @@ def split(lake, day):
 def test_only_a_changed_cluster_or_release_is_planned(spark, tmp_path, monkeypatch, rows_held):
     calls, plan = [], plan_maker.make_plans
     monkeypatch.setattr(plan_maker, "make_plans", lambda *x: calls.append(1) or plan(*x))
-    monkeypatch.setattr(views, "_MOST_HERE", rows_held)
+    monkeypatch.setattr("clwl_spark.spark.conf.EMBEDDED_DRIVER_ROWS", rows_held)
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         run_day(lake, tmp_path / "in", 1)
         run_day(lake, tmp_path / "in", 2)

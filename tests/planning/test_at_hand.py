@@ -13,7 +13,6 @@ from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.paths.put_plans import planned
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots import views
 from clwl_spark.snapshots.views import (
     QUEUES_FULL_IN,
     QUEUES_SIGHT,
@@ -55,7 +54,7 @@ def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypa
     asked = [request for case in cases for request in asked_in(case, rng)]
     ladder = RuleSet(Semantics(edition=Edition(edition)))
     at_hand = read_topology(lake, ["S1"])
-    monkeypatch.setattr(views, "_MOST_HERE", 0)
+    monkeypatch.setattr("clwl_spark.spark.conf.EMBEDDED_DRIVER_ROWS", 0)
     read = read_topology(lake, ["S1"])
     assert rows_at_hand(at_hand.queues).num_rows
     assert rows_at_hand(read.queues) is None

@@ -14,6 +14,7 @@ import pytest
 from traffic.loading_laws import read
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.store.backends import SparkBackend
 from clwl_spark.tables import LOADS, MESSAGES
 from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.load import load as load_files
@@ -352,7 +353,7 @@ def test_fields_are_found_or_named_and_what_would_be_loaded_is_shown(lake, load,
 class _Far:
     """A lake that is taken for a catalog's; a run ends before, or behind, its append."""
 
-    is_here = False
+    backend = property(SparkBackend)
 
     def __init__(self, lake, appends=None):
         self.lake, self.appends = lake, appends
@@ -377,7 +378,7 @@ def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
         asked.append(table.name)
         return lake.has_transaction(table.name, transaction)
 
-    monkeypatch.setattr("clwl_spark.traffic.ledger.is_appended", is_appended, raising=False)
+    monkeypatch.setattr("clwl_spark.store.backends.is_appended", is_appended)
     file = tmp_path / "puts.csv"
     file.write_text(PUTS)
     given = ([file], FileOptions(), ignore_progress)

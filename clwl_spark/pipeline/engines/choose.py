@@ -111,6 +111,11 @@ EMBEDDED: Final = "embedded"
 _FAR: Final = "its tables are not in a local folder"
 
 
+def requires_embedded(lake: Lake, engine: str) -> bool:
+    """Return whether the `engine` setting asks for the embedded engine, or there is no Spark."""
+    return lake.is_embedded or engine == EMBEDDED
+
+
 def routes_here(lake: Lake, run: Run, wanted: str) -> bool:
     """Whether this process and its workers route a run's batch; else Spark does.
 
@@ -124,10 +129,10 @@ def routes_here(lake: Lake, run: Run, wanted: str) -> bool:
     Raises:
         EngineError: "embedded" was asked for, or there is no Spark, and a table does not allow it.
     """
-    if run.restates is not None and not lake.is_embedded and wanted != EMBEDDED:
+    if run.restates is not None and not requires_embedded(lake, wanted):
         return False
     is_begun_here = run.resumed and not run.checkpoint
-    if not (lake.is_embedded or wanted == EMBEDDED or is_begun_here):
+    if not (requires_embedded(lake, wanted) or is_begun_here):
         return _is_beyond_streams(lake, run)
     why = unfit_embedded(lake)
     why = IN_CHECKPOINT if run.is_first_here and run.batch_id else why

@@ -267,7 +267,7 @@ def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
 
 def _with_history(lake: Lake) -> TableSource:
     """Derive `balance_history` from the states, if these are cached and it would take jobs."""
-    states = None if lake.uses_delta_rs else lake.few_in_memory(ROUTER_MEMORY.name)
+    states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
     if states is None or not states.num_rows:
         return lake
     return MemoryTables.over(lake, {BALANCE_HISTORY.name: history_of(lake, memories_in(states))})

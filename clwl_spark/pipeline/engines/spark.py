@@ -287,7 +287,7 @@ class _Query:
         between, `reopen_batch` makes the stream repeat the batch.
         """
         lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
-        if lake.uses_delta_rs or not batches_run_here(lake.spark):
+        if not (lake.backend.needs_jobs and batches_run_here(lake.spark)):
             write_stream(lake, self.run, run_batches(blocks, batch.write_and_finish, checkpoint))
             return
         written: list[tuple[Run, RunSummary]] = []

@@ -14,7 +14,6 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.filesystem.files import copy_into
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.hops.dispositions import follow_stored
 from clwl_spark.pipeline.hops.migration import lake_at, later_hops, take_over_hops
@@ -45,13 +44,12 @@ from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import RoutedHop, Router, Snapshots
 from clwl_spark.snapshots.catalog import MissingSnapshotError, semantics_of
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
-from clwl_spark.spark.embedded import new_scratch_folder, queries_released, scratch_released
+from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.spark.materialize import as_it_is, checkpoint, releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.local_writes import takes_spark
 from clwl_spark.store.periods import Period
-from clwl_spark.store.protocol import NO_TRANSACTION, Transaction
+from clwl_spark.store.protocol import NO_TRANSACTION
 from clwl_spark.tables import (
     HOP_BATCHES,
     HOP_ENDINGS,
@@ -64,7 +62,6 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
     SNAPSHOTS,
     XMITQ_LINKS,
-    Table,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -77,28 +74,6 @@ from clwl_spark.tables.timestamps import DAY, FIRST, LAST, micros
 #
 # `Lake.append` reads such files back so that delta-rs can check and write them again, which takes
 # three times as long.
-
-
-def append_staged(lake: Lake, table: Table, rows: DataFrame, once: Transaction) -> None:
-    """Append rows exactly once. The caller guarantees the CHECKs that the contract declares.
-
-    On Spark, and for a table that a user has altered, this is `Lake.append`.
-    """
-    if not lake.is_embedded or takes_spark(lake.path(table.name), table):
-        lake.append(table.name, rows, once)
-        return
-    if lake.has_transaction(table.name, once):
-        return
-    with scratch_released():
-        folder = new_scratch_folder(lake.spark)
-        typed = rows.select(*(F.col(x.name).cast(x.dataType).alias(x.name) for x in table.schema))
-        # Sail's Arrow schema declares string views, which pyarrow cannot filter.
-        writer = typed.write.option("skip_arrow_metadata", "true")
-        writer.option("allow_single_file_parallelism", "false").parquet(str(folder))
-        files = [described(x) for x in sorted(folder.glob("*.parquet"))]
-        for file in files:
-            copy_into(lake.path(table.name), folder / file.name)
-        lake.add_files(table.name, files, once)
 
 
 # MERGED following:
@@ -400,7 +375,7 @@ def _write_hops(
     elif most <= ONE_TASK_ROWS:
         lake.append(HOPS.name, rows, once, most * len(found))
     else:
-        append_staged(lake, HOPS, rows, once)
+        lake.append_staged(HOPS.name, rows, once, described)
     if not lake.has_transaction(HOPS.name, once):  # there were no rows
         lake.backend.mark(HOPS.name, once)
 

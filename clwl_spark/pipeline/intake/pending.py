@@ -475,7 +475,7 @@ def count_backlog(lake: Lake) -> int | None:
         elif not lake.exists(ROUTER_MEMORY.name):
             count = _pending_in_format_1(lake)
         else:
-            count = _pending_here(lake) if lake.uses_delta_rs else None
+            count = _pending_here(lake) if lake.backend.shows_files else None
             if count is None:  # with deletion vectors, for example, the files do not tell
                 count = _pending_by_history(lake)
     except InputError:

@@ -20,7 +20,7 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, InputError, UsageError
-from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.delta_log import actions_of
 from clwl_spark.store.protocol import rows_of
@@ -338,7 +338,7 @@ def catalog_table(
     """
     if not re.fullmatch(r"[\w-]+(\.[\w-]+){0,2}", name):
         raise UsageError(f"invalid --table {name}: expected CATALOG.SCHEMA.TABLE")
-    if is_embedded(spark):
+    if not capabilities(spark).has_catalogs:
         raise EngineError("the embedded engine cannot read a catalog's table; use --engine spark")
     table = ".".join(f"`{x}`" for x in name.split("."))
     try:

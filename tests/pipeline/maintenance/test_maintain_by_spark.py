@@ -10,10 +10,11 @@ from deltalake import DeltaTable
 
 from clwl_spark.cli import main
 from clwl_spark.pipeline.maintenance import compaction
-from clwl_spark.pipeline.maintenance.compaction import maintain, maintain_by_spark
+from clwl_spark.pipeline.maintenance.compaction import maintain
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission
+from clwl_spark.store.table_maintenance import maintain_by_spark
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 
 pytestmark = pytest.mark.spark

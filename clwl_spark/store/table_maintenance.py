@@ -1,0 +1,154 @@
+"""Compact and vacuum one table of a lake, with delta-rs where possible and otherwise with Spark."""
+
+import math
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from deltalake.exceptions import DeltaError
+from pyspark.errors import PySparkException
+
+from clwl_spark.errors import InputError
+from clwl_spark.filesystem.files import refusal
+from clwl_spark.filesystem.locations import is_store
+from clwl_spark.spark.conf import with_settings
+from clwl_spark.store.creation import FILE_RETENTION, Retention, retention_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.maintenance import LOG_AT_RISK, Permission, TableUpkeep, maintain_folder
+
+_OBEY_RETAIN: Final = {
+    "spark.databricks.delta.retentionDurationCheck.enabled": "false",
+    "spark.databricks.delta.vacuum.retentionWindowIgnore.enabled": "false",
+}
+"""Newer versions of Delta ignore RETAIN. A session that rejects these settings deletes later."""
+_FILES_AT_RISK: Final = (
+    f"no file was deleted: Spark's VACUUM keeps files only as long as {FILE_RETENTION} says (7 "
+    "days by default); set that table property to at least --keep"
+)
+_TASKS: Final = {
+    "spark.sql.shuffle.partitions": 200,
+    "spark.sql.sources.parallelPartitionDiscovery.parallelism": 10_000,
+}
+"""Spark's own numbers of tasks in which VACUUM looks for files: of however few, half a minute on
+two cores."""
+_CATALOG_S: Final = "DELTA_UNSUPPORTED_CATALOG_MANAGED_TABLE_OPERATION"
+_FILES_A_TASK: Final = 1_000
+_IS_FILE: Final = r"path RLIKE '[.][a-z]+$'"
+"""VACUUM lists a folder of change data, too, all of whose files are to stay."""
+
+
+def maintain_table(
+    lake: Lake, table: str, allowed: Permission, keep: timedelta, *, dry_run: bool
+) -> TableUpkeep:
+    """Maintain one table."""
+    folder, lacks = lake.path(table), lake.backend.unknown_features(table)
+    if lake.backend.shows_files and not lacks:
+        with _faults_named(lake, folder):
+            return maintain_folder(folder, allowed, keep, dry_run=dry_run)
+    if lake.is_embedded:
+        why = (
+            f"skipped: it has {', '.join(lacks)}, which only Spark can maintain; use --engine spark"
+        )
+        return TableUpkeep(Path(folder).name, None, None, note=why)
+    done = maintain_by_spark(lake, table, allowed, keep, dry_run=dry_run)
+    return replace(done, table=Path(folder).name)
+
+
+@contextmanager
+def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
+    """A store that refuses, and a table that is damaged, become errors with their remedies."""
+    try:
+        yield
+    except (DeltaError, OSError) as error:
+        if is_store(folder) and (refused := refusal(folder, error)):
+            raise refused from None
+        if isinstance(error, OSError):
+            raise
+        reason = " ".join(str(error).split())
+        raise InputError(
+            f"table '{Path(folder).name}' in lake {lake.root} is damaged ({reason}): "
+            "restore its files, or delete the table and rerun the command that wrote it"
+        ) from error
+
+
+def maintain_by_spark(
+    lake: Lake, table: str, permission: Permission, keep: timedelta, *, dry_run: bool
+) -> TableUpkeep:
+    """Compact a table and delete what no version of the last `keep` needs.
+
+    Checkpoints of the log and its clean-up are what Delta does with each tenth commit. Spark tells
+    neither what compaction would do nor the size of what it deletes.
+
+    Args:
+        lake: of the table.
+        table: its name.
+        permission: what may be done; nothing is deleted where the log has to stay, too.
+        keep: how long deleted files stay; longer if the table's properties say so.
+        dry_run: change nothing.
+    """
+    try:
+        return _optimize_and_vacuum(lake, table, permission, keep, dry_run=dry_run)
+    except PySparkException as error:
+        if _CATALOG_S not in str(error):
+            raise
+    files = _files(lake, lake.sql_name(table))
+    return TableUpkeep(
+        table, files, files, note="skipped: its catalog does not allow clients to maintain it"
+    )
+
+
+def _optimize_and_vacuum(
+    lake: Lake, table: str, permission: Permission, keep: timedelta, *, dry_run: bool
+) -> TableUpkeep:
+    name = lake.sql_name(table)
+    before = _files(lake, name)
+    retention = retention_of(lake.properties(table), keep)
+    permission = _within_retention(lake, name, permission, retention)
+    after: int | None = before
+    if permission.compact:
+        after = None if dry_run else _optimized(lake, name)
+    deleted: int | None = 0
+    if permission.vacuum:
+        tasks = {x: str(min(1 + before // _FILES_A_TASK, most)) for x, most in _TASKS.items()}
+        vacuum = f"VACUUM {name}"
+        if retention.files != retention.delta_files:
+            vacuum += f" RETAIN {math.ceil(retention.files / timedelta(hours=1))} HOURS"
+        with with_settings(lake.spark, _OBEY_RETAIN | tasks):
+            deleted = lake.spark.sql(f"{vacuum} DRY RUN").where(_IS_FILE).count()
+            if deleted and not dry_run:
+                lake.spark.sql(vacuum).collect()
+    bytes_freed = None if deleted else 0
+    orphans = None if deleted else 0
+    return TableUpkeep(
+        table, before, after, deleted, orphans, None, bytes_freed, None, permission.why
+    )
+
+
+def _within_retention(
+    lake: Lake, name: str, permission: Permission, retention: Retention
+) -> Permission:
+    """Forbid the commands with which Spark would delete something that has to stay."""
+    if retention.log > retention.delta_log and (permission.compact or permission.vacuum):
+        # OPTIMIZE and VACUUM commit, and a commit that gets a checkpoint cleans up the log.
+        commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()
+        if min(x[0].astimezone(UTC) for x in commits) <= datetime.now(UTC) - retention.delta_log:
+            return Permission(compact=False, vacuum=False, why=permission.why or LOG_AT_RISK)
+    # A longer RETAIN does not help: Spark's snapshot has already forgotten older removals.
+    is_safe = retention.delta_files is not None and retention.files <= retention.delta_files
+    if permission.vacuum and not is_safe:
+        return replace(permission, vacuum=False, why=permission.why or _FILES_AT_RISK)
+    return permission
+
+
+def _optimized(lake: Lake, name: str) -> int:
+    """Compact; the data files then."""
+    lake.spark.sql(f"OPTIMIZE {name}").collect()
+    return _files(lake, name)
+
+
+def _files(lake: Lake, name: str) -> int:
+    """Data files of the newest version."""
+    return int(lake.spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]["numFiles"])
