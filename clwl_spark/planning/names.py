@@ -29,7 +29,7 @@ from clwl_spark.snapshots.views import (
     own_rows,
     sight_of,
 )
-from clwl_spark.spark.frames import known_to_have
+from clwl_spark.spark.internals import known_to_have
 from clwl_spark.spark.materialize import Materialize, inline, is_seen_to_differ, mapped
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema

@@ -4,11 +4,12 @@ import logging
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any, Final
+from typing import Final
 
 from py4j.protocol import Py4JError
 from pyspark.sql import SparkSession
 
+from clwl_spark.spark.internals import has_jvm, silence_accumulator_errors
 from clwl_spark.spark.signals import on_stop, repeating
 
 _CANCEL_SECONDS: Final = 0.2
@@ -22,13 +23,13 @@ def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
         spark: the session; one without Java is left as it is.
         verbose: failures are logged beside being raised; so they are under `spark.log.level`.
     """
-    context: Any = getattr(spark, "_sc", None)
-    if context is None:
+    if not has_jvm(spark):
         yield
         return
+    context = spark.sparkContext
     if not (verbose or spark.conf.get("spark.log.level", None)):
         context.setLogLevel("OFF")
-        context._accumulatorServer.handle_error = lambda *_: None  # noqa: SLF001
+        silence_accumulator_errors(spark)
         logging.getLogger("py4j").setLevel(logging.CRITICAL)
         logging.getLogger().addFilter(lambda x: x.module != "java_gateway")  # Py4J's too
 

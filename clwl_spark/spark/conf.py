@@ -3,12 +3,11 @@
 import threading
 import uuid
 from collections.abc import Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 from weakref import WeakKeyDictionary
 
-from py4j.protocol import Py4JError
 from pyspark.sql import SparkSession
 
 from clwl_spark.spark.embedded import is_embedded
@@ -113,24 +112,6 @@ _LAYERS: Final[WeakKeyDictionary[SparkSession, dict[str, dict[object, str | None
     WeakKeyDictionary()
 )
 """For each changed setting: the session's own value, then that of each open block."""
-
-
-def forget_hadoop_sources(spark: SparkSession) -> None:
-    """Let a session of this process's own forget which file each of Hadoop's settings is from.
-
-    Every read and write of Delta's sends all of them, a thousand, to its tasks, and Hadoop packs
-    the name of each one's file by itself, with gzip. Values stay; a Hadoop that keeps these names
-    elsewhere is left as it is.
-    """
-    java: Any = spark._jvm  # noqa: SLF001
-    conf = spark.sparkContext._jsc.hadoopConfiguration()  # noqa: SLF001
-    with suppress(Py4JError):
-        # File systems bring files of their own, with which all are read again when next asked for.
-        java.org.apache.hadoop.fs.FileSystem.getLocal(conf)
-        conf.size()
-        sources = conf.getClass().getDeclaredField("updatingResource")
-        sources.setAccessible(True)
-        sources.get(conf).clear()
 
 
 @contextmanager

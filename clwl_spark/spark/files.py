@@ -18,6 +18,7 @@ from clwl_spark.errors import EngineError
 from clwl_spark.filesystem import files
 from clwl_spark.spark.conf import limited_to
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.internals import default_file_system, hadoop_file, has_jvm
 
 _GLOB: Final = frozenset("{}[]*?\\")
 
@@ -78,13 +79,8 @@ class HadoopPath:
 
 def hadoop_path(spark: SparkSession, place: str) -> HadoopPath | None:
     """A place by the session's own file systems; None = it is one of Connect's, without Java."""
-    try:
-        java: Any = spark._jvm  # noqa: SLF001
-        conf = spark._jsparkSession.sessionState().newHadoopConf()  # noqa: SLF001
-    except AttributeError:
-        return None
-    path = java.org.apache.hadoop.fs.Path(place)
-    return HadoopPath(path.getFileSystem(conf), path)
+    file = hadoop_file(spark, place)
+    return None if file is None else HadoopPath(*file)
 
 
 def without_patterns(path: str) -> str:
@@ -97,13 +93,7 @@ def keeps_files_here(spark: SparkSession) -> bool:
 
     A Connect server is somewhere else, as far as anybody here knows.
     """
-    if is_embedded(spark):
-        return True
-    try:
-        conf = spark._jsc.hadoopConfiguration()  # noqa: SLF001
-    except AttributeError:
-        return False
-    return str(conf.get("fs.defaultFS")).startswith("file:")
+    return is_embedded(spark) or default_file_system(spark).startswith("file:")
 
 
 def files_at(spark: SparkSession, place: str, column: Literal["path", "content"]) -> list[str]:
@@ -157,7 +147,7 @@ def refuse_lasting(spark: SparkSession, folder: str) -> None:
     Raises:
         EngineError: it is so; of a Connect server that is known only by trying.
     """
-    if not is_embedded(spark) and not hasattr(spark, "_jvm"):
+    if not is_embedded(spark) and not has_jvm(spark):
         spark.range(1).write.parquet(folder)
         delete_folder(spark, folder)
 

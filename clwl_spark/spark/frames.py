@@ -1,6 +1,5 @@
 """DataFrame helpers that work on both Spark and Sail."""
 
-import importlib
 import re
 import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -17,6 +16,12 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import DataType, StructField, StructType
 
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
+from clwl_spark.spark.internals import (
+    collect_with_schema,
+    empty_relation,
+    known_to_have,
+    local_relation,
+)
 from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 
 # MERGED frames:
@@ -26,8 +31,6 @@ from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 MOST_ROWS: Final = 2**31 - 1
 """The greatest limit that a frame takes."""
 
-_KNOWN_TYPES: Final = "_cached_schema"
-"""Where Connect's frames keep their types, so that nobody asks the server for them."""
 
 INLINE_BYTES: Final = 2**20
 """Rows of so many bytes are held in a plan of the embedded engine's. A plan that reads them five
@@ -134,12 +137,6 @@ def distinct_rows(frame: DataFrame, *columns: str) -> list[tuple[str, ...]]:
     return [*dict.fromkeys(zip(*(rows[x].to_pylist() for x in columns), strict=True))]
 
 
-def known_to_have(frame: DataFrame, types: StructType) -> None:
-    """Say what columns a frame has, where the client would ask the server for them."""
-    if hasattr(frame, _KNOWN_TYPES):
-        setattr(frame, _KNOWN_TYPES, types)
-
-
 def _local_relation(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame | None:
     """A frame of the embedded engine's whose plan holds the rows; None where PySpark makes it.
 
@@ -149,21 +146,13 @@ def _local_relation(spark: SparkSession, table: pa.Table, types: StructType) -> 
     """
     if not is_embedded(spark) or "[ns" in str(table.schema.types):
         return None
-    connect = importlib.import_module("pyspark.sql.connect")
-    if not table.num_rows:  # no batch tells the types: in one without rows, Sail divides by zero
-        empty = connect.plan.LocalRelation(None, schema=types.json())
-        return cast(DataFrame, connect.dataframe.DataFrame(empty, spark))
-    relation = connect.plan.LocalRelation(table)
-    message = relation._create_proto_relation()  # noqa: SLF001
+    if not table.num_rows:  # Sail divides by zero on a batch without rows.
+        return empty_relation(spark, types)
 
-    @cache
-    def plan(_client: object) -> object:
-        schema = pa.schema(map(_as_of_sail, to_arrow_schema(types)))
-        message.local_relation.data = _as_stream(table, schema)
-        return message
+    def encode() -> bytes:
+        return _as_stream(table, pa.schema(map(_as_of_sail, to_arrow_schema(types))))
 
-    relation.plan = plan
-    return cast(DataFrame, connect.dataframe.DataFrame(relation, spark))
+    return local_relation(spark, table, encode)
 
 
 def _as_of_sail(field: pa.Field) -> pa.Field:
@@ -224,8 +213,7 @@ def typed_rows(frame: DataFrame) -> tuple[pa.Table, StructType]:
     There they come together: `toArrow` would have the types worked out before.
     """
     if is_embedded(frame.sparkSession):
-        rows, types = frame._to_table()  # type: ignore[operator]  # noqa: SLF001
-        return rows, types
+        return collect_with_schema(frame)
     return frame.toArrow(), frame.schema
 
 

@@ -7,18 +7,23 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import pyspark
-from py4j.java_gateway import JavaClass, JavaMember, JVMView
 from py4j.protocol import Py4JJavaError, Py4JNetworkError
 from pyspark import SparkConf, SparkContext
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import SetupError, WorkerLostError
-from clwl_spark.spark.conf import LAPTOP_SETTINGS, QUIET_LOG, SHARED_SETTINGS, forget_hadoop_sources
+from clwl_spark.spark.conf import LAPTOP_SETTINGS, QUIET_LOG, SHARED_SETTINGS
 from clwl_spark.spark.embedded import CONNECT_MODE
+from clwl_spark.spark.internals import (
+    forget_hadoop_sources,
+    java_package,
+    remember_java_names,
+    start_gateway,
+)
 from clwl_spark.spark.machine import TemporaryFolder, machine_cores, machine_memory_mib
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.classes import archive_options
@@ -31,28 +36,6 @@ from clwl_spark.spark.signals import uninterrupted
 #
 # PySpark asks for `functions` and its methods with each column, and Java looks through all JARs for
 # some of these names: a seventh of the time of a small route.
-
-
-def remember_java_names() -> None:
-    """Keep classes and methods of Java as they are found, in this process, from now on."""
-    _remember(JVMView, JavaClass)
-    _remember(JavaClass, JavaMember)
-
-
-def _remember(owner: type, kind: type) -> None:
-    """Let instances of `owner` keep what they look up, where it is of a kind."""
-    look_up = owner.__getattr__  # type: ignore[attr-defined]
-    if getattr(look_up, "remembers", False):
-        return
-
-    def remembering(self: Any, name: str) -> Any:  # noqa: ANN401  (as py4j's)
-        member = look_up(self, name)
-        if isinstance(member, kind):
-            vars(self)[name] = member
-        return member
-
-    remembering.remembers = True  # type: ignore[attr-defined]
-    owner.__getattr__ = remembering  # type: ignore[attr-defined]
 
 
 # MERGED local:
@@ -123,7 +106,7 @@ def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:
         from clwl_spark.spark.remote import remote_session  # noqa: PLC0415
 
         return remote_session(os.environ["SPARK_REMOTE"])
-    SparkContext._ensure_initialized()  # noqa: SLF001
+    start_gateway()
     given = SparkConf()
     if given.get("spark.master", "").startswith("local"):
         os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
@@ -150,7 +133,7 @@ def _created(settings: Mapping[str, str]) -> SparkSession:
 
 def _lend_delta() -> tuple[Path, ...]:
     """Give a driver that was started without Delta the cached JARs; return those it lacked."""
-    java = SparkContext._jvm.java  # type: ignore[union-attr]  # noqa: SLF001
+    java = java_package()
     loader = java.lang.Thread.currentThread().getContextClassLoader()
     try:
         loader.loadClass(SHARED_SETTINGS["spark.sql.extensions"])

@@ -4,7 +4,6 @@
 # channel statuses, a broadcast is about four times faster than a sort-merge join.
 
 import shutil
-import sys
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -16,7 +15,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow.dataset import Dataset, dataset
-from pyspark import SparkContext, StorageLevel
+from pyspark import StorageLevel
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
@@ -31,6 +30,7 @@ from clwl_spark.spark.frames import (
     typed_rows,
     with_rows,
 )
+from clwl_spark.spark.internals import checkpoint_rdd_id, clear_is_empty_cache, unpersist_rdds
 from clwl_spark.tables.declare import from_arrow_schema
 
 Materialize = Callable[[DataFrame], DataFrame]
@@ -108,8 +108,8 @@ def _worked_out(frame: DataFrame, level: StorageLevel | None) -> DataFrame:
         return _in_limited_files(frame)
     stored = frame.localCheckpoint(storageLevel=level)
     block = _KEPT.get()
-    if block is not None and hasattr(stored, "_jdf"):
-        block.rdds.append(stored._jdf.queryExecution().logical().rdd().id())  # noqa: SLF001
+    if block is not None and (rdd := checkpoint_rdd_id(stored)) is not None:
+        block.rdds.append(rdd)
     return _with_own_columns(stored)
 
 
@@ -200,21 +200,11 @@ def releasing() -> Iterator[None]:
             yield
     finally:
         _KEPT.reset(outer)
-        _forget_asked_frames()
+        clear_is_empty_cache()
         for spark, folder in block.folders.items():
             forget_folder(spark, folder)
-        context = SparkContext._active_spark_context  # noqa: SLF001
-        if block.rdds and context is not None:
-            rdds_by_id = context._jsc.getPersistentRDDs()  # noqa: SLF001
-            for rdd in filter(None, map(rdds_by_id.get, block.rdds)):
-                rdd.unpersist(False)
-
-
-def _forget_asked_frames() -> None:
-    """PySpark's Connect client keeps each frame that was asked `isEmpty`, with its plan's rows."""
-    frames = sys.modules.get("pyspark.sql.connect.dataframe")
-    if frames is not None and hasattr(frames.DataFrame.isEmpty, "cache_clear"):
-        frames.DataFrame.isEmpty.cache_clear()
+        if block.rdds:
+            unpersist_rdds(block.rdds)
 
 
 def inline(frame: DataFrame) -> DataFrame:

@@ -5,24 +5,24 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr
 
-from pyspark import SparkContext
+from clwl_spark.spark.internals import java_package, start_gateway
 
 
 class _JavaStandardError(io.TextIOBase):
     """Standard error of the Java process that started this one."""
 
     def write(self, text: str, /) -> int:
-        SparkContext._jvm.java.lang.System.err.print(text)  # type: ignore[union-attr]  # noqa: SLF001
+        java_package().lang.System.err.print(text)
         return len(text)
 
     def flush(self) -> None:
-        SparkContext._jvm.java.lang.System.err.flush()  # type: ignore[union-attr]  # noqa: SLF001
+        java_package().lang.System.err.flush()
 
 
 @contextmanager
 def apart_from_output() -> Iterator[None]:
     """Send what the block writes to standard error to Java's, so that `--json` stays pure."""
-    SparkContext._ensure_initialized()  # noqa: SLF001
+    start_gateway()
     sys.stderr.flush()
     with redirect_stderr(_JavaStandardError()):
         yield

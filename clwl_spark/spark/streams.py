@@ -10,6 +10,7 @@ from pyspark.sql.streaming.listener import StreamingQueryProgress
 
 from clwl_spark.errors import raised_within
 from clwl_spark.spark.conf import limit, limited_to, reading_logs
+from clwl_spark.spark.internals import has_jvm, keeping_active_session
 
 BatchFunction = Callable[[DataFrame, int], None]
 _SLOW_START: Final = "Python worker failed to connect back"
@@ -27,7 +28,7 @@ _OF_STATE: Final = (
 
 def batches_run_here(spark: SparkSession) -> bool:
     """Whether a stream's batch function runs in this process, so that it can set variables."""
-    return hasattr(spark, "_jvm") and not limited_to(spark)
+    return has_jvm(spark) and not limited_to(spark)
 
 
 def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
@@ -61,7 +62,7 @@ def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict
     """As `run_batches`, with Spark's own errors."""
     with (
         reading_logs(rows.sparkSession),
-        staying_active(),
+        keeping_active_session(),
         released_callback(function, limited_to(rows.sparkSession)) as callback,
     ):
         query = (
@@ -116,17 +117,3 @@ def released_callback(function: BatchFunction, rows_in: str = "") -> Iterator[Ba
         yield call
     finally:
         slot.clear()
-
-
-@contextmanager
-def staying_active() -> Iterator[None]:
-    """After the block, Python's active session is the one that it was.
-
-    A batch of a stream has a session of its own, which Python takes for the active one from its
-    first `createDataFrame` on: whoever asks for the active session later would get that one.
-    """
-    before = SparkSession._activeSession  # noqa: SLF001  (there is no other way to it)
-    try:
-        yield
-    finally:
-        SparkSession._activeSession = before  # noqa: SLF001

@@ -6,7 +6,7 @@ import pytest
 from py4j.clientserver import ClientServerConnection
 from pyspark.sql import functions as F
 
-from clwl_spark.spark.local import remember_java_names
+from clwl_spark.spark.internals import remember_java_names
 
 pytestmark = pytest.mark.spark
 

@@ -86,6 +86,7 @@ class Workers:
     def close(self) -> None:
         """End the processes, whatever they do, and take their files away."""
         if self._pool is not None:
+            # There is no public way to stop busy workers (tests/spark/test_internals.py).
             for process in (self._pool._processes or {}).values():  # noqa: SLF001
                 process.terminate()
             self._pool.shutdown(cancel_futures=True)
