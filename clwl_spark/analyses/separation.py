@@ -1,4 +1,17 @@
-"""Which queues share a channel or a transmission queue, and can delay each other."""
+"""Which queues share a channel or a transmission queue, and can delay each other.
+
+A route is a (transmission queue, channel, destination) that the configuration allows, whatever the
+channel status. A candidate that loses only by status or priority counts, because its rival may be
+down tomorrow. The workload exit is not called.
+
+Planning 100,000 queues from each of 1,000 queue managers would be too slow, so equivalent ones
+share a stand-in. Its name starts with `~`, which no MQ name does. Queues are of one kind if they
+have the same hosts, clusters, PUT, CLWLRANK and CLWLPRTY. Queue managers are equivalent if they
+have the same clusters and transmission queues. A queue that a queue manager defines, or has in its
+own view, is an exception: it is subtracted from its kind and planned by name.
+
+Source: SEMANTICS 3, 4, 7, P16; IBM's page on transmission queues.
+"""
 
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -47,20 +60,7 @@ from clwl_spark.spark.materialize import checkpoint, fitting
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
-# MERGED alike:
-# What has to be planned so that the ways of all queues from all queue managers are known.
-#
-# A thousand queue managers that see 100,000 queues each are too many puts. Queues that are alike in
-# all that a way depends on are planned once, by a stand-in, and so are queue managers. What a queue
-# manager defines, or sees otherwise than everybody, it asks for itself. The name of a stand-in
-# begins with `~`, which no name of MQ does.
-#
-# A way depends on the hosts of a queue, its clusters, PUT, CLWLRANK and CLWLPRTY, and on the
-# clusters
-# and transmission queues of the queue manager that puts.
-
-
-ASKER: Final = "asker"
+_PLANNED_AS: Final = "planned_as"
 KIND: Final = "kind_of_queue"
 STAND_IN: Final = "~"
 _LAYOUT: Final = "layout"
@@ -69,53 +69,47 @@ _LAYOUT_SCHEMA: Final = pa.schema([(x, pa.string()) for x in (*VIEW_KEY, _LAYOUT
 
 @dataclass(frozen=True, slots=True)
 class PlanningScope:
-    """What is planned, and for whom.
+    """The requests to plan, and how stand-ins map to real queues and queue managers.
 
     Attributes:
         topology: the snapshot, with stand-ins.
-        askers: (snapshot_id, viewer, asker): who asks for the kinds of queues in a queue manager's
-            place; the queue manager itself where it is alone of its kind of view.
-        facts: `facts.senders` of the viewers.
+        planned_as: (snapshot_id, viewer, planned_as): each queue manager's stand-in, or its own
+            name if it has its own view.
+        facts: `facts.senders` of the queue managers.
         requests: (plan_id, *REQUEST), distinct.
-        kinds: (kind, queue): the queues of each kind.
-        known: (viewer, queue), distinct: what a viewer asks for itself, or has for itself alone.
+        kinds: (kind, queue).
+        exceptions: (viewer, queue), distinct: queues that it defines or has in its own view.
     """
 
     topology: TopologyFrames
-    askers: DataFrame
+    planned_as: DataFrame
     facts: DataFrame
     requests: DataFrame
     kinds: DataFrame
-    known: DataFrame
+    exceptions: DataFrame
 
 
 def planning_scope(
     view_keys: DataFrame, topology: TopologyFrames, edition: Edition
 ) -> PlanningScope:
-    """What to plan for these queue managers.
-
-    Args:
-        view_keys: (snapshot_id, viewer), distinct, of one snapshot.
-        topology: the snapshot.
-        edition: of the semantics.
-    """
+    """Create stand-ins and requests for the queue managers, given as (snapshot_id, viewer)."""
     facts = checkpoint(senders(view_keys, topology))
-    askers = checkpoint(_with_askers(viewers(view_keys, topology), facts))
+    planned_as = checkpoint(_with_qmgr_stand_ins(viewers(view_keys, topology), facts))
     shared = topology.queues.where(
         (F.col(c.OBSERVER) == EVERYBODY) & (F.col(c.CLUSTER) != "") & ~_is_qmgr_alias()
     )
-    kinds = checkpoint(_kinds(shared))
+    kinds = checkpoint(_queue_kinds(shared))
     stand_ins = _stand_in_queues(shared, kinds)
     planned_in = replace(
         topology,
         queues=checkpoint(topology.queues.unionByName(stand_ins)),
-        cluster_channels=checkpoint(_with_stand_in_channels(askers, topology)),
+        cluster_channels=checkpoint(_with_stand_in_channels(planned_as, topology)),
     )
-    rows = checkpoint(_known_to(view_keys, topology.queues))
-    requests = _of_kinds(askers, planned_in, edition).union(_of_own(rows))
+    rows = checkpoint(_exception_queues(view_keys, topology.queues))
+    requests = _puts_to_kinds(planned_as, planned_in, edition).union(_puts_to_exceptions(rows))
     return PlanningScope(
         planned_in,
-        checkpoint(askers.select(*VIEW_KEY, ASKER)),
+        checkpoint(planned_as.select(*VIEW_KEY, _PLANNED_AS)),
         facts,
         checkpoint(_as_requests(requests)),
         kinds,
@@ -124,37 +118,38 @@ def planning_scope(
 
 
 def is_stand_in(name: str) -> Column:
-    """True where the column `name` names a stand-in."""
+    """True where the column `name` holds the name of a stand-in."""
     return F.col(name).startswith(STAND_IN)
 
 
-def _with_askers(known: DataFrame, facts: DataFrame) -> DataFrame:
-    """The viewers, and who asks in the place of each."""
-    layouts = facts.mapInArrow(_layouts, from_arrow_schema(_LAYOUT_SCHEMA))
-    is_everybodys = (F.col(QUEUES_SEEN_BY) == EVERYBODY) & (F.col(CHANNELS_SEEN_BY) == EVERYBODY)
+def _with_qmgr_stand_ins(observers: DataFrame, facts: DataFrame) -> DataFrame:
+    """Add each queue manager's stand-in, or its own name if it has its own view."""
+    layouts = facts.mapInArrow(_layout_batches, from_arrow_schema(_LAYOUT_SCHEMA))
+    has_default_view = (F.col(QUEUES_SEEN_BY) == EVERYBODY) & (F.col(CHANNELS_SEEN_BY) == EVERYBODY)
     clusters = F.concat_ws(" ", F.array_sort(CLUSTERS))
-    stand_in = _stand_in(F.concat_ws("|", clusters, _LAYOUT))
-    return known.join(layouts, list(VIEW_KEY)).withColumn(
-        ASKER, F.when(is_everybodys, stand_in).otherwise(F.col(VIEWER))
+    stand_in = _stand_in_name(F.concat_ws("|", clusters, _LAYOUT))
+    return observers.join(layouts, list(VIEW_KEY)).withColumn(
+        _PLANNED_AS, F.when(has_default_view, stand_in).otherwise(F.col(VIEWER))
     )
 
 
-def _stand_in(text: Column) -> Column:
+def _stand_in_name(text: Column) -> Column:
+    """Hash a description of equivalent objects into the name of their stand-in."""
     return F.concat(F.lit(STAND_IN), F.xxhash64(text).cast("string"))
 
 
-def _layouts(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """What decides on a viewer's transmission queues, as a text: rows of `facts.senders` in."""
+def _layout_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Map rows of `facts.senders` to each queue manager's `_xmitq_layout`."""
     for batch in batches:
         rows = [
-            {**{x: row[x] for x in VIEW_KEY}, _LAYOUT: _layout(transmission_queues(row))}
+            {**{x: row[x] for x in VIEW_KEY}, _LAYOUT: _xmitq_layout(transmission_queues(row))}
             for row in batch.to_pylist()
         ]
         yield pa.RecordBatch.from_pylist(rows, schema=_LAYOUT_SCHEMA)
 
 
-def _layout(queues: TransmissionQueues) -> str:
-    """DEFCLXQ, CLCHNAMEs, and the associations that are not as the next start makes them."""
+def _xmitq_layout(queues: TransmissionQueues) -> str:
+    """Serialize what determines transmission queues: DEFCLXQ, CLCHNAMEs and pending switches."""
     pending = sorted(
         (*key, xmitq)
         for key, xmitq in queues.current.items()
@@ -164,16 +159,16 @@ def _layout(queues: TransmissionQueues) -> str:
     return json.dumps(layout)
 
 
-def _kinds(shared: DataFrame) -> DataFrame:
-    """(kind, queue): what everybody sees of two queues of one kind is the same."""
+def _queue_kinds(shared: DataFrame) -> DataFrame:
+    """Return (kind, queue), where queues of one kind have equivalent cluster instances."""
     row = F.concat_ws("|", c.QMGR, c.CLUSTER, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY)
     rows = F.array_sort(F.collect_list(row))
     grouped = shared.groupBy(c.QUEUE).agg(F.concat_ws(" ", rows).alias("rows"))
-    return grouped.select(_stand_in(F.col("rows")).alias(KIND), c.QUEUE)
+    return grouped.select(_stand_in_name(F.col("rows")).alias(KIND), c.QUEUE)
 
 
 def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
-    """The rows of one queue of each kind, by the kind's name."""
+    """Return the definitions of one queue of each kind, renamed to the kind."""
     first = kinds.groupBy(KIND).agg(F.min(c.QUEUE).alias(c.QUEUE))
     return (
         shared.join(first, c.QUEUE)
@@ -183,47 +178,51 @@ def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
     )
 
 
-def _with_stand_in_channels(askers: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The CLUSRCVRs, and those by which stand-ins are in their clusters."""
+def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return the CLUSRCVRs, plus one for each stand-in queue manager in each of its clusters."""
     table = topology.cluster_channels
-    members = askers.where(is_stand_in(ASKER)).select(
-        c.SNAPSHOT_ID, ASKER, F.explode(CLUSTERS).alias(c.CLUSTER)
+    members = planned_as.where(is_stand_in(_PLANNED_AS)).select(
+        c.SNAPSHOT_ID, _PLANNED_AS, F.explode(CLUSTERS).alias(c.CLUSTER)
     )
-    identity = {c.OBSERVER: F.lit(EVERYBODY), c.QMGR: F.col(ASKER), c.CHANNEL: F.col(ASKER)}
-    nothing = {x.name: F.lit(None).cast(x.dataType) for x in table.schema}
-    given = {x: F.col(x) for x in (c.SNAPSHOT_ID, c.CLUSTER)}
-    columns = [(nothing | identity | given)[x].alias(x) for x in table.columns]
+    identity = {
+        c.OBSERVER: F.lit(EVERYBODY),
+        c.QMGR: F.col(_PLANNED_AS),
+        c.CHANNEL: F.col(_PLANNED_AS),
+    }
+    nulls = {x.name: F.lit(None).cast(x.dataType) for x in table.schema}
+    copied = {x: F.col(x) for x in (c.SNAPSHOT_ID, c.CLUSTER)}
+    columns = [(nulls | identity | copied)[x].alias(x) for x in table.columns]
     rows = members.distinct().select(*columns).fillna(DEFAULTS["cluster_channels"])
     return table.unionByName(rows)
 
 
-def _known_to(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
-    """The rows of what viewers define or see for themselves: (viewer, queue, qtype, cluster)."""
-    own = F.col(c.QMGR) == F.col(VIEWER)
-    seen = F.col(c.OBSERVER) == F.col(VIEWER)
-    everybodys = queues.where(F.col(c.OBSERVER) == EVERYBODY).withColumn(VIEWER, F.col(c.QMGR))
-    theirs = queues.where(F.col(c.OBSERVER) != EVERYBODY).withColumn(VIEWER, F.col(c.OBSERVER))
-    rows = everybodys.unionByName(theirs).where(own | seen)
-    of_viewers = rows.join(view_keys, list(VIEW_KEY), "left_semi")
-    return of_viewers.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
+def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
+    """Return the queues that each queue manager defines or has in its own view."""
+    is_owner = F.col(c.QMGR) == F.col(VIEWER)
+    is_observer = F.col(c.OBSERVER) == F.col(VIEWER)
+    default_view = queues.where(F.col(c.OBSERVER) == EVERYBODY).withColumn(VIEWER, F.col(c.QMGR))
+    own_views = queues.where(F.col(c.OBSERVER) != EVERYBODY).withColumn(VIEWER, F.col(c.OBSERVER))
+    rows = default_view.unionByName(own_views).where(is_owner | is_observer)
+    selected = rows.join(view_keys, list(VIEW_KEY), "left_semi")
+    return selected.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
 
 
-def _of_kinds(with_askers: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
-    """(snapshot_id, who asks, kind) of the kinds that are seen."""
-    askers = with_askers.select(c.SNAPSHOT_ID, F.col(ASKER).alias(VIEWER)).distinct()
-    known = with_first_opens(viewers(askers, topology), topology, edition)
+def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
+    """Return (snapshot_id, viewer, name) for each kind of queue that a planned sender can see."""
+    view_keys = planned_as.select(c.SNAPSHOT_ID, F.col(_PLANNED_AS).alias(VIEWER)).distinct()
+    observers = with_first_opens(viewers(view_keys, topology), topology, edition)
     kinds = replace(topology, queues=topology.queues.where(is_stand_in(c.QUEUE)))
-    return seen_queues(known, kinds).select(*VIEW_KEY, NAME)
+    return seen_queues(observers, kinds).select(*VIEW_KEY, NAME)
 
 
-def _of_own(rows: DataFrame) -> DataFrame:
-    """(snapshot_id, who asks, queue) of what is asked for by its name; local queues stay there."""
+def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
+    """Return (snapshot_id, viewer, name) for queues planned by name, except unshared local ones."""
     is_local = (F.col(c.QTYPE) == QueueType.QLOCAL.value) & (F.col(c.CLUSTER) == "")
     return rows.where(~is_local).select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME)).distinct()
 
 
 def _as_requests(rows: DataFrame) -> DataFrame:
-    """Puts of applications to queues."""
+    """Convert (snapshot_id, viewer, name) to requests for local puts to those queues."""
     request = rows.select(
         c.SNAPSHOT_ID,
         F.col(VIEWER).alias(c.QMGR),
@@ -240,125 +239,103 @@ def _is_qmgr_alias() -> Column:
     return (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
 
 
-# MERGED ways:
-# The ways that messages can take: transmission queue, channel and queue manager at its end.
-#
-# Looked at is what the configuration allows, in whatever state the channels are: a candidate that
-# lost by its status, or by a priority to one that may be down tomorrow, is a way too. The cluster
-# workload exit is not asked.
-#
-# Source: SEMANTICS 3, 4, 7, P16.
-
-
 UNIT: Final = "unit"
 NEXT_XMITQ: Final = "next_xmitq"
-WAY: Final = (c.XMITQ, c.CHANNEL, c.DEST_QMGR)
+_ROUTE: Final = (c.XMITQ, c.CHANNEL, c.DEST_QMGR)
 _CHANNELS: Final = "channels"
 _SCHEMA: Final = pa.schema(
-    [(x, pa.string()) for x in (ASKER, c.CHANNEL, c.DEST_QMGR, c.XMITQ, NEXT_XMITQ)]
+    [(x, pa.string()) for x in (_PLANNED_AS, c.CHANNEL, c.DEST_QMGR, c.XMITQ, NEXT_XMITQ)]
 )
 
 
 @dataclass(frozen=True, slots=True)
-class PlannedWays:
-    """What was asked, and the ways.
+class PossibleRoutes:
+    """The routes that the configuration allows for all requests of a scope.
 
-    Attributes:
-        asked: what was planned.
-        ways: (asker, unit, *WAY, next_xmitq), distinct; `unit` is a kind of queues, or a queue that
-            the asker asks for itself; `xmitq` is the present transmission queue, `next_xmitq` that
-            after the channel's next start. `channel` is blank where a definition names the
-            transmission queue.
+    `routes` has distinct (planned_as, unit, xmitq, channel, dest_qmgr, next_xmitq). `unit` is a
+    kind of queue, or a queue planned by name. `next_xmitq` applies after the channel's next start.
+    `channel` is blank if a definition names the transmission queue.
     """
 
-    asked: PlanningScope
-    ways: DataFrame
+    scope: PlanningScope
+    routes: DataFrame
 
 
-def find_ways(scope: PlanningScope, ladder: RuleSet) -> PlannedWays:
-    """Plan what is asked, and find the ways."""
+def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes:
+    """Plan the scope's requests without the workload exit, and return their possible routes."""
     planned = make_plans(
         scope.requests,
         scope.topology,
-        replace(ladder, exit_function=None),
+        replace(rules, exit_function=None),
         fitting(scope.requests.count()),
         (ObjectType.QUEUE.value,),
     )
-    return PlannedWays(scope, checkpoint(_ways(planned, scope)))
+    return PossibleRoutes(scope, checkpoint(_routes_of_plans(planned, scope)))
 
 
-def is_possible() -> Column:
-    """True for candidates that are taken, or would be if others were down."""
+def _is_possible_candidate() -> Column:
+    """True for candidates that are used, or would be if others were down."""
     number = F.col(c.ELIMINATED_BY)
     return number.isNull() | ~number.isin(*CONFIGURED)
 
 
-def _ways(planned: Plans, scope: PlanningScope) -> DataFrame:
-    """The ways of all plans."""
-    asker = F.col(c.QMGR).alias(ASKER)
+def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
+    """Return the plans' possible routes, with their current and next transmission queue."""
+    sender = F.col(c.QMGR).alias(_PLANNED_AS)
     unit = F.col(c.OBJECT_NAME).alias(UNIT)
-    of_plan = planned.plans.select(c.PLAN_ID, asker, unit)
-    rows = planned.candidates.where(is_possible() & ~F.col(c.IS_LOCAL))
-    taken = checkpoint(
-        rows.join(of_plan, c.PLAN_ID).select(ASKER, UNIT, c.DEST_QMGR, c.CHANNEL).distinct()
+    of_plan = planned.plans.select(c.PLAN_ID, sender, unit)
+    rows = planned.candidates.where(_is_possible_candidate() & ~F.col(c.IS_LOCAL))
+    possible = checkpoint(
+        rows.join(of_plan, c.PLAN_ID).select(_PLANNED_AS, UNIT, c.DEST_QMGR, c.CHANNEL).distinct()
     )
-    named = planned.plans.where(
+    by_definition = planned.plans.where(
         (F.col(c.KIND) == PlanKind.XMITQ.value) & (F.col(c.REASON) == 0)
     ).select(
-        asker,
+        sender,
         unit,
         c.XMITQ,
         F.lit("").alias(c.CHANNEL),
         F.col(c.RESOLVED_QMGR).alias(c.DEST_QMGR),
         F.col(c.XMITQ).alias(NEXT_XMITQ),
     )
-    channels = taken.select(ASKER, c.CHANNEL, c.DEST_QMGR).distinct()
-    queues = _transmission_queues(channels, scope)
-    over = taken.join(queues, [ASKER, c.CHANNEL, c.DEST_QMGR])
-    columns = (ASKER, UNIT, *WAY, NEXT_XMITQ)
-    return over.select(*columns).unionByName(named.select(*columns)).distinct()
+    channels = possible.select(_PLANNED_AS, c.CHANNEL, c.DEST_QMGR).distinct()
+    queues = _with_xmitqs(channels, scope)
+    by_channel = possible.join(queues, [_PLANNED_AS, c.CHANNEL, c.DEST_QMGR])
+    columns = (_PLANNED_AS, UNIT, *_ROUTE, NEXT_XMITQ)
+    return by_channel.select(*columns).unionByName(by_definition.select(*columns)).distinct()
 
 
-def _transmission_queues(channels: DataFrame, scope: PlanningScope) -> DataFrame:
-    """The transmission queues of channels: (asker, channel, dest_qmgr, xmitq, next_xmitq).
+def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
+    """Add `xmitq` and `next_xmitq` to distinct (planned_as, channel, dest_qmgr) rows.
 
-    Args:
-        channels: (asker, channel, dest_qmgr), distinct.
-        scope: which queue managers an asker stands for: all of one layout.
+    All queue managers of a stand-in have the same layout, so any of them can represent it.
     """
-    stood_for = scope.askers.groupBy(ASKER).agg(F.min(VIEWER).alias(VIEWER))
-    themselves = scope.askers.select(F.col(VIEWER).alias(ASKER), VIEWER)
+    stood_for = scope.planned_as.groupBy(_PLANNED_AS).agg(F.min(VIEWER).alias(VIEWER))
+    themselves = scope.planned_as.select(F.col(VIEWER).alias(_PLANNED_AS), VIEWER)
     facts = scope.facts.join(stood_for.union(themselves).distinct(), VIEWER)
-    listed = channels.groupBy(ASKER).agg(
+    by_sender = channels.groupBy(_PLANNED_AS).agg(
         F.collect_list(F.struct(c.CHANNEL, c.DEST_QMGR)).alias(_CHANNELS)
     )
-    return facts.join(listed, ASKER).mapInArrow(_xmitqs, from_arrow_schema(_SCHEMA))
+    return facts.join(by_sender, _PLANNED_AS).mapInArrow(_xmitq_batches, from_arrow_schema(_SCHEMA))
 
 
-def _xmitqs(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per asker in, one row per channel out."""
+def _xmitq_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Expand each sender's row into one row per channel, with its transmission queues."""
     for batch in batches:
-        rows = [row for facts in batch.to_pylist() for row in _xmitqs_of(facts)]
+        rows = [row for facts in batch.to_pylist() for row in _channel_xmitqs(facts)]
         yield pa.RecordBatch.from_pylist(rows, schema=_SCHEMA)
 
 
-def _xmitqs_of(facts: dict[str, Any]) -> Iterator[dict[str, str]]:
+def _channel_xmitqs(facts: dict[str, Any]) -> Iterator[dict[str, str]]:
+    """Yield the current and next transmission queue of each of one sender's channels."""
     queues = transmission_queues(facts)
     for x in facts[_CHANNELS]:
         yield {
-            ASKER: facts[ASKER],
+            _PLANNED_AS: facts[_PLANNED_AS],
             **x,
             c.XMITQ: now(x[c.CHANNEL], x[c.DEST_QMGR], queues),
             NEXT_XMITQ: after_next_start(x[c.CHANNEL], queues),
         }
-
-
-# MERGED sharing:
-# How many queues share each way, and which: of all queue managers, and of one queue's neighbours.
-#
-# Counts come from the kinds of queues: those that stand in for a queue manager count for it, less
-# the
-# queues that it knows for itself, and these come to it by their own names.
 
 
 QUEUES: Final = "queues"
@@ -368,129 +345,138 @@ ON_CHANNEL: Final = "on_channel"
 ON_XMITQ: Final = "on_xmitq"
 CHANNELS: Final = "channels"
 XMITQS: Final = "xmitqs"
-NAMED: Final = 5
-"""So many names of queues are told; all are counted."""
+_MAX_NAMES: Final = 5
+"""The number of queue names to list; all queues are counted."""
 
 _OTHER: Final = "other"
 _SAME_CHANNEL: Final = "same_channel"
 
 
-def lines(survey: PlannedWays) -> DataFrame:
-    """Transmission queues with their channels, and how many queues' messages can be there.
+def count_queues_by_route(possible: PossibleRoutes) -> DataFrame:
+    """Count the queues whose messages can use each channel and transmission queue.
 
-    Grain: one row per (viewer, *WAY): `queues` that can take the way, `beside` = those on the same
-    transmission queue that can not, and `next_xmitq`.
+    Grain: one row per (viewer, route), with `next_xmitq`, `queues` (those that can use the route)
+    and `beside` (others on the same transmission queue).
     """
-    by_way = _counted(survey, (*WAY, NEXT_XMITQ))
-    by_xmitq = _counted(survey, (c.XMITQ,)).withColumnRenamed(QUEUES, BESIDE)
-    joined = by_way.join(by_xmitq, [VIEWER, c.XMITQ])
+    by_route = _count_queues(possible, (*_ROUTE, NEXT_XMITQ))
+    by_xmitq = _count_queues(possible, (c.XMITQ,)).withColumnRenamed(QUEUES, BESIDE)
+    joined = by_route.join(by_xmitq, [VIEWER, c.XMITQ])
     return joined.withColumn(BESIDE, F.col(BESIDE) - F.col(QUEUES))
 
 
-def _counted(survey: PlannedWays, key: Sequence[str]) -> DataFrame:
-    """How many queues each viewer has by a key of ways: (viewer, *key, queues), none left out."""
-    ways = survey.ways.select(ASKER, UNIT, *key).distinct()
-    sizes = survey.asked.kinds.groupBy(F.col(KIND).alias(UNIT)).agg(F.count(F.lit(1)).alias(QUEUES))
-    askers = survey.asked.askers.select(VIEWER, ASKER)
-    of_kinds = ways.join(sizes, UNIT).groupBy(ASKER, *key).agg(F.sum(QUEUES).alias(QUEUES))
+def _count_queues(possible: PossibleRoutes, key: Sequence[str]) -> DataFrame:
+    """Count each queue manager's queues by some route columns: (viewer, *key, queues)."""
+    routes = possible.routes.select(_PLANNED_AS, UNIT, *key).distinct()
+    sizes = possible.scope.kinds.groupBy(F.col(KIND).alias(UNIT)).agg(
+        F.count(F.lit(1)).alias(QUEUES)
+    )
+    planned_as = possible.scope.planned_as.select(VIEWER, _PLANNED_AS)
+    of_kinds = routes.join(sizes, UNIT).groupBy(_PLANNED_AS, *key).agg(F.sum(QUEUES).alias(QUEUES))
     parts = (
-        askers.join(of_kinds, ASKER),
-        askers.join(_known_of_kinds(survey), VIEWER).join(ways, [ASKER, UNIT]),
-        _own(ways).withColumn(QUEUES, F.lit(1)),
+        planned_as.join(of_kinds, _PLANNED_AS),
+        planned_as.join(_exception_corrections(possible), VIEWER).join(routes, [_PLANNED_AS, UNIT]),
+        _exception_routes(routes).withColumn(QUEUES, F.lit(1)),
     )
     rows = reduce(DataFrame.union, (x.select(VIEWER, *key, QUEUES) for x in parts))
     counted = rows.groupBy(VIEWER, *key).agg(F.sum(QUEUES).alias(QUEUES))
     return counted.where(F.col(QUEUES) > 0)
 
 
-def _known_of_kinds(survey: PlannedWays) -> DataFrame:
-    """What counts less, as a viewer knows it for itself: (viewer, unit, queues below 0)."""
-    kinds = survey.asked.kinds.withColumnRenamed(KIND, UNIT)
-    known = survey.asked.known.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
-    return known.agg((-F.count(F.lit(1))).alias(QUEUES))
+def _exception_corrections(possible: PossibleRoutes) -> DataFrame:
+    """Return (viewer, unit, queues), with a negative count of the exceptions in each kind."""
+    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
+    exceptions = possible.scope.exceptions.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
+    return exceptions.agg((-F.count(F.lit(1))).alias(QUEUES))
 
 
-def _own(ways: DataFrame) -> DataFrame:
-    """Ways of what viewers ask for themselves."""
-    return ways.where(~is_stand_in(UNIT)).withColumn(VIEWER, F.col(ASKER))
+def _exception_routes(routes: DataFrame) -> DataFrame:
+    """Keep the routes of queues that were planned by name, and add their `viewer`."""
+    return routes.where(~is_stand_in(UNIT)).withColumn(VIEWER, F.col(_PLANNED_AS))
 
 
-def with_names(survey: PlannedWays, shown: DataFrame) -> DataFrame:
-    """Add the first names of the queues to a few rows of `lines`."""
-    asker = shown.select(VIEWER, *WAY).join(survey.asked.askers.select(VIEWER, ASKER), VIEWER)
-    units = asker.join(survey.ways.where(is_stand_in(UNIT)), [ASKER, *WAY])
-    own = _own(survey.ways).join(shown.select(VIEWER, *WAY), [VIEWER, *WAY])
-    named = _named(survey, units).unionByName(own.select(VIEWER, *WAY, F.col(UNIT).alias(c.QUEUE)))
-    names = named.groupBy(VIEWER, *WAY).agg(_first_names(F.col(c.QUEUE)).alias(NAMES))
-    return shown.join(names, [VIEWER, *WAY])
+def _with_queue_names(possible: PossibleRoutes, selected: DataFrame) -> DataFrame:
+    """Add the first few queue names to selected rows of `count_queues_by_route`."""
+    planned_as = selected.select(VIEWER, *_ROUTE).join(
+        possible.scope.planned_as.select(VIEWER, _PLANNED_AS), VIEWER
+    )
+    units = planned_as.join(possible.routes.where(is_stand_in(UNIT)), [_PLANNED_AS, *_ROUTE])
+    exceptions = _exception_routes(possible.routes).join(
+        selected.select(VIEWER, *_ROUTE), [VIEWER, *_ROUTE]
+    )
+    queues = _expand_kinds(possible, units).unionByName(
+        exceptions.select(VIEWER, *_ROUTE, F.col(UNIT).alias(c.QUEUE))
+    )
+    names = queues.groupBy(VIEWER, *_ROUTE).agg(_first_names(F.col(c.QUEUE)).alias(NAMES))
+    return selected.join(names, [VIEWER, *_ROUTE])
 
 
-def _named(survey: PlannedWays, units: DataFrame) -> DataFrame:
-    """The queues of kinds, less those that the viewer knows for itself: (viewer, *WAY, queue)."""
-    kinds = survey.asked.kinds.withColumnRenamed(KIND, UNIT)
-    rows = units.join(kinds, UNIT).select(VIEWER, *WAY, c.QUEUE)
-    return rows.join(survey.asked.known, [VIEWER, c.QUEUE], "left_anti").select(
-        VIEWER, *WAY, c.QUEUE
+def _expand_kinds(possible: PossibleRoutes, units: DataFrame) -> DataFrame:
+    """Replace each kind with its queues, without the exceptions: (viewer, route, queue)."""
+    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
+    rows = units.join(kinds, UNIT).select(VIEWER, *_ROUTE, c.QUEUE)
+    return rows.join(possible.scope.exceptions, [VIEWER, c.QUEUE], "left_anti").select(
+        VIEWER, *_ROUTE, c.QUEUE
     )
 
 
 def _first_names(name: Column) -> Column:
-    return F.slice(F.array_sort(F.collect_set(name)), 1, NAMED)
+    """Aggregate names to the first `_MAX_NAMES` distinct ones, sorted."""
+    return F.slice(F.array_sort(F.collect_set(name)), 1, _MAX_NAMES)
 
 
-def neighbours(
-    survey: PlannedWays, by_way: DataFrame, names: Sequence[str], limit: int
+def _queue_neighbours(
+    possible: PossibleRoutes, by_route: DataFrame, names: Sequence[str], limit: int
 ) -> DataFrame:
-    """The queues of one viewer, those with most others on their channel first, and the others.
+    """List the other queues that share a channel or transmission queue with each queue.
 
-    Args:
-        survey: of one viewer.
-        by_way: `lines`.
-        names: only these queues; none = all.
-        limit: so many queues at most.
+    `possible` covers one queue manager. Up to `limit` queues are selected, from `names` if given,
+    starting with those on the busiest routes.
 
-    Grain: one row per queue: its `channels` and `xmitqs`, how many others are on its channels
-    (`on_channel`) and only beside it on its transmission queues (`on_xmitq`), and the first names
-    of either. A channel is `NAME to QM`.
+    Grain: one row per queue, with its `channels` (`NAME to QM`) and `xmitqs`, and the number and
+    first names of the others `on_channel` and only `on_xmitq`.
     """
-    members = checkpoint(_members(survey))
-    ways = checkpoint(members.join(survey.ways, UNIT).select(UNIT, c.QUEUE, *WAY).distinct())
-    busiest = ways.join(by_way.select(*WAY, QUEUES), list(WAY))
+    members = checkpoint(_queues_by_unit(possible))
+    routes = checkpoint(
+        members.join(possible.routes, UNIT).select(UNIT, c.QUEUE, *_ROUTE).distinct()
+    )
+    busiest = routes.join(by_route.select(*_ROUTE, QUEUES), list(_ROUTE))
     ranked = busiest.groupBy(c.QUEUE, UNIT).agg(F.max(QUEUES).alias(QUEUES))
     if names:
         ranked = ranked.where(F.col(c.QUEUE).isin(*names))
-    shown = checkpoint(ranked.orderBy(F.desc(QUEUES), c.QUEUE).limit(limit))
-    of_shown = ways.join(shown.select(c.QUEUE), c.QUEUE)
+    selected = checkpoint(ranked.orderBy(F.desc(QUEUES), c.QUEUE).limit(limit))
+    selected_routes = routes.join(selected.select(c.QUEUE), c.QUEUE)
     channel = F.when(F.col(c.CHANNEL) != "", F.concat_ws(" to ", c.CHANNEL, c.DEST_QMGR))
-    own = of_shown.groupBy(c.QUEUE).agg(
+    by_queue = selected_routes.groupBy(c.QUEUE).agg(
         F.array_sort(F.collect_set(channel)).alias(CHANNELS),
         F.array_sort(F.collect_set(c.XMITQ)).alias(XMITQS),
     )
-    counted = own.join(_others(of_shown, ways), c.QUEUE, "left").fillna(0)
-    nobody = F.array().cast("array<string>")
-    named = {x: F.coalesce(x, nobody) for x in (f"{ON_CHANNEL}_{NAMES}", f"{ON_XMITQ}_{NAMES}")}
-    return counted.withColumns(named).join(shown.select(c.QUEUE, QUEUES), c.QUEUE)
+    counted = by_queue.join(_count_neighbours(selected_routes, routes), c.QUEUE, "left").fillna(0)
+    no_names = F.array().cast("array<string>")
+    name_lists = {
+        x: F.coalesce(x, no_names) for x in (f"{ON_CHANNEL}_{NAMES}", f"{ON_XMITQ}_{NAMES}")
+    }
+    return counted.withColumns(name_lists).join(selected.select(c.QUEUE, QUEUES), c.QUEUE)
 
 
-def _members(survey: PlannedWays) -> DataFrame:
-    """The queues of one viewer's units: (unit, queue)."""
-    kinds = survey.asked.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
-    others = kinds.join(survey.asked.known, c.QUEUE, "left_anti")
-    own = survey.ways.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
-    return others.unionByName(own).distinct()
+def _queues_by_unit(possible: PossibleRoutes) -> DataFrame:
+    """Return (unit, queue) for all queues of a single queue manager."""
+    kinds = possible.scope.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
+    others = kinds.join(possible.scope.exceptions, c.QUEUE, "left_anti")
+    exceptions = possible.routes.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
+    return others.unionByName(exceptions).distinct()
 
 
-def _others(of_shown: DataFrame, ways: DataFrame) -> DataFrame:
-    """The others on the transmission queues of a few queues: counts and first names, by queue."""
-    on_xmitq = of_shown.select(c.QUEUE, c.XMITQ).distinct()
-    # One channel serves a transmission queue that definitions name, for whomever the messages are.
+def _count_neighbours(selected_routes: DataFrame, routes: DataFrame) -> DataFrame:
+    """Count and name the other queues on each selected queue's channels and transmission queues."""
+    on_xmitq = selected_routes.select(c.QUEUE, c.XMITQ).distinct()
+    # A transmission queue that definitions name has one channel, whatever the destination.
     to = F.when(F.col(c.CHANNEL) != "", F.col(c.DEST_QMGR)).otherwise("").alias(c.DEST_QMGR)
-    theirs = ways.select(F.col(c.QUEUE).alias(_OTHER), c.XMITQ, c.CHANNEL, to)
-    same = of_shown.select(c.QUEUE, c.XMITQ, c.CHANNEL, to, F.lit(1).alias(_SAME_CHANNEL))
+    others = routes.select(F.col(c.QUEUE).alias(_OTHER), c.XMITQ, c.CHANNEL, to)
+    same = selected_routes.select(c.QUEUE, c.XMITQ, c.CHANNEL, to, F.lit(1).alias(_SAME_CHANNEL))
     pairs = (
-        on_xmitq.join(theirs, c.XMITQ)
+        on_xmitq.join(others, c.XMITQ)
         .where(F.col(_OTHER) != F.col(c.QUEUE))
-        .join(same, [c.QUEUE, *WAY], "left")
+        .join(same, [c.QUEUE, *_ROUTE], "left")
         .groupBy(c.QUEUE, _OTHER)
         .agg(F.max(F.coalesce(_SAME_CHANNEL, F.lit(0))).alias(_SAME_CHANNEL))
     )
@@ -504,24 +490,13 @@ def _others(of_shown: DataFrame, ways: DataFrame) -> DataFrame:
     )
 
 
-# MERGED apart:
-# Every transmission queue and channel that messages of a few puts can come to, on the whole way.
-#
-# Followed are all ways that the configuration allows, as `ways` has them, over gateways too.
-#
-# Source: SEMANTICS 7, P16 (IBM's page on transmission queues); ways over several queue managers are
-# those of `paths.hops`.
-
-
 class Leg(NamedTuple):
-    """A transmission queue of a queue manager, and the channel that takes messages from it.
+    """A queue manager's transmission queue, and the channel that takes messages from it.
 
     Attributes:
-        qmgr: whose transmission queue it is.
-        xmitq: the transmission queue, now or after the channel's next start.
-        channel: None where a definition names the transmission queue.
-        dest_qmgr: queue manager at the other end.
-        is_lasting: the channel has the transmission queue after its next start, too.
+        xmitq: the channel's queue now, or after its next start.
+        channel: None if a definition names the transmission queue.
+        is_lasting: the channel uses this queue after its next start.
     """
 
     qmgr: str
@@ -532,33 +507,28 @@ class Leg(NamedTuple):
 
 
 def legs_of(starts: Sequence[Put], network: Network, ladder: RuleSet) -> dict[Put, frozenset[Leg]]:
-    """What messages of puts can take, on all queue managers that they can come to.
-
-    Args:
-        starts: the puts.
-        network: the snapshot.
-        ladder: the rules; the exit is not asked.
-    """
+    """Return the channels and transmission queues that each put's messages can use, on all hops."""
     chosen = Paths(network, replace(ladder, exit_function=None))
 
     def with_standbys(requests: Collection[Request]) -> dict[Request, PutPlan]:
-        return {x: replace(y, routes=_possible(y)) for x, y in chosen.plans_of(requests).items()}
+        return {
+            x: replace(y, routes=_routes_with_standbys(y))
+            for x, y in chosen.plans_of(requests).items()
+        }
 
     paths = Paths(network, chosen.ladder, with_standbys)
     paths.explore(starts)
-    hops = {place: step.hop for place, step in paths.steps.items()}
-    queues = _transmission_queues__from_apart({x.qmgr for x in hops}, network)
+    hops = {put: step.hop for put, step in paths.steps.items()}
+    queues = _read_xmitq_configs({x.qmgr for x in hops}, network)
     reached = {x: walk(x, lambda at: hops[at].onward, MOST_HOPS)[0] for x in starts}
     return {
-        start: frozenset(leg for at in places for leg in _legs(hops[at], queues[at.qmgr]))
-        for start, places in reached.items()
+        start: frozenset(leg for at in puts for leg in _hop_legs(hops[at], queues[at.qmgr]))
+        for start, puts in reached.items()
     }
 
 
-def _transmission_queues__from_apart(
-    qmgrs: Iterable[str], network: Network
-) -> dict[str, TransmissionQueues]:
-    """What queue managers choose transmission queues from, by name."""
+def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, TransmissionQueues]:
+    """Collect each queue manager's DEFCLXQ, CLCHNAME definitions and current associations."""
     rows = [(network.snapshot_id, x) for x in sorted(qmgrs)]
     spark = network.snapshot.spark
     view_keys = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
@@ -566,7 +536,7 @@ def _transmission_queues__from_apart(
     return {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in facts}
 
 
-def _possible(plan: PutPlan) -> list[Row]:
+def _routes_with_standbys(plan: PutPlan) -> list[Row]:
     """Return a route with an equal share for each candidate that the definitions allow."""
     rows = [x for x in plan.candidates if x[c.ELIMINATED_BY] not in CONFIGURED]
     return [
@@ -575,7 +545,7 @@ def _possible(plan: PutPlan) -> list[Row]:
     ]
 
 
-def _legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
+def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
     """Yield the transmission queues of a hop's channels, now and after their next start."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.REASON] == 0 and plan[c.KIND] == PlanKind.XMITQ:
@@ -588,25 +558,19 @@ def _legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
             yield Leg(qmgr, xmitq, channel, to, is_lasting=xmitq == then)
 
 
-# MERGED separation:
-# Who is behind whom: the queues that share a channel or a transmission queue, read from a lake.
-#
-# Source: SEMANTICS 7 (IBM's page on transmission queues).
-
-
 class UnknownQueueError(InputError):
-    """The queue manager has no such queue whose messages could leave it."""
+    """The queue manager sends no messages for this queue to another queue manager."""
 
 
 @dataclass(frozen=True, slots=True)
 class SeparationQuestion:
-    """What is asked for.
+    """The options of `clwl separation`.
 
     Attributes:
-        snapshot_id: default the last valid one.
-        qmgr: only this queue manager, and its queues one by one; blank = all, without that.
-        objects: of its queues these alone; none = those with the most others beside them.
-        limit: rows of each list.
+        snapshot_id: None = the last valid one.
+        qmgr: only this queue manager, with a list of its queues; blank = all, without that list.
+        objects: only these queues; empty = those with the most neighbours.
+        limit: the maximum number of rows in each list.
     """
 
     snapshot_id: str | None = None
@@ -617,18 +581,16 @@ class SeparationQuestion:
 
 @dataclass(frozen=True, slots=True)
 class Separation:
-    """The answer.
+    """The queues that share channels and transmission queues.
 
     Attributes:
-        snapshot_id: the snapshot that was looked at.
-        qmgr: the queue manager; blank = all.
-        lines_total: how many lines there are, of which `lines` has the first.
-        lines: (qmgr, xmitq, next_xmitq, channel, dest_qmgr, queues, beside, names): a channel with
-            its transmission queue, how many queues' messages it carries, and how many more are on
-            the transmission queue; those that carry the most first.
-        queues: (queue, channels, xmitqs, on_channel, on_channel_names, on_xmitq, on_xmitq_names) of
-            one queue manager: how many others share a channel with a queue, and how many more only
-            a transmission queue, over other channels.
+        qmgr: blank = all queue managers.
+        lines_total: the number of lines before the limit was applied.
+        lines: (qmgr, xmitq, next_xmitq, channel, dest_qmgr, queues, beside, names), busiest first.
+            `queues` can use the channel; `beside` counts the others on its transmission queue.
+        queues: (queue, channels, xmitqs, on_channel, on_channel_names, on_xmitq, on_xmitq_names)
+            for one queue manager: the other queues that share a channel with each queue, and those
+            that share only a transmission queue.
     """
 
     snapshot_id: str
@@ -638,17 +600,14 @@ class Separation:
     queues: Sequence[Row]
 
     def to_json(self) -> Row:
-        """The document of `clwl separation --json`."""
+        """Return the output of `clwl separation --json`."""
         return asdict(self)
 
 
 def separation_of(lake: TableSource, question: SeparationQuestion, ladder: RuleSet) -> Separation:
-    """Say which queues share channels and transmission queues.
+    """Find the queues that share channels and transmission queues in one of a lake's snapshots.
 
-    Raises:
-        UnknownQueueManagerError: the snapshot has no such queue manager.
-        UnknownQueueError: no message for one of the objects leaves the queue manager.
-        MissingSnapshotError: no such snapshot, or no valid one.
+    Raises UnknownQueueError if no messages for a requested queue leave the queue manager.
     """
     if question.objects and not question.qmgr:
         raise UsageError("--object requires a queue manager: specify one with --qmgr")
@@ -660,49 +619,55 @@ def separation_of(lake: TableSource, question: SeparationQuestion, ladder: RuleS
 
 
 def separation(
-    topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, ladder: RuleSet
+    topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, rules: RuleSet
 ) -> Separation:
-    """Say it of a topology of one snapshot."""
-    view_keys = checkpoint(_viewers(topology, question.qmgr))
-    survey = find_ways(planning_scope(view_keys, topology, ladder.semantics.edition), ladder)
-    by_way = checkpoint(lines(survey))
-    most = min(question.limit, MOST_ROWS)
-    first = by_way.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *WAY).limit(most)
-    named = with_names(survey, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
-    queues = _queues(survey, by_way, question) if question.qmgr else []
+    """Find the queues that share channels and transmission queues in a snapshot's topology."""
+    view_keys = checkpoint(_selected_qmgrs(topology, question.qmgr))
+    possible = find_possible_routes(
+        planning_scope(view_keys, topology, rules.semantics.edition), rules
+    )
+    by_route = checkpoint(count_queues_by_route(possible))
+    limit = min(question.limit, MOST_ROWS)
+    first = by_route.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *_ROUTE).limit(limit)
+    listed = _with_queue_names(possible, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
+    queues = _collect_neighbours(possible, by_route, question) if question.qmgr else []
     return Separation(
         snapshot_id,
         question.qmgr,
-        by_way.count(),
+        by_route.count(),
         sorted(
-            _rows(named),
-            key=lambda x: (-x[QUEUES], -x[BESIDE], x[c.QMGR], *(x[name] for name in WAY)),
+            _collect_rows(listed),
+            key=lambda x: (-x[QUEUES], -x[BESIDE], x[c.QMGR], *(x[name] for name in _ROUTE)),
         ),
         queues,
     )
 
 
-def _viewers(topology: TopologyFrames, qmgr: str) -> DataFrame:
-    """(snapshot_id, viewer) of those that are looked at."""
+def _selected_qmgrs(topology: TopologyFrames, qmgr: str) -> DataFrame:
+    """Return (snapshot_id, viewer) for the queue manager, or for all if `qmgr` is blank."""
     defined = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
     return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined
 
 
-def _queues(survey: PlannedWays, by_way: DataFrame, question: SeparationQuestion) -> list[Row]:
-    """The queues of one queue manager, with the others beside them."""
-    rows = _rows(neighbours(survey, by_way, question.objects, min(question.limit, MOST_ROWS)))
+def _collect_neighbours(
+    possible: PossibleRoutes, by_route: DataFrame, question: SeparationQuestion
+) -> list[Row]:
+    """Collect the sorted `_queue_neighbours`; fail if a requested queue has no remote route."""
+    rows = _collect_rows(
+        _queue_neighbours(possible, by_route, question.objects, min(question.limit, MOST_ROWS))
+    )
     rows.sort(key=lambda x: (-x.pop(QUEUES), x[c.QUEUE]))
     listed = {row[c.QUEUE] for row in rows}
     missing = [x for x in question.objects if x not in listed]
     if missing and len(rows) < question.limit:
-        known = sorted(row[c.QUEUE] for row in survey.asked.kinds.select(c.QUEUE).collect())
+        existing = sorted(row[c.QUEUE] for row in possible.scope.kinds.select(c.QUEUE).collect())
         raise UnknownQueueError(
             f"no messages for queue '{missing[0]}' are sent from {question.qmgr} to another queue "
             "manager: specify a queue in one of its clusters "
-            f"({near_names(missing[0], known) or 'there are none'})"
+            f"({near_names(missing[0], existing) or 'there are none'})"
         )
     return rows
 
 
-def _rows(frame: DataFrame) -> list[Row]:
+def _collect_rows(frame: DataFrame) -> list[Row]:
     return [row.asDict() for row in frame.collect()]

@@ -1,4 +1,10 @@
-"""Locate a routed message at a given time."""
+"""Locate a routed message at a given time, hop by hop.
+
+Routing gives the message's path, including the later hops of `clwl route --hops`. Whether it has
+been sent follows from its channel's backlog, as in reallocation.
+
+Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
+"""
 
 import re
 import shlex
@@ -17,7 +23,7 @@ from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, caveats_of, sende
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
-    WhoWaits,
+    WaitingFilter,
     check_backlog,
     senders_frame,
     who_waits_at,
@@ -25,13 +31,13 @@ from clwl_spark.analyses.reallocate.events import (
 from clwl_spark.analyses.reallocate.explain import UnknownMessageError
 from clwl_spark.analyses.reallocate.waiting import (
     MOVED_AT,
-    ORDER,
     PUT_AT,
     PUT_BY,
     PUT_TO,
     RANK,
-    from_the_end,
-    outcomes_now,
+    XMITQ_ORDER,
+    outcomes_after_events,
+    rank_newest_first,
     waiting_outcomes,
 )
 from clwl_spark.errors import UsageError
@@ -61,24 +67,18 @@ from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
 from clwl_spark.tables.timestamps import micros, moment_at, moment_text
 from clwl_spark.time_options import Moment, micros_if, micros_of
 
-# MERGED message_query:
-# Which message is asked for, and at which moment.
-
-
 _LAST_PUT_SEQ: Final = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True)
 class MessageQuery:
-    """Which message, and when.
+    """Identifies a message and the time at which to locate it. Times are in microseconds.
 
     Attributes:
-        at: the moment that is asked about, in microseconds.
-        message_id: MQMD.MsgId; None = `qmgr` and `put_seq` name it.
+        message_id: MQMD.MsgId; None = `qmgr` and `put_seq` identify the message.
         qmgr: the queue manager where it was put; None = any.
-        put_seq: its number there.
-        since: those put after it wait, in microseconds; None = the channel's status tells.
-        backlog: the last so many wait; None = the channel's status tells.
+        since: messages put after this time are waiting; None = use the channel status.
+        backlog: the last N messages are waiting; None = use the channel status.
     """
 
     at: int
@@ -90,7 +90,7 @@ class MessageQuery:
 
     @property
     def condition(self) -> Column:
-        """What a table's row of the message fulfils."""
+        """A filter for the message's rows in a table."""
         tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
         condition = F.lit(True)
         for name, value in tests.items():
@@ -99,7 +99,7 @@ class MessageQuery:
         return condition
 
     def __str__(self) -> str:
-        """As a reader names it."""
+        """Format the identifier as `QM:PUT_SEQ`, or as a hexadecimal MsgId."""
         if self.message_id is None:
             return f"{self.qmgr}:{self.put_seq}"
         return self.message_id.hex().upper() + (f" on {self.qmgr}" if self.qmgr else "")
@@ -108,35 +108,30 @@ class MessageQuery:
 def wanted_of(
     message: str, qmgr: str | None, at: Moment | None, since: Moment | None, backlog: int | None
 ) -> MessageQuery:
-    """What is asked for.
-
-    Raises:
-        UsageError: no message is named, a moment is none, or both `since` and `backlog` are given.
-    """
+    """Validate the options of `clwl where` and build the query; the time defaults to now."""
     if since is not None and backlog is not None:
         raise UsageError("--since and --backlog cannot be used together: specify only one")
     check_backlog(backlog)
-    moment = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
-    named = wanted_message(message, moment, qmgr)
+    timestamp = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
+    parsed = wanted_message(message, timestamp, qmgr)
     begin = micros_if("--since", since)
-    return MessageQuery(moment, named.message_id, named.qmgr, named.put_seq, begin, backlog)
+    return MessageQuery(timestamp, parsed.message_id, parsed.qmgr, parsed.put_seq, begin, backlog)
 
 
 def wanted_message(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
-    """The message that a text names: `QM:PUT_SEQ`, or a message ID as applications print it.
+    """Parse `QM:PUT_SEQ`, or a MsgId as applications print it, into a query.
 
-    Raises:
-        UsageError: it is neither, or names another queue manager than `qmgr`.
+    Raises UsageError if the text is neither, or names a queue manager other than `qmgr`.
     """
     # JMS writes ID:414d..., amqsbcg X'414D...', and other programs 0x414D...
     printed = re.fullmatch(r"(?i)\s*(?:ID:|0x|X')([0-9a-f]{48})'?\s*", text)
-    named = re.fullmatch(r"(.*):0*(\d{1,19})", text)
-    if named and not printed and int(named[2]) <= _LAST_PUT_SEQ:
-        if qmgr not in (None, named[1]):
+    sequence = re.fullmatch(r"(.*):0*(\d{1,19})", text)
+    if sequence and not printed and int(sequence[2]) <= _LAST_PUT_SEQ:
+        if qmgr not in (None, sequence[1]):
             raise UsageError(
-                f"{text} refers to queue manager {named[1]}, but --qmgr is {qmgr}: omit --qmgr"
+                f"{text} refers to queue manager {sequence[1]}, but --qmgr is {qmgr}: omit --qmgr"
             )
-        return MessageQuery(at, qmgr=named[1], put_seq=int(named[2]))
+        return MessageQuery(at, qmgr=sequence[1], put_seq=int(sequence[2]))
     try:
         message_id = bytes.fromhex(printed[1] if printed else text)
     except ValueError:
@@ -149,12 +144,8 @@ def wanted_message(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
     return MessageQuery(at, message_id=message_id, qmgr=qmgr)
 
 
-# MERGED wording:
-# How far a message has come, in an administrator's words. Pure Python, no Spark.
-
-
 class MessageState(StrEnum):
-    """How far a message has come on one queue manager, or one of its copies."""
+    """The progress of a message, or of one copy of it, on one queue manager."""
 
     WAITS = "WAITS"
     SENT = "SENT"
@@ -167,15 +158,13 @@ class MessageState(StrEnum):
     NOT_ROUTED = "NOT_ROUTED"
 
 
+_DEPARTED: Final = frozenset({MessageState.SENT, MessageState.ON_XMITQ})
+_IN_TRANSIT: Final = _DEPARTED | {MessageState.WAITS, MessageState.NOT_YET}
+
+
 @dataclass(frozen=True, slots=True)
 class MessageMove:
-    """A re-allocation of a message.
-
-    Attributes:
-        at: the last event that moved it, in microseconds.
-        qmgr: to which it was to go when it was put.
-        channel: by which; None = none.
-    """
+    """A message's last reallocation (in microseconds), and its original destination and channel."""
 
     at: int
     qmgr: str
@@ -183,33 +172,29 @@ class MessageMove:
 
 
 @dataclass(frozen=True, slots=True)
-class MessagePlace:
-    """A message on one queue manager.
+class MessageHop:
+    """The state of a message on one queue manager of its path.
 
     Attributes:
-        hop: 1 = where it was put.
-        row: its outcome there, with the channel and transmission queue that it has now; or its row
-            of those that were set aside.
-        state: how far it has come.
-        routes: what it was chosen from.
-        moved: what re-allocation did to it; None = nothing.
-        waits: which messages wait for its channel.
-        rank: its number from the end of what goes by its channel, where that decides.
-        known: messages that the lake knows to go by it.
-        topic: the topic string, if the put publishes, also through an alias of a topic.
+        number: 1 = where it was put.
+        row: its outcome there, with its current channel and xmitq, or its rejected row.
+        routes: the routes that it was chosen from.
+        rank: its position from the end of its channel's messages, if a backlog count applies.
+        channel_total: the number of those messages in the lake.
+        topic: the topic string, if the put publishes, also through an alias.
         causes: why its put failed.
-        notes: about the objects on its route.
+        notes: remarks about the objects on its route.
         warnings: reasons why MQ may have treated it differently.
     """
 
-    hop: int
+    number: int
     row: Mapping[str, Any]
     state: MessageState
     routes: Sequence[Mapping[str, Any]] = ()
     moved: MessageMove | None = None
-    waits: WhoWaits = ALL_WAIT
+    waits: WaitingFilter = ALL_WAIT
     rank: int | None = None
-    known: int = 0
+    channel_total: int = 0
     topic: str | None = None
     causes: Sequence[Cause] = ()
     notes: Sequence[str] = ()
@@ -217,98 +202,95 @@ class MessagePlace:
 
     @property
     def topic_string(self) -> str | None:
-        """The string that it is published to; None for a put to a queue."""
+        """The topic string that the message is published to; None for a put to a queue."""
         is_topic = self.row[c.OBJECT_TYPE] == ObjectType.TOPIC
         return self.row[c.OBJECT_NAME] if is_topic else self.topic
 
-    def ending(
-        self, state: MessageState, rank: int | None = None, known: int = 0
-    ) -> "MessagePlace":
-        """The place with what has become of the message there."""
-        return replace(self, state=state, rank=rank, known=known)
 
-    def told_by(self, waits: WhoWaits) -> "MessagePlace":
-        """The place with who waits for its channel."""
-        return replace(self, waits=waits)
-
-
-def summary(places: Sequence[MessagePlace]) -> str:
-    """One sentence of all copies and hops."""
-    here = [x for x in places if x.state != MessageState.NOT_YET and not _has_left(x, places)]
-    clauses = list(dict.fromkeys(_state_text(x) for x in here))
-    goes_on = here[0].state == MessageState.ON_XMITQ and here[0].hop < here[-1].hop
-    if goes_on or len(clauses) == 1:
-        one = "; if so, ".join(clauses)
-        return f"{one[0].upper()}{one[1:]}."
-    return f"Its {len(here)} copies: {'; '.join(clauses)}."
+def summarize_hops(hops: Sequence[MessageHop]) -> str:
+    """Return one sentence that says where the message is, or where its copies are."""
+    current = [
+        x for x in hops if x.state != MessageState.NOT_YET and not _continues_at_next_hop(x, hops)
+    ]
+    clauses = list(dict.fromkeys(_state_text(x) for x in current))
+    continues = current[0].state == MessageState.ON_XMITQ and current[0].number < current[-1].number
+    if continues or len(clauses) == 1:
+        sentence = "; if so, ".join(clauses)
+        return f"{sentence[0].upper()}{sentence[1:]}."
+    return f"Its {len(current)} copies: {'; '.join(clauses)}."
 
 
-def _has_left(place: MessagePlace, places: Sequence[MessagePlace]) -> bool:
-    """Whether it was sent from there, and is told of where it came to."""
-    was_sent = place.state == MessageState.SENT
+def _continues_at_next_hop(hop: MessageHop, hops: Sequence[MessageHop]) -> bool:
+    """Return whether the message was sent from this hop, and the next hop is among `hops`."""
+    was_sent = hop.state == MessageState.SENT
     return was_sent and any(
-        x.hop == place.hop + 1 and x.row[c.QMGR] == place.row[c.DEST_QMGR] for x in places
+        x.number == hop.number + 1 and x.row[c.QMGR] == hop.row[c.DEST_QMGR] for x in hops
     )
 
 
-def _state_text(place: MessagePlace) -> str:
-    row = place.row
-    if place.state == MessageState.WAITS:
+def _state_text(hop: MessageHop) -> str:
+    """Return a clause that says where the message is at this hop."""
+    row = hop.row
+    if hop.state == MessageState.WAITS:
         return f"it is waiting on {row[c.XMITQ]} at {row[c.QMGR]} for channel {row[c.CHANNEL]}"
-    if place.state == MessageState.ARRIVED:
-        return f"it is {_local(place)} at {row[c.QMGR]}, unless it has been consumed"
-    if place.state == MessageState.ON_XMITQ:
+    if hop.state == MessageState.ARRIVED:
+        return f"it is {_local_target_text(hop)} at {row[c.QMGR]}, unless it has been consumed"
+    if hop.state == MessageState.ON_XMITQ:
         return f"it is on {row[c.XMITQ]} at {row[c.QMGR]}, or was sent by that queue's channel"
-    if place.state in (MessageState.FAILED, MessageState.REJECTED):
-        return _ended(place)
-    if place.state == MessageState.NOT_PUT_YET:
+    if hop.state in (MessageState.FAILED, MessageState.REJECTED):
+        return _failure_text(hop)
+    if hop.state == MessageState.NOT_PUT_YET:
         return "it had not been put yet"
-    return f"it was sent to {row[c.DEST_QMGR]}, {_at_the_end(place)}"
+    return f"it was sent to {row[c.DEST_QMGR]}, {_remote_target_text(hop)}"
 
 
-def _ended(place: MessagePlace) -> str:
-    row = place.row
-    if place.state == MessageState.REJECTED:
+def _failure_text(hop: MessageHop) -> str:
+    """Return a clause that says why the message was rejected or its put failed."""
+    row = hop.row
+    if hop.state == MessageState.REJECTED:
         return f"it was rejected on {row[c.QMGR]}: {row[c.ERROR]}"
-    ended = f"its put on {row[c.QMGR]} failed with {reason_text(row[c.REASON])}"
-    return ended + "".join(f"; {x.consequence}" for x in place.causes[:1] if x.consequence)
+    text = f"its put on {row[c.QMGR]} failed with {reason_text(row[c.REASON])}"
+    return text + "".join(f"; {x.consequence}" for x in hop.causes[:1] if x.consequence)
 
 
-def _at_the_end(place: MessagePlace) -> str:
-    if place.topic_string is not None:
-        return f"for its subscribers to {place.topic_string}"
-    return f"for {place.row[c.DEST_OBJECT]}"
+def _remote_target_text(hop: MessageHop) -> str:
+    """Return a phrase that names the queue or subscribers that a sent message is for."""
+    if hop.topic_string is not None:
+        return f"for its subscribers to {hop.topic_string}"
+    return f"for {hop.row[c.DEST_OBJECT]}"
 
 
-def _local(place: MessagePlace) -> str:
-    if place.topic_string is not None:
-        return f"with the subscribers to {place.topic_string}"
-    return f"on the queue {place.row[c.DEST_OBJECT]}"
+def _local_target_text(hop: MessageHop) -> str:
+    """Return a phrase that names the local queue or subscribers that received the message."""
+    if hop.topic_string is not None:
+        return f"with the subscribers to {hop.topic_string}"
+    return f"on the queue {hop.row[c.DEST_OBJECT]}"
 
 
-def way(place: MessagePlace) -> str:
-    """Where it goes from there, and of how many routes that is one."""
-    row = place.row
-    if place.state == MessageState.REJECTED:
+def _describe_route(hop: MessageHop) -> str:
+    """Describe where the message goes from this hop, and how many routes it had."""
+    row = hop.row
+    if hop.state == MessageState.REJECTED:
         return f"rejected with {row[c.ERROR]}"
     if row[c.REASON] != 0:
         return f"fails with {reason_text(row[c.REASON])}"
     if row[c.IS_LOCAL]:
-        return f"stays here, {_local(place)}{_of_routes(place)}"
+        return f"stays here, {_local_target_text(hop)}{_route_count_text(hop)}"
     if not row[c.CHANNEL]:
         return f"to transmission queue {row[c.XMITQ]}, without workload balancing"
-    return f"to {row[c.DEST_QMGR]} via {row[c.CHANNEL]} on {row[c.XMITQ]}{_of_routes(place)}"
+    return f"to {row[c.DEST_QMGR]} via {row[c.CHANNEL]} on {row[c.XMITQ]}{_route_count_text(hop)}"
 
 
-def _of_routes(place: MessagePlace) -> str:
-    """Of how many routes it is one; copies of a publication are each of a choice of their own."""
-    if place.row[c.BOUND]:
+def _route_count_text(hop: MessageHop) -> str:
+    """Return a suffix such as ", one of 3 routes". Publications choose per copy, and get none."""
+    if hop.row[c.BOUND]:
         return ", bound by an earlier message"
-    count = 0 if place.topic_string is not None else len(place.routes)
+    count = 0 if hop.topic_string is not None else len(hop.routes)
     return {0: "", 1: ", the only route"}.get(count, f", one of {count} routes")
 
 
-def _moved(move: MessageMove, row: Mapping[str, Any]) -> str:
+def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
+    """Say when the message was reallocated, and where it was originally routed."""
     at = moment_text(moment_at(move.at))
     if (move.qmgr, move.channel) == (row[c.DEST_QMGR], row[c.CHANNEL]):
         return f"reallocated at {at} to the same route"
@@ -316,20 +298,20 @@ def _moved(move: MessageMove, row: Mapping[str, Any]) -> str:
     return f"reallocated at {at}, originally routed to {move.qmgr}{by}"
 
 
-def words(place: MessagePlace) -> str:
-    """Why it is thought to be there."""
-    text = _TOLD.get(place.state)
+def _explain_state(hop: MessageHop) -> str:
+    """Return the evidence for the message's state at this hop."""
+    text = _STATE_EXPLANATIONS.get(hop.state)
     if text is not None:
-        moved = place.moved if place.state == MessageState.ARRIVED else None
-        return text if moved is None else f"{_moved(moved, place.row)}; {text}"
-    if place.state == MessageState.FAILED:
-        causes = "".join(f": {x.text}" for x in place.causes[:1])
-        return f"the put failed with {reason_text(place.row[c.REASON])}{causes}"
-    before = "" if place.moved is None else f"{_moved(place.moved, place.row)}; "
-    return before + _by_channel(place)
+        moved = hop.moved if hop.state == MessageState.ARRIVED else None
+        return text if moved is None else f"{_describe_move(moved, hop.row)}; {text}"
+    if hop.state == MessageState.FAILED:
+        causes = "".join(f": {x.text}" for x in hop.causes[:1])
+        return f"the put failed with {reason_text(hop.row[c.REASON])}{causes}"
+    before = "" if hop.moved is None else f"{_describe_move(hop.moved, hop.row)}; "
+    return before + _explain_backlog(hop)
 
 
-_TOLD = {
+_STATE_EXPLANATIONS = {
     MessageState.ARRIVED: "its route ends here",
     MessageState.ON_XMITQ: "it is unknown whether that queue's channel has sent it",
     MessageState.NOT_YET: "it has not arrived here yet; this is its predicted route from here",
@@ -338,8 +320,9 @@ _TOLD = {
 }
 
 
-def _by_channel(place: MessagePlace) -> str:
-    waits, channel = place.waits, place.row[c.CHANNEL]
+def _explain_backlog(hop: MessageHop) -> str:
+    """Explain from the channel's backlog why the message is waiting or has been sent."""
+    waits, channel = hop.waits, hop.row[c.CHANNEL]
     if waits.last is not None:
         left = f"{channel} had {waits.last:,} messages left to send"
         by = (
@@ -347,38 +330,33 @@ def _by_channel(place: MessagePlace) -> str:
             if waits.by == WaitingBy.BACKLOG
             else left
         )
-        more = f"; the lake has only {place.known:,} of them" if waits.last > place.known else ""
-        return f"{by}, and this one is number {place.rank:,} from the end{more}"
+        more = (
+            f"; the lake has only {hop.channel_total:,} of them"
+            if waits.last > hop.channel_total
+            else ""
+        )
+        return f"{by}, and this one is number {hop.rank:,} from the end{more}"
     if waits.put_from is not None:
         since = moment_text(moment_at(waits.put_from))
-        is_told = waits.by == WaitingBy.SINCE
+        is_from_option = waits.by == WaitingBy.SINCE
         by = (
             f"messages put since {since} are waiting"
-            if is_told
+            if is_from_option
             else f"{channel} has been down since {since}"
         )
-        was_put = "at or after that time" if place.state == MessageState.WAITS else "before that"
+        was_put = "at or after that time" if hop.state == MessageState.WAITS else "before that"
         return f"{by}, and this one was put {was_put}"
     if waits.is_known:
         return "edition 1 of the semantics treats every message routed to a channel as waiting"
     return f"{channel} was up according to the snapshot in effect at that time"
 
 
-# MERGED later:
-# A message on the queue managers after its first: what `clwl route --hops` made of it.
-
-
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 
 
-def rows_in_order(frame: DataFrame) -> list[Row]:
-    """Rows of `outcomes_now`, by queue manager and in their order there."""
-    return [row.asDict() for row in frame.orderBy(c.QMGR, *ORDER).collect()]
-
-
-def later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
-    """Return a message's later hops as rows of `outcomes_now`, by hop. Events move none of them."""
-    same = _is_of(put, {name: F.col(name) for name in _KEY})
+def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
+    """Read a message's outcomes after its first hop, by hop. Events never move these."""
+    same = _matches_put(put, {name: F.col(name) for name in _KEY})
     rows = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
     rows = rows.withColumns(
         {c.QMGR: F.col(AT_QMGR), c.PUT_SEQ: F.col(AT_SEQ), PUT_AT: F.unix_micros(c.PUT_TIME)}
@@ -389,84 +367,74 @@ def later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
     return by_hop
 
 
-def later_by_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
-    """Return the later hops that use the channel of a row, and were put by a time."""
+def _later_hops_on_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
+    """Return the later hops of all messages that use a row's channel and were put by a time."""
     is_same = (F.col(AT_QMGR) == row[c.QMGR]) & (F.col(c.CHANNEL) == row[c.CHANNEL])
     rows = lake.read(HOPS.name).withColumn(PUT_AT, F.unix_micros(c.PUT_TIME))
     return rows.where(is_same & (F.col(HOP) > 1) & (F.col(PUT_AT) <= at))
 
 
-def _is_of(put: Row, key: Mapping[str, Column]) -> Column:
-    """Whether the columns of a key name this put."""
+def _matches_put(put: Row, key: Mapping[str, Column]) -> Column:
+    """Return a filter that compares the key columns with a put's qmgr, put_seq and message_id."""
     return reduce(Column.__and__, (key[name].eqNullSafe(F.lit(put[name])) for name in _KEY))
 
 
-def set_aside_after(lake: Lake, put: Row, last: Sequence[MessagePlace]) -> list[MessagePlace]:
-    """Where the message came to from its last places, and was set aside."""
-    if not any(x.state in GONE for x in last):
+def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> list[MessageHop]:
+    """Return the hops at which the message was rejected, directly after its last routed hops."""
+    if not any(x.state in _DEPARTED for x in last):
         return []
-    hop = last[0].hop + 1
-    here = lake_at(lake, hop)
-    if not here.exists(REJECTED_MESSAGES.name):
+    hop = last[0].number + 1
+    hop_lake = lake_at(lake, hop)
+    if not hop_lake.exists(REJECTED_MESSAGES.name):
         return []
     origin = unpacked(F.col(c.MESSAGE_ID), hop)
-    own = here.read(REJECTED_MESSAGES.name).where(_is_of(put, origin))
-    rejects = own.orderBy(c.QMGR, c.PUT_SEQ).collect()
+    matching = hop_lake.read(REJECTED_MESSAGES.name).where(_matches_put(put, origin))
+    rejects = matching.orderBy(c.QMGR, c.PUT_SEQ).collect()
     rows = (dict.fromkeys(OUTCOMES.names) | row.asDict() for row in rejects)
-    return [MessagePlace(hop, row, MessageState.REJECTED) for row in rows if is_at(row, last, GONE)]
+    return [
+        MessageHop(hop, row, MessageState.REJECTED)
+        for row in rows
+        if _is_reached_from(row, last, _DEPARTED)
+    ]
 
 
-GONE: Final = frozenset({MessageState.SENT, MessageState.ON_XMITQ})
-ON_ITS_WAY: Final = GONE | {MessageState.WAITS, MessageState.NOT_YET}
+def _is_reached_from(
+    row: Row, before: Iterable[MessageHop], states: Collection[MessageState]
+) -> bool:
+    """Return whether a previous hop in one of the states leads to the row's queue manager.
+
+    A channel outside the cluster may lead to any queue manager.
+    """
+    matching = [x for x in before if x.state in states]
+    return any(not x.row[c.CHANNEL] or x.row[c.DEST_QMGR] == row[c.QMGR] for x in matching)
 
 
-def is_at(row: Row, before: Iterable[MessagePlace], states: Collection[MessageState]) -> bool:
-    """Whether a place before leads to this queue manager; a channel of no cluster may to any."""
-    led = [x for x in before if x.state in states]
-    return any(not x.row[c.CHANNEL] or x.row[c.DEST_QMGR] == row[c.QMGR] for x in led)
-
-
-# MERGED find:
-# A routed message's way, hop by hop, and how far it has come at a moment.
-#
-# What was routed says which way a message takes; whether it has been sent since is told by who
-# waits
-# for its channel, as for a re-allocation.
-#
-# Source: SEMANTICS 8 ("Who waits"), P27, P40, P41.
-
-
-Document = dict[str, Any]
 _Key = tuple[str, int, bytes | None]
-_CHOSE: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
-_PUT: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+_ROUTE_COLUMNS: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
+_PUT_COLUMNS: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
 def where_is(
     lake: Lake, wanted: MessageQuery, edition: Edition, ladder: RuleSet | None = None
-) -> list[Document]:
-    """Tell how far messages have come.
+) -> list[Row]:
+    """Return a document for each message that matches the query, with its state and hops.
 
-    Args:
-        lake: routed; ways go on over the first queue manager where table `hops` has them.
-        wanted: the message; several may have its identifier. Table messages is looked into where
-            no run knows of any: it says nothing of which of its rows were routed.
-        edition: of the lake's SEMANTICS.
-        ladder: the rules of later hops; None = the lake's, without a workload exit.
-
-    Returns:
-        One document per message, by queue manager and put_seq: its put, `state`, `summary` and
-        `hops`, each with `state` and `why`.
+    The `messages` table does not record what was routed, so it is searched only if no routed or
+    rejected message matches. Later hops are planned with the given rules; the default is the
+    lake's, without a workload exit.
 
     Raises:
         UnknownMessageError: the lake has no such message.
-        UnknownEventError: the status is asked, and no snapshot is in force yet.
+        UnknownEventError: a channel status is needed, and no snapshot is in force yet.
     """
-    routed = _by_message(_outcomes(lake, wanted)).values()
+    routed = _group_by_message(_read_first_hops(lake, wanted)).values()
     ladder = ladder or RuleSet(semantics_of(lake))
-    documents = [_document(_Fates(lake, wanted, edition, ladder), own) for own in routed]
-    documents += _rejected(lake, wanted)
-    documents = documents or _not_routed_yet(lake, wanted)
+    documents = [
+        _message_document(_HopLocator(lake, wanted, edition, ladder), outcomes)
+        for outcomes in routed
+    ]
+    documents += _rejected_documents(lake, wanted)
+    documents = documents or _unrouted_documents(lake, wanted)
     if not documents:
         raise UnknownMessageError(
             f"no message {wanted} in {lake.root}, among either the loaded, routed or rejected "
@@ -475,65 +443,75 @@ def where_is(
     return sorted(documents, key=lambda x: (x[c.QMGR] or "", x[c.PUT_SEQ] or 0))
 
 
-def with_dispositions(lake: Lake, ladder: RuleSet, found: Iterable[Document]) -> Iterator[Document]:
-    """Add how each message ends in the snapshot of its put, which its route alone does not show."""
+def with_dispositions(lake: Lake, ladder: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
+    """Add each message's dispositions, which can show a failure that its route does not."""
     paths_of = paths_by_snapshot(lake, ladder)
-    for one in found:
-        ends = DispositionCounts()
+    for document in found:
+        counts = DispositionCounts()
         # Reallocation replaces the route that the dispositions are based on.
-        if one["hops"] and not any(x[MOVED_AT] for x in one["hops"]):
-            is_it = (F.col(c.QMGR) == one[c.QMGR]) & (F.col(c.PUT_SEQ) == one[c.PUT_SEQ])
-            is_it &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(one[c.MESSAGE_ID]).cast("string"))
-            ends = count_dispositions(lake, ladder, is_it, paths_of)
-        endings = [(x, share) for x, share in ends.endings if share]
-        added: Document = {
+        if document["hops"] and not any(x[MOVED_AT] for x in document["hops"]):
+            qmgr, put_seq, message_id = (document[name] for name in _KEY)
+            is_message = (F.col(c.QMGR) == qmgr) & (F.col(c.PUT_SEQ) == put_seq)
+            is_message &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(message_id).cast("string"))
+            counts = count_dispositions(lake, ladder, is_message, paths_of)
+        endings = [(x, share) for x, share in counts.endings if share]
+        added: Row = {
             "dispositions": [{**x.to_json(), "share": share} for x, share in endings],
-            "dispositions_expected": ends.is_expected,
+            "dispositions_expected": counts.is_expected,
         }
-        seems_fine = one["state"] in (
+        seems_fine = document["state"] in (
             MessageState.ARRIVED,
             MessageState.SENT,
             MessageState.ON_XMITQ,
         )
         failure = next((x for x, _ in endings if x.is_harm and x.reason), None)
-        if failure and seems_fine and not ends.is_expected:
+        if failure and seems_fine and not counts.is_expected:
             subject = "One of its copies" if endings[1:] else "It"
             added["state"] = MessageState.FAILED.value
             added["summary"] = f"{subject} is {failure.phrase}: {failure.detail}."
-        yield one | added
+        yield document | added
 
 
-def _outcomes(lake: Lake, wanted: MessageQuery) -> list[Row]:
-    rows = lake.read_or_empty(OUTCOMES.name).where(wanted.condition)
-    return [] if rows.isEmpty() else rows_in_order(outcomes_now(lake, rows, wanted.at))
+def _read_first_hops(lake: Lake, query: MessageQuery) -> list[Row]:
+    """Read the matching messages' outcomes, as reallocation left them at the query's time."""
+    rows = lake.read_or_empty(OUTCOMES.name).where(query.condition)
+    if rows.isEmpty():
+        return []
+    current = outcomes_after_events(lake, rows, query.at).orderBy(c.QMGR, *XMITQ_ORDER)
+    return [row.asDict() for row in current.collect()]
 
 
-def _by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
+def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
     by_message: dict[_Key, list[Row]] = {}
     for row in rows:
         by_message.setdefault((row[c.QMGR], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
     return by_message
 
 
-def _document(fates: "_Fates", first: Sequence[Row]) -> Document:
-    """All of a message's way."""
-    lake, wanted = fates.lake, fates.wanted
-    hops = places = [fates.place(1, row) for row in first]
-    for hop, rows in later_outcomes(lake, first[0]).items():
-        places = [fates.place(hop, row, places) for row in rows if is_at(row, places, ON_ITS_WAY)]
-        hops = [*hops, *places]
-    hops = [*hops, *set_aside_after(lake, first[0], places)]
+def _message_document(locator: "_HopLocator", first: Sequence[Row]) -> Row:
+    """Follow a message from its first outcomes, and build its document with all hops."""
+    lake, query = locator.lake, locator.query
+    hops = latest = [locator.locate(1, row) for row in first]
+    for hop, rows in _later_outcomes(lake, first[0]).items():
+        latest = [
+            locator.locate(hop, row, latest)
+            for row in rows
+            if _is_reached_from(row, latest, _IN_TRANSIT)
+        ]
+        hops = [*hops, *latest]
+    hops = [*hops, *_rejected_next_hops(lake, first[0], latest)]
     put = first[0]
     return {
-        **_put(put),
-        "at": moment_text(moment_at(wanted.at)),
-        "state": _state(hops).value,
-        "summary": summary(hops),
-        "hops": [_hop(place) for place in hops],
+        **_put_fields(put),
+        "at": moment_text(moment_at(query.at)),
+        "state": _overall_state(hops).value,
+        "summary": summarize_hops(hops),
+        "hops": [_hop_document(x) for x in hops],
     }
 
 
-def _put(row: Mapping[str, Any]) -> Document:
+def _put_fields(row: Mapping[str, Any]) -> Row:
+    """Return the JSON fields that describe a message's put."""
     message_id = row[c.MESSAGE_ID]
     return {
         c.QMGR: row[c.QMGR],
@@ -546,36 +524,36 @@ def _put(row: Mapping[str, Any]) -> Document:
     }
 
 
-def _hop(place: MessagePlace) -> Document:
-    """An element of `hops`."""
+def _hop_document(hop: MessageHop) -> Row:
+    """Build an element of a message's `hops` in the JSON output."""
     names = (
         c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.REASON, c.DEST_QMGR,
         c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL, c.BOUND,
     )  # fmt: skip
-    moved = place.moved
+    moved = hop.moved
     return {
-        HOP: place.hop,
-        **{name: place.row[name] for name in names},
-        "chosen_from": [dict(x) for x in place.routes],
+        HOP: hop.number,
+        **{name: hop.row[name] for name in names},
+        "chosen_from": [dict(x) for x in hop.routes],
         MOVED_AT: None if moved is None else moment_text(moment_at(moved.at)),
         "moved_from": None
         if moved is None
         else {c.DEST_QMGR: moved.qmgr, c.CHANNEL: moved.channel},
-        "way": way(place),
-        "state": place.state.value,
-        "why": words(place),
-        "causes": [asdict(x) for x in place.causes],
-        "notes": list(place.notes),
-        "warnings": list(place.warnings),
+        "way": _describe_route(hop),
+        "state": hop.state.value,
+        "why": _explain_state(hop),
+        "causes": [asdict(x) for x in hop.causes],
+        "notes": list(hop.notes),
+        "warnings": list(hop.warnings),
     }
 
 
-def _move_of(row: Mapping[str, Any]) -> MessageMove | None:
-    """What re-allocation did to it."""
+def _last_move(row: Mapping[str, Any]) -> MessageMove | None:
+    """Return the outcome's last reallocation, or None if it never moved."""
     return None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
-_ORDER: Final = (
+_STATES_BY_URGENCY: Final = (
     MessageState.WAITS,
     MessageState.FAILED,
     MessageState.REJECTED,
@@ -585,42 +563,47 @@ _ORDER: Final = (
 )
 
 
-def _state(places: Sequence[MessagePlace]) -> MessageState:
-    """How far the message has come: what concerns a reader first where copies differ."""
-    states = {x.state for x in places}
-    return next((state for state in _ORDER if state in states), MessageState.NOT_PUT_YET)
+def _overall_state(hops: Sequence[MessageHop]) -> MessageState:
+    """Return the most urgent state among a message's hops and copies."""
+    states = {x.state for x in hops}
+    return next(
+        (state for state in _STATES_BY_URGENCY if state in states), MessageState.NOT_PUT_YET
+    )
 
 
 @dataclass(slots=True)
-class _Fates:
-    """Finds out how far a message has come on each queue manager."""
+class _HopLocator:
+    """Determines one message's state on each queue manager of its path, in hop order."""
 
     lake: Lake
-    wanted: MessageQuery
+    query: MessageQuery
     edition: Edition
-    ladder: RuleSet
-    waits: dict[tuple[str, str], WhoWaits] = field(default_factory=dict)
-    indexes: dict[str, Snapshot] = field(default_factory=dict)
+    rules: RuleSet
+    waits: dict[tuple[str, str], WaitingFilter] = field(default_factory=dict)
+    snapshots: dict[str, Snapshot] = field(default_factory=dict)
     sent: list[tuple[PlannedPut, str | None]] = field(default_factory=list)
 
-    def place(self, hop: int, row: Row, before: Sequence[MessagePlace] = ()) -> MessagePlace:
-        """The message on one queue manager, given its places at the previous hop."""
-        plans, candidates = self._stored_plan(row) if hop == 1 else self._later_plan(row)
-        routes = _routes(candidates, row)
-        place = MessagePlace(hop, row, MessageState.ARRIVED, routes, _move_of(row))
+    def locate(self, number: int, row: Row, before: Sequence[MessageHop] = ()) -> MessageHop:
+        """Return the message's state on one queue manager, given its states at the previous hop."""
+        plans, candidates = self._stored_plan(row) if number == 1 else self._later_plan(row)
+        routes = _surviving_routes(candidates, row)
+        found = MessageHop(number, row, MessageState.ARRIVED, routes, _last_move(row))
         for plan in plans[:1]:
-            place = self._examined(place, plan, candidates)
-        if hop > 1 and not is_at(row, before, GONE):
-            return place.ending(MessageState.NOT_YET)
-        if row[PUT_AT] is not None and row[PUT_AT] > self.wanted.at:
-            return place.ending(MessageState.NOT_PUT_YET)
+            found = self._with_diagnosis(found, plan, candidates)
+        if number > 1 and not _is_reached_from(row, before, _DEPARTED):
+            return replace(found, state=MessageState.NOT_YET)
+        if row[PUT_AT] is not None and row[PUT_AT] > self.query.at:
+            return replace(found, state=MessageState.NOT_PUT_YET)
         if row[c.REASON] != 0:
-            return place.ending(MessageState.FAILED)
+            return replace(found, state=MessageState.FAILED)
         if row[c.IS_LOCAL]:
-            return place
-        return self._by_channel(place) if row[c.CHANNEL] else place.ending(MessageState.ON_XMITQ)
+            return found
+        if not row[c.CHANNEL]:
+            return replace(found, state=MessageState.ON_XMITQ)
+        return self._with_channel_state(found)
 
     def _stored_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
+        """Read the plan and candidates of a first hop from the lake."""
         plans, candidates = (
             self.lake.rows(x.name, c.PLAN_ID, [row[c.PLAN_ID]])
             for x in (ROUTE_PLANS, ROUTE_CANDIDATES)
@@ -628,103 +611,107 @@ class _Fates:
         return plans, candidates
 
     def _later_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        (found,) = replanned(self.lake, [row], self.ladder)
+        """Plan a later hop again, and return its plan and candidates."""
+        (found,) = replanned(self.lake, [row], self.rules)
         return ([found.plan], [*found.candidates]) if found else ([], [])
 
-    def _examined(self, place: MessagePlace, plan: Row, candidates: list[Row]) -> MessagePlace:
+    def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
         """Add the cause of a failure, and the caveats of the objects on the route taken."""
-        row = place.row
-        place = replace(place, topic=topic_string(plan))
-        index = self.indexes.setdefault(
+        row = hop.row
+        hop = replace(hop, topic=topic_string(plan))
+        snapshot = self.snapshots.setdefault(
             plan[c.SNAPSHOT_ID], Snapshot.of(self.lake, plan[c.SNAPSHOT_ID])
         )
         # The snapshot may have been dropped since: its missing rows would suggest false causes.
-        if not (index.qmgr(row[c.QMGR]) or index.clusters(row[c.QMGR])):
-            return place
+        if not (snapshot.qmgr(row[c.QMGR]) or snapshot.clusters(row[c.QMGR])):
+            return hop
         taken = [dict(row)] if row[c.CHANNEL] or row[c.IS_LOCAL] else []
-        has_arrived = place.hop > 1 or plan[c.VIA] == Via.CLUSTER
+        has_arrived = hop.number > 1 or plan[c.VIA] == Via.CLUSTER
         before = [x for x, to in self.sent if to == row[c.QMGR]]
         channels = [y[c.CHANNEL] for x in before for y in x.routes]
         channels += [name for x in before for name in sender_channels(x)]
         is_addressed = bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE
-        put = PlannedPut(index, plan, candidates, taken, has_arrived, channels, is_addressed)
+        put = PlannedPut(snapshot, plan, candidates, taken, has_arrived, channels, is_addressed)
         self.sent.append((put, row[c.DEST_QMGR]))
         notes, warnings = caveats_of([put], OBJECT_CHECKS)
         causes = [x for x in causes_of(put) if x.reason == row[c.REASON]]
-        return replace(place, causes=causes, notes=notes, warnings=warnings)
+        return replace(hop, causes=causes, notes=notes, warnings=warnings)
 
-    def _by_channel(self, place: MessagePlace) -> MessagePlace:
-        """Whether it waits for its channel."""
-        qmgr, channel = place.row[c.QMGR], place.row[c.CHANNEL]
+    def _with_channel_state(self, hop: MessageHop) -> MessageHop:
+        """Set the hop's state to WAITS or SENT, according to its channel's backlog."""
+        qmgr, channel = hop.row[c.QMGR], hop.row[c.CHANNEL]
         waits = self.waits.get((qmgr, channel))
         if waits is None:
-            hints = (self.wanted.since, self.wanted.backlog)
-            event = ChannelEvent(qmgr, channel, "STOPPED", self.wanted.at, *hints)
+            hints = (self.query.since, self.query.backlog)
+            event = ChannelEvent(qmgr, channel, "STOPPED", self.query.at, *hints)
             waits = self.waits[qmgr, channel] = who_waits_at(self.lake, [event], self.edition)[0]
-        place = place.told_by(waits)
+        hop = replace(hop, waits=waits)
+        is_unsent = waits.is_known
         if waits.last is not None:
-            rank, known = self._from_the_end(place)
-            return place.ending(
-                MessageState.WAITS if rank <= waits.last else MessageState.SENT, rank, known
-            )
-        if waits.put_from is not None:
-            is_left = place.row[PUT_AT] >= waits.put_from
-            return place.ending(MessageState.WAITS if is_left else MessageState.SENT)
-        return place.ending(MessageState.WAITS if waits.is_known else MessageState.SENT)
+            rank, total = self._backlog_rank(hop)
+            hop, is_unsent = replace(hop, rank=rank, channel_total=total), rank <= waits.last
+        elif waits.put_from is not None:
+            is_unsent = hop.row[PUT_AT] >= waits.put_from
+        return replace(hop, state=MessageState.WAITS if is_unsent else MessageState.SENT)
 
-    def _from_the_end(self, place: MessagePlace) -> tuple[int, int]:
-        """Its number from the end of what goes by its channel, and how many do.
+    def _backlog_rank(self, hop: MessageHop) -> tuple[int, int]:
+        """Return the message's position from the end of its channel's messages, and their number.
 
-        Applications' puts there are counted as a re-allocation counts them, by themselves. What
-        came over a channel stands behind them and what came by other numbers of hops, as the
-        moments say; of one moment, what had fewer hops is before.
+        A local put is ranked among local puts only, as in reallocation. A message that arrived over
+        a channel is ranked among all messages by time; at equal times, fewer hops come first.
         """
-        row, at = place.row, self.wanted.at
+        row, at = hop.row, self.query.at
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
         first = waiting_outcomes(self.lake, channel, at).where(F.col(PUT_AT) <= at)
-        if place.hop == 1:
+        if hop.number == 1:
             names = (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE)
-            is_it = reduce(and_, (F.col(x) == row[x] for x in names))
-            ranked = from_the_end(first, at)
-            ((rank, known),) = ranked.agg(F.max(F.when(is_it, F.col(RANK))), F.count("*")).collect()
-            return int(rank), int(known)
+            is_message = reduce(and_, (F.col(x) == row[x] for x in names))
+            ranked = rank_newest_first(first, at)
+            ((rank, total),) = ranked.agg(
+                F.max(F.when(is_message, F.col(RANK))), F.count("*")
+            ).collect()
+            return int(rank), int(total)
         first = first.select(F.lit(1).alias(HOP), F.col(c.PUT_SEQ).alias(AT_SEQ), PUT_AT)
-        both = first.union(later_by_channel(self.lake, row, at).select(HOP, AT_SEQ, PUT_AT))
+        both = first.union(_later_hops_on_channel(self.lake, row, at).select(HOP, AT_SEQ, PUT_AT))
         is_behind = (
-            F.when(F.col(HOP) == place.hop, F.col(AT_SEQ) >= row[c.PUT_SEQ])
-            .when(F.col(HOP) < place.hop, F.col(PUT_AT) > row[PUT_AT])
+            F.when(F.col(HOP) == hop.number, F.col(AT_SEQ) >= row[c.PUT_SEQ])
+            .when(F.col(HOP) < hop.number, F.col(PUT_AT) > row[PUT_AT])
             .otherwise(F.col(PUT_AT) >= row[PUT_AT])
         )
-        ((rank, known),) = both.agg(F.count(F.when(is_behind, 1)), F.count("*")).collect()
-        return int(rank), int(known)
+        ((rank, total),) = both.agg(F.count(F.when(is_behind, 1)), F.count("*")).collect()
+        return int(rank), int(total)
 
 
-def _routes(candidates: Sequence[Row], row: Row) -> list[Row]:
-    """What it was chosen from; each copy of a publication has a choice of its own."""
+def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:
+    """Return the routes that an outcome was chosen from; each copy of a publication has its own."""
     if not row[c.CHANNEL] and not row[c.IS_LOCAL]:
         return []
-    routes = sorted((x for x in candidates if x[c.ELIMINATED_BY] is None), key=itemgetter(*_CHOSE))
+    routes = sorted(
+        (x for x in candidates if x[c.ELIMINATED_BY] is None), key=itemgetter(*_ROUTE_COLUMNS)
+    )
     choice = next((x[c.CHOICE] for x in routes if x[c.DEST_QMGR] == row[c.DEST_QMGR]), 0)
-    return [{name: x[name] for name in _CHOSE} for x in routes if x[c.CHOICE] == choice]
+    return [{name: x[name] for name in _ROUTE_COLUMNS} for x in routes if x[c.CHOICE] == choice]
 
 
-def _rejected(lake: Lake, wanted: MessageQuery) -> list[Document]:
-    """Messages that were set aside, and why."""
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(wanted.condition)
+def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
+    """Return a document, with the error, for each matching message that routing rejected."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(query.condition)
     return [
-        _without_outcome(row.asDict(), MessageState.REJECTED, f"It was rejected: {row[c.ERROR]}.")
-        for row in rejected.orderBy(*_PUT, c.ERROR).collect()
+        _document_without_hops(
+            row.asDict(), MessageState.REJECTED, f"It was rejected: {row[c.ERROR]}."
+        )
+        for row in rejected.orderBy(*_PUT_COLUMNS, c.ERROR).collect()
     ]
 
 
-def _not_routed_yet(lake: Lake, wanted: MessageQuery) -> list[Document]:
-    """Messages of which a run knows nothing."""
-    messages = lake.read_or_empty(MESSAGES.name).where(wanted.condition)
+def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
+    """Return a document for each matching message that is loaded but not routed yet."""
+    messages = lake.read_or_empty(MESSAGES.name).where(query.condition)
     route = shlex.join(["clwl", "route", lake.option, lake.root])
     sentence = f"It is in the messages table but has not been routed yet. Run `{route}`."
-    rows = messages.orderBy(*_PUT).collect()
-    return [_without_outcome(row.asDict(), MessageState.NOT_ROUTED, sentence) for row in rows]
+    rows = messages.orderBy(*_PUT_COLUMNS).collect()
+    return [_document_without_hops(row.asDict(), MessageState.NOT_ROUTED, sentence) for row in rows]
 
 
-def _without_outcome(row: Row, state: MessageState, sentence: str) -> Document:
-    return {**_put(row), "at": None, "state": state.value, "summary": sentence, "hops": []}
+def _document_without_hops(row: Row, state: MessageState, sentence: str) -> Row:
+    return {**_put_fields(row), "at": None, "state": state.value, "summary": sentence, "hops": []}

@@ -1,4 +1,11 @@
-"""Channel events, and which messages are waiting when they occur."""
+"""Channel events, and which messages are waiting when they occur.
+
+An event is a cluster-sender channel that stops, or a retry of it that fails. A routed put does
+not show whether its message has been sent since, so the backlog comes from an option (--since,
+--backlog) or from the channel's status.
+
+Source: SEMANTICS 8 ("Who waits"), P22, P27, P30, P40, P41; Dick's article.
+"""
 
 import uuid
 from bisect import bisect_right
@@ -38,31 +45,21 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.analyses import WaitingBy
 from clwl_spark.tables.timestamps import moment_at, moment_text
 
-# MERGED who_waits:
-# Which of a channel's messages wait: those that somebody names, or those that a status tells of.
-#
-# A message that was sent does not wait. What a put does not say, whether its message was sent
-# since,
-# an option says, or the status of the channel.
-#
-# Source: SEMANTICS 8 ("Who waits"), P40, P41.
-
-
 UP: Final = 1
-"""The tier of a channel that sends what is put."""
+"""The status tier of a channel that is sending its messages."""
 
 Sender = tuple[str, str]
 """A queue manager and the name of its cluster-sender channels."""
 
 
 @dataclass(frozen=True, slots=True)
-class WhoWaits:
-    """Which of a channel's messages wait, among those put by the moment that is asked for.
+class WaitingFilter:
+    """Selects the unsent messages among those put to a channel by a given time.
 
     Attributes:
-        by: what says so.
-        put_from: those put then or later, in microseconds; None = whenever they were put.
-        last: of these the last so many, by (put_seq, message_id); None = all of them.
+        by: the option or status that the filter comes from.
+        put_from: earliest put time, in microseconds; None = any.
+        last: only the last N, by (put_seq, message_id); None = all.
     """
 
     by: WaitingBy
@@ -71,79 +68,67 @@ class WhoWaits:
 
     @property
     def is_known(self) -> bool:
-        """Whether anything says that messages wait; else the channel was up."""
+        """True if an option or status indicates a backlog; otherwise the channel was up."""
         return self.by is not WaitingBy.NONE
 
 
-ALL_WAIT: Final = WhoWaits(WaitingBy.ALL)
-NONE_WAITS: Final = WhoWaits(WaitingBy.NONE)
+ALL_WAIT: Final = WaitingFilter(WaitingBy.ALL)
+NONE_WAITS: Final = WaitingFilter(WaitingBy.NONE)
 
 
 @dataclass(frozen=True, slots=True)
-class SeenSender:
-    """What a snapshot says of the cluster-sender channels of one name together (P40).
+class SenderStatus:
+    """The combined status of a snapshot's cluster-sender channels of one name (P40).
 
     Attributes:
-        tier: the best of their status tiers, 1 where it has no status of them.
-        backlog: messages that wait for them; None = not known of any.
+        tier: their best status tier; UP if the snapshot has no status.
+        backlog: their unsent messages; None = not reported.
     """
 
     tier: int = UP
     backlog: int | None = None
 
 
-Senders = Mapping[tuple[str, Sender], SeenSender]
-"""By snapshot and sender; what a snapshot has no status of is not in it."""
+SenderStatuses = Mapping[tuple[str, Sender], SenderStatus]
+"""By snapshot and sender. A sender without a status is absent."""
 
 
 def senders_frame(spark: SparkSession, senders: Collection[Sender]) -> DataFrame:
-    """Senders to join with. Grain: one row per distinct (qmgr, channel)."""
+    """Return the distinct (qmgr, channel) pairs as a DataFrame."""
     return frame_from_rows(spark, sorted(set(senders)), "qmgr string, channel string")
 
 
-def by_option(since: int | None, backlog: int | None) -> WhoWaits | None:
-    """Who waits by an option; None where none is given.
-
-    Args:
-        since: those put after it, in microseconds.
-        backlog: the last so many.
-    """
+def filter_from_options(since: int | None, backlog: int | None) -> WaitingFilter | None:
+    """Return the waiting filter for --since (microseconds) or --backlog; None if neither is set."""
     if since is not None:
-        return WhoWaits(WaitingBy.SINCE, put_from=since + 1)
+        return WaitingFilter(WaitingBy.SINCE, put_from=since + 1)
     if backlog is not None:
-        return WhoWaits(WaitingBy.BACKLOG, last=backlog)
+        return WaitingFilter(WaitingBy.BACKLOG, last=backlog)
     return None
 
 
-def by_status(sender: Sender, upto: Sequence[SnapshotRef], seen: Senders) -> WhoWaits:
-    """Who waits by the channel's status.
+def filter_from_status(
+    sender: Sender, snapshots: Sequence[SnapshotRef], statuses: SenderStatuses
+) -> WaitingFilter:
+    """Derive a channel's waiting filter from its reported backlog, or else from when it went down.
 
-    Args:
-        sender: whose messages.
-        upto: the valid snapshots in order, the last of them the one in force.
-        seen: what they say.
+    `snapshots` are the valid ones in order, ending with the one in force.
     """
-    now = seen.get((upto[-1].snapshot_id, sender), SeenSender())
-    if now.backlog is not None:
-        return WhoWaits(WaitingBy.STATUS_BACKLOG, last=now.backlog)
+    current = statuses.get((snapshots[-1].snapshot_id, sender), SenderStatus())
+    if current.backlog is not None:
+        return WaitingFilter(WaitingBy.STATUS_BACKLOG, last=current.backlog)
     down_from: int | None = None
-    for pin in reversed(upto):
-        if seen.get((pin.snapshot_id, sender), SeenSender()).tier == UP:
+    for ref in reversed(snapshots):
+        if statuses.get((ref.snapshot_id, sender), SenderStatus()).tier == UP:
             break
-        down_from = pin.valid_from
-    return NONE_WAITS if down_from is None else WhoWaits(WaitingBy.TIER, put_from=down_from)
+        down_from = ref.valid_from
+    return NONE_WAITS if down_from is None else WaitingFilter(WaitingBy.TIER, put_from=down_from)
 
 
-def senders_seen(
+def read_sender_statuses(
     lake: TableSource, senders: Collection[Sender], snapshot_ids: Sequence[str]
-) -> dict[tuple[str, Sender], SeenSender]:
-    """What the snapshots' status says of the senders.
-
-    Args:
-        lake: with topology; a table of an earlier version knows no backlog.
-        senders: the channels.
-        snapshot_ids: of the snapshots.
-    """
+) -> dict[tuple[str, Sender], SenderStatus]:
+    """Read the channels' status tier and backlog in each snapshot. Older lakes have no backlog."""
     if not senders:
         return {}
     keys = senders_frame(lake.spark, senders)
@@ -156,51 +141,44 @@ def senders_seen(
         .agg(F.min(status_tier(status)).alias("tier"), F.sum(c.BACKLOG).alias(c.BACKLOG))
     )
     return {
-        (row[c.SNAPSHOT_ID], (row[c.QMGR], row[c.CHANNEL])): SeenSender(row["tier"], row[c.BACKLOG])
+        (row[c.SNAPSHOT_ID], (row[c.QMGR], row[c.CHANNEL])): SenderStatus(
+            row["tier"], row[c.BACKLOG]
+        )
         for row in rows.collect()
     }
 
 
-# MERGED known_channels:
-# Whether an event's queue manager and channel are there at all.
-#
-# Source: SEMANTICS 8, P27, P30.
-
-
-OF_EVENT: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL)
-_SHOWN: Final = 8
+_EVENT_KEY: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL)
+_MAX_CHANNELS_LISTED: Final = 8
 
 
 class UnknownEventError(InputError):
-    """An event of a queue manager, channel or moment that the lake does not know."""
+    """An event refers to a queue manager, channel or time that the lake does not cover."""
 
 
-def refuse_unknown(lake: TableSource, senders: Sequence[tuple[str, str, str]]) -> None:
-    """Each queue manager and channel must be in its snapshot, or have messages that go by it.
+def check_channels_exist(lake: TableSource, senders: Sequence[tuple[str, str, str]]) -> None:
+    """Raise UnknownEventError unless each channel is in its snapshot or has messages routed to it.
 
-    Args:
-        lake: with topology and outcomes.
-        senders: (snapshot_id, qmgr, channel), distinct.
-
-    Raises:
-        UnknownEventError: one is not.
+    `senders` are distinct (snapshot_id, qmgr, channel).
     """
     if not senders:
         return
     topology = read_topology(lake, sorted({key[0] for key in senders}))
     spark = lake.spark
     frame = frame_from_rows(spark, senders, "snapshot_id string, qmgr string, channel string")
-    used = _used_channels(lake, frame)
-    channels = _channels(frame, topology)
-    missing = frame.join(channels, list(OF_EVENT), "left_anti").join(
+    used = _channels_with_messages(lake, frame)
+    channels = _cluster_senders(frame, topology)
+    missing = frame.join(channels, list(_EVENT_KEY), "left_anti").join(
         used, [c.QMGR, c.CHANNEL], "left_anti"
     )
-    for row in missing.orderBy(*OF_EVENT).limit(1).collect():
-        raise _unknown(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.CHANNEL], channels, topology)
+    for row in missing.orderBy(*_EVENT_KEY).limit(1).collect():
+        raise _unknown_channel_error(
+            row[c.SNAPSHOT_ID], row[c.QMGR], row[c.CHANNEL], channels, topology
+        )
 
 
-def _used_channels(lake: TableSource, senders: DataFrame) -> DataFrame:
-    """(qmgr, channel) of those asked for that messages wait for: they may outlive a channel."""
+def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
+    """Return the senders' (qmgr, channel) that have messages, which can outlive a channel."""
     pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     outcomes = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
     moved = lake.read_or_empty(REALLOCATIONS.name).select(c.QMGR, w.TO_CHANNEL)
@@ -208,27 +186,31 @@ def _used_channels(lake: TableSource, senders: DataFrame) -> DataFrame:
     return used.join(F.broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
 
 
-def _channels(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The cluster-sender channels of the queue managers asked for: seen, or with a status."""
-    looking = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    seen = channels_in_view(viewers(looking, topology), topology).where(
+def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return the queue managers' cluster-sender channels, from their views and channel status."""
+    observers = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
+    visible = channels_in_view(viewers(observers, topology), topology).where(
         (F.col(c.QMGR) != F.col(VIEWER)) & in_clusters(c.CLUSTER)
     )
     started = topology.channel_status.where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
     return (
-        seen.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CHANNEL)
-        .union(started.select(*OF_EVENT))
+        visible.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CHANNEL)
+        .union(started.select(*_EVENT_KEY))
         .distinct()
     )
 
 
-def _unknown(
+def _unknown_channel_error(
     snapshot_id: str, qmgr: str, channel: str, channels: DataFrame, topology: TopologyFrames
 ) -> UnknownEventError:
-    """What is missing, and what is there instead."""
+    """Build the error for an unknown queue manager or channel, listing the channels that exist."""
     of_qmgr = channels.where((F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.QMGR) == qmgr))
     existing = [
-        row[0] for row in of_qmgr.select(c.CHANNEL).orderBy(c.CHANNEL).limit(_SHOWN).collect()
+        row[0]
+        for row in of_qmgr.select(c.CHANNEL)
+        .orderBy(c.CHANNEL)
+        .limit(_MAX_CHANNELS_LISTED)
+        .collect()
     ]
     if existing or is_defined(qmgr, snapshot_id, topology):
         return UnknownEventError(
@@ -241,28 +223,20 @@ def _unknown(
     )
 
 
-# MERGED events:
-# Stops and failed retries of channels: what makes waiting messages choose anew.
-#
-# Source: SEMANTICS 8, P22, P30 (Dick's article: a cluster-sender channel stops, and again at every
-# retry that fails).
-
-
 class EarlierEventError(InputError):
-    """An event before one that was run already: events build on one another."""
+    """An event is older than one already simulated; each event builds on those before it."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChannelEvent:
-    """A channel stops, or a retry of it fails.
+    """A cluster-sender channel stops, or a retry of it fails.
 
     Attributes:
-        qmgr: queue manager whose cluster-sender channel it is.
-        channel: its name; the event holds for every CLUSSDR of the queue manager with it.
-        status: the status that it takes, a word of `vocabulary.STATUS_TIERS`.
+        channel: the event applies to every CLUSSDR of the queue manager with this name.
+        status: the channel's new status, a key of `vocabulary.STATUS_TIERS`.
         at: microseconds since the epoch.
-        since: those wait that were put after it, in microseconds; None = not told.
-        backlog: the last so many wait; None = not told.
+        since: messages put after this time are waiting, in microseconds; None = not specified.
+        backlog: the last N messages are waiting; None = not specified.
     """
 
     qmgr: str
@@ -274,57 +248,46 @@ class ChannelEvent:
 
     @property
     def sender(self) -> Sender:
-        """Whose messages choose anew."""
+        """The event's (qmgr, channel)."""
         return self.qmgr, self.channel
 
 
 @dataclass(frozen=True, slots=True)
 class LakeEvent:
-    """A channel event with its place in the lake.
+    """A channel event with its ID, sequence number, snapshot and waiting messages.
 
-    Attributes:
-        event_id: names the rows of `reallocations`; blank where it does not count.
-        number: place among all events of the lake, from 1; 0 where it does not count.
-        what: the event itself.
-        snapshot_id: snapshot in force at that moment.
-        waits: which messages of the channel wait.
+    `number` counts the lake's events from 1. An event without effect (see `counts`) has number 0
+    and a blank `event_id`.
     """
 
     event_id: str
     number: int
     what: ChannelEvent
     snapshot_id: str
-    waits: WhoWaits = ALL_WAIT
+    waits: WaitingFilter = ALL_WAIT
 
     @property
     def counts(self) -> bool:
-        """Whether it happens to anything: the channel was not up, or somebody says who waits."""
+        """True if the event has an effect: the channel was down, or a backlog was specified."""
         return self.waits.is_known
 
 
 def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
-    """The events of a table.
+    """Read and validate the channel events in a `tables.CHANNEL_EVENTS` table.
 
-    Args:
-        lake: where a bare name is looked for.
-        table: name of a table of the lake, or folder or URI of a Delta table, with the columns of
-            `tables.CHANNEL_EVENTS`.
-
-    Raises:
-        MissingLakeError: there is no such table.
-        MissingColumnsError: it lacks columns.
-        UnknownEventError: a cell is null that says which event it is.
-        UsageError: an event's `since` and `backlog` cannot be followed, or the URI has credentials.
+    `table` is the name of one of the lake's tables, or the folder or URI of a Delta table.
     """
     if has_credentials(table):
         reason = (
             "--events has credentials in its URI: remove them and set them in environment variables"
         )
         raise UsageError(reason)
-    place, slash, name = table.rstrip("/").rpartition("/")
-    source = Lake(lake.spark, place or slash) if slash else lake
-    moments = {x: F.unix_micros(x) for x in (w.AT, w.SINCE)}
-    rows = source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(moments).collect()
+    folder, slash, name = table.rstrip("/").rpartition("/")
+    source = Lake(lake.spark, folder or slash) if slash else lake
+    timestamps = {x: F.unix_micros(x) for x in (w.AT, w.SINCE)}
+    rows = (
+        source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(timestamps).collect()
+    )
     optional = (w.SINCE, c.BACKLOG)
     if any(row[x] is None for row in rows for x in CHANNEL_EVENTS.names if x not in optional):
         raise UnknownEventError(
@@ -350,16 +313,9 @@ def check_who_waits(
     backlog: int | None,
     names: tuple[str, str] = ("--since", "--backlog"),
 ) -> None:
-    """Refuse what says who waits at a moment, but cannot be followed.
+    """Raise UsageError if `since` and `backlog` are both set, or either is out of range.
 
-    Args:
-        at: the moment, in microseconds.
-        since: those put after it wait, in microseconds; None = not told.
-        backlog: the last so many wait; None = not told.
-        names: what `since` and `backlog` are called where they were given.
-
-    Raises:
-        UsageError: both are given, `since` is not before the moment, or `backlog` is no count.
+    Times are in microseconds. `names` are the options or columns to name in the error.
     """
     if since is not None and backlog is not None:
         raise UsageError(
@@ -375,11 +331,7 @@ def check_who_waits(
 
 
 def check_backlog(backlog: int | None, name: str = "--backlog") -> None:
-    """Refuse a backlog below 0, or one that no bigint holds.
-
-    Raises:
-        UsageError: it is such a one.
-    """
+    """Raise UsageError if the backlog is negative or too large for a bigint."""
     if backlog is not None and not 0 <= backlog < 2**63:
         raise UsageError(
             f"{name} {backlog} is out of range: specify the number of waiting messages, from 0 to "
@@ -387,89 +339,90 @@ def check_backlog(backlog: int | None, name: str = "--backlog") -> None:
         )
 
 
-def place_events(lake: Lake, wanted: Iterable[ChannelEvent], edition: Edition) -> list[LakeEvent]:
-    """Give each event its snapshot, number and who waits, in the order in which they run.
-
-    Args:
-        lake: routed.
-        wanted: the events, in any order.
-        edition: the lake's. In the first one all that goes by the channel waits.
+def resolve_events(
+    lake: Lake, requested: Iterable[ChannelEvent], edition: Edition
+) -> list[LakeEvent]:
+    """Validate and sort new events, and give each its snapshot, number and waiting filter.
 
     Raises:
-        UsageError: a status that channels do not have.
-        UnknownEventError: no snapshot is in force yet, no such queue manager, no such channel.
-        EarlierEventError: an event before the last one of its queue manager.
+        UsageError: invalid channel status.
+        UnknownEventError: no snapshot is in force yet, or no such queue manager or channel.
+        EarlierEventError: an event is older than the last one of its queue manager.
     """
-    ordered = sorted(wanted, key=_order)
+    ordered = sorted(requested, key=_event_sort_key)
     for event in ordered:
         if event.status not in STATUS_TIERS:
-            known = ", ".join(STATUS_TIERS)
-            raise UsageError(f"invalid channel status '{event.status}': use one of {known}")
+            valid = ", ".join(STATUS_TIERS)
+            raise UsageError(f"invalid channel status '{event.status}': use one of {valid}")
     catalog = snapshot_catalog(lake)
     done = done_events(lake)
-    _refuse_earlier(ordered, done)
-    snapshots = [_snapshot(event, catalog) for event in ordered]
-    places = {(x, *event.sender): None for x, event in zip(snapshots, ordered, strict=True)}
-    refuse_unknown(lake, list(places))
-    waits = _who_waits(lake, ordered, catalog.pins, edition)
+    _check_time_order(ordered, done)
+    snapshots = [_snapshot_in_force(event, catalog) for event in ordered]
+    senders = {(x, *event.sender): None for x, event in zip(snapshots, ordered, strict=True)}
+    check_channels_exist(lake, list(senders))
+    waits = _unchecked_filters(lake, ordered, catalog.pins, edition)
     row = done.agg(F.max(w.EVENT_NUMBER)).first()
     number = (row[0] if row else None) or 0
     events = []
-    for event, snapshot_id, who in zip(ordered, snapshots, waits, strict=True):
-        number += who.is_known
-        named = (uuid.uuid4().hex, number) if who.is_known else ("", 0)
-        events.append(LakeEvent(*named, event, snapshot_id, who))
+    for event, snapshot_id, waiting in zip(ordered, snapshots, waits, strict=True):
+        number += waiting.is_known
+        identity = (uuid.uuid4().hex, number) if waiting.is_known else ("", 0)
+        events.append(LakeEvent(*identity, event, snapshot_id, waiting))
     return events
 
 
-def _order(event: ChannelEvent) -> tuple[object, ...]:
-    """Events in order of time; those of one moment in one order, however they are given.
-
-    Source: P30, which leaves open what comes first of several of one moment.
-    """
+def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
+    """Sort events by time. P30 leaves ties open, so they are broken regardless of input order."""
     tie_break = (event.since is None, event.since or 0, event.backlog is None, event.backlog or 0)
     return event.at, event.qmgr, event.channel, event.status, *tie_break
 
 
-def who_waits_at(lake: Lake, events: Sequence[ChannelEvent], edition: Edition) -> list[WhoWaits]:
-    """Which messages wait at each of some events, whatever events came before it.
+def who_waits_at(
+    lake: Lake, events: Sequence[ChannelEvent], edition: Edition
+) -> list[WaitingFilter]:
+    """Return a filter for the messages waiting at each event, regardless of earlier events.
 
-    Raises:
-        UnknownEventError: the status is asked, and no snapshot is in force yet.
+    Raises UnknownEventError if a channel status is needed and no snapshot is in force yet.
     """
     catalog = snapshot_catalog(lake)
     for event in events:
-        if edition != Edition.FIRST and by_option(event.since, event.backlog) is None:
-            _snapshot(event, catalog)
-    return _who_waits(lake, events, catalog.pins, edition)
+        if edition != Edition.FIRST and filter_from_options(event.since, event.backlog) is None:
+            _snapshot_in_force(event, catalog)
+    return _unchecked_filters(lake, events, catalog.pins, edition)
 
 
-def _who_waits(
-    lake: Lake, events: Sequence[ChannelEvent], pins: Sequence[SnapshotRef], edition: Edition
-) -> list[WhoWaits]:
-    """Which messages wait at each event, all of which have a snapshot in force."""
-    given = [by_option(event.since, event.backlog) for event in events]
+def _unchecked_filters(
+    lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef], edition: Edition
+) -> list[WaitingFilter]:
+    """Return each event's waiting filter; the caller has checked that a snapshot is in force.
+
+    In the first edition, all messages routed to a channel wait unless an option says otherwise.
+    """
+    from_options = [filter_from_options(event.since, event.backlog) for event in events]
     if edition == Edition.FIRST:
-        return [who or ALL_WAIT for who in given]
-    by_snapshot = [event for event, who in zip(events, given, strict=True) if who is None]
-    begins = [pin.valid_from for pin in pins]
-    upto = bisect_right(begins, max((event.at for event in by_snapshot), default=0))
-    known = [pin.snapshot_id for pin in pins[:upto]]
-    seen = senders_seen(lake, [event.sender for event in by_snapshot], known)
+        return [waiting or ALL_WAIT for waiting in from_options]
+    by_snapshot = [
+        event for event, waiting in zip(events, from_options, strict=True) if waiting is None
+    ]
+    begins = [ref.valid_from for ref in refs]
+    end = bisect_right(begins, max((event.at for event in by_snapshot), default=0))
+    snapshot_ids = [ref.snapshot_id for ref in refs[:end]]
+    statuses = read_sender_statuses(lake, [event.sender for event in by_snapshot], snapshot_ids)
     return [
-        who or by_status(event.sender, pins[: bisect_right(begins, event.at)], seen)
-        for event, who in zip(events, given, strict=True)
+        waiting
+        or filter_from_status(event.sender, refs[: bisect_right(begins, event.at)], statuses)
+        for event, waiting in zip(events, from_options, strict=True)
     ]
 
 
 def done_events(lake: Lake) -> DataFrame:
-    """The events that count, one row each (`tables.REALLOCATION_EVENTS`)."""
+    """Read the completed events from `reallocation_events`."""
     events = lake.read_or_empty(REALLOCATION_EVENTS.name)
     return events.where(F.col(w.PROGRESS) == w.Progress.DONE.value)
 
 
-def _snapshot(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
-    """The snapshot in force at the event's moment."""
+def _snapshot_in_force(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
+    """Return the ID of the snapshot in force at the event, or raise UnknownEventError."""
     in_force = catalog.in_force(event.at)
     if in_force is None:
         first = next(
@@ -487,8 +440,8 @@ def _snapshot(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
     return in_force
 
 
-def _refuse_earlier(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
-    """Events of one queue manager run in order of their moments (P30)."""
+def _check_time_order(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
+    """Reject an event that is older than the last completed one of its queue manager (P30)."""
     last = done.groupBy(c.QMGR).agg(F.max(F.unix_micros(w.AT)))
     latest: dict[str, int] = {row[0]: row[1] for row in last.collect()}
     for event in ordered:
@@ -500,3 +453,30 @@ def _refuse_earlier(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
                 "the results that it stored in the lake, so events must be simulated in time "
                 "order: specify a later time with --at, or in the --events table"
             )
+
+
+def no_backlog_note(
+    event: ChannelEvent, snapshot_id: str, consequence: str = "nothing was written"
+) -> str:
+    """Return the note that a channel was up until the event, so that no messages are waiting."""
+    return (
+        f"{_event_label(event)} was up until then according to snapshot {snapshot_id}, so no "
+        f"messages are waiting for it and {consequence}. If messages are waiting, use --since TIME "
+        "(those put after TIME) or --backlog N (the last N). In an events table, use the since or "
+        "backlog column"
+    )
+
+
+def missing_backlog_note(event: ChannelEvent, missing: int, waiting: int) -> str:
+    """Return the note that a backlog is larger than the number of messages in the lake."""
+    return (
+        f"{_event_label(event)} has a backlog of {missing + waiting:,}, but only {waiting:,} "
+        "messages had been routed to it by then. Those are treated as waiting; the other "
+        f"{missing:,} are not in the lake. Load and route the missing messages, or specify a "
+        "smaller backlog"
+    )
+
+
+def _event_label(event: ChannelEvent) -> str:
+    """Name an event's time, channel and queue manager, to start a note."""
+    return f"{moment_text(moment_at(event.at))}: channel {event.channel} on {event.qmgr}"

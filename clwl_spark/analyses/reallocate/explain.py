@@ -1,4 +1,7 @@
-"""Explain what happened to one waiting message at each event."""
+"""Explain what happened to one waiting message at each event of its channel, and why.
+
+Source: SEMANTICS 8, P27 to P32; Dick's article (why messages stay; CLWLRANK and CLWLPRTY).
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,17 +15,24 @@ from clwl_spark.analyses.explain.wording import reasons_why
 from clwl_spark.analyses.reallocate.events import (
     ChannelEvent,
     Sender,
-    WhoWaits,
+    WaitingFilter,
     done_events,
+    no_backlog_note,
     senders_frame,
     who_waits_at,
 )
-from clwl_spark.analyses.reallocate.plans import ASKED, STOPPED_CHANNEL, STOPPED_STATUS, judge
+from clwl_spark.analyses.reallocate.plans import (
+    REQUEST_COLUMNS,
+    STOPPED_CHANNEL,
+    STOPPED_STATUS,
+    plan_situations,
+    situations_frame,
+)
 from clwl_spark.analyses.reallocate.waiting import (
     done_reallocations,
-    identified,
     unsent,
     waiting_outcomes,
+    with_message_keys,
 )
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS, Edition
@@ -38,12 +48,6 @@ from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.analyses import IneligibleReason, Reallocation
 from clwl_spark.tables.timestamps import micros, moment_at, moment_text
-
-# MERGED wording:
-# What happened to a waiting message, in an administrator's words. Pure Python, no Spark.
-#
-# Source: Dick's article (not eligible; still most favoured; CLWLRANK and CLWLPRTY); SEMANTICS 8.
-
 
 _RANKS: Final = {3: "the channel's CLWLRANK", 4: "the queue's CLWLRANK"}
 _RULES: Final[dict[int, str]] = {
@@ -77,19 +81,15 @@ _NOT_ELIGIBLE: Final[dict[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class EventOutcome:
-    """An event of a message's channel, and what became of the message.
+    """The result of one channel event for one message, with the evidence to explain it.
 
     Attributes:
-        outcome: MOVED, STILL_FAVOURED, FAILED or NOT_ELIGIBLE.
-        channel: the channel that stopped.
-        status: the status that it took.
-        to_channel: channel afterwards; None = none.
-        to_xmitq: transmission queue afterwards; None = a local queue.
-        deciding_rule: where it is still favoured.
-        ineligible_reason: where it is left alone.
-        reason: MQRC of a choice that failed, else 0.
-        object_qmgr: queue manager that its put named; blank = none.
-        candidates: rows of `route_candidates` as judged at the event.
+        channel: the channel that stopped; `status` is its new status.
+        to_channel: the message's channel afterwards, if any.
+        to_xmitq: its transmission queue afterwards; None = a local queue.
+        reason: the MQRC of a failed choice, otherwise 0.
+        object_qmgr: the queue manager that its put named; blank = none.
+        candidates: rows of `route_candidates`, as evaluated at the event.
     """
 
     outcome: Reallocation
@@ -104,79 +104,49 @@ class EventOutcome:
     candidates: Sequence[dict[str, Any]]
 
 
-def none_waits(where: str, snapshot_id: str, so: str = "nothing was written") -> str:
-    """Of a channel that was up until its event: nothing waits, as far as the lake can tell.
-
-    Args:
-        where: moment, channel and queue manager.
-        snapshot_id: the snapshot in force.
-        so: what comes of it.
-    """
-    return (
-        f"{where} was up until then according to snapshot {snapshot_id}, so no messages are "
-        f"waiting for it and {so}. If messages are waiting, use --since TIME (those put after "
-        "TIME) or --backlog N (the last N). In an events table, use the since or backlog column"
-    )
-
-
-def sent_before(channel: str, waits: WhoWaits, snapshot_id: str) -> str:
-    """Of a message that is not among those that wait for its channel by a snapshot's status."""
+def _already_sent_text(channel: str, waits: WaitingFilter, snapshot_id: str) -> str:
+    """Explain that a message was sent, because it is not in the backlog that the status shows."""
     if waits.put_from is None:
-        state, so = (
+        state, conclusion = (
             f"had {waits.last or 0:,} messages left to send",
             "is not one of them",
         )
     else:
-        state, so = (
+        state, conclusion = (
             f"has been down since {moment_text(moment_at(waits.put_from))}",
             "was put before then",
         )
     return (
         f"The message was sent over {channel}. According to snapshot {snapshot_id}, {channel} "
-        f"{state}, and this message {so}."
+        f"{state}, and this message {conclusion}."
     )
 
 
-def some_are_missing(where: str, missing: int, waiting: int) -> str:
-    """Of a backlog greater than what was routed to the channel by then.
-
-    Args:
-        where: moment, channel and queue manager.
-        missing: messages of the backlog that the lake does not know.
-        waiting: messages that wait.
-    """
-    return (
-        f"{where} has a backlog of {missing + waiting:,}, but only {waiting:,} messages had been "
-        f"routed to it by then. Those are treated as waiting; the other {missing:,} are not in the "
-        "lake. Load and route the missing messages, or specify a smaller backlog"
-    )
-
-
-def in_words(happened: EventOutcome) -> list[str]:
-    """Sentences on what became of the message."""
-    if happened.outcome == Reallocation.NOT_ELIGIBLE:
-        return _not_eligible(happened)
-    if happened.outcome == Reallocation.FAILED:
-        text = REASON_TEXTS.get(happened.reason, "")
+def describe_outcome(result: EventOutcome) -> list[str]:
+    """Return sentences that explain the result of an event for a message."""
+    if result.outcome == Reallocation.NOT_ELIGIBLE:
+        return _describe_not_eligible(result)
+    if result.outcome == Reallocation.FAILED:
+        text = REASON_TEXTS.get(result.reason, "")
         return [
             (
-                f"Reallocation failed with reason code {happened.reason} {text}, so the message "
+                f"Reallocation failed with reason code {result.reason} {text}, so the message "
                 "stays where it is."
             )
         ]
-    if happened.outcome == Reallocation.MOVED:
-        return [_moved(happened)]
-    return _still_favoured(happened)
+    if result.outcome == Reallocation.MOVED:
+        return [_describe_move(result)]
+    return _describe_still_favoured(result)
 
 
-def _not_eligible(happened: EventOutcome) -> list[str]:
-    reason = happened.ineligible_reason or ""
+def _describe_not_eligible(result: EventOutcome) -> list[str]:
+    reason = result.ineligible_reason or ""
     why = _NOT_ELIGIBLE.get(reason)
     if why is None:
-        named = f"its put named queue manager {happened.object_qmgr}"
+        names_qmgr = f"its put named queue manager {result.object_qmgr}"
         why = (
-            named
-            if happened.object_qmgr
+            names_qmgr
+            if result.object_qmgr
             else "it is the copy of a publication for a specific queue manager"
         )
     return [
@@ -185,39 +155,43 @@ def _not_eligible(happened: EventOutcome) -> list[str]:
     ]
 
 
-def _moved(happened: EventOutcome) -> str:
-    if happened.to_channel is not None:
+def _describe_move(result: EventOutcome) -> str:
+    if result.to_channel is not None:
         return (
-            f"The message was moved to channel {happened.to_channel} and is waiting on "
-            f"{happened.to_xmitq}."
+            f"The message was moved to channel {result.to_channel} and is waiting on "
+            f"{result.to_xmitq}."
         )
-    if happened.to_xmitq is not None:
+    if result.to_xmitq is not None:
         return (
-            f"The message was moved to transmission queue {happened.to_xmitq}, which was selected "
+            f"The message was moved to transmission queue {result.to_xmitq}, which was selected "
             "by a definition."
         )
     return "The message was moved to a local queue."
 
 
-def _still_favoured(happened: EventOutcome) -> list[str]:
-    rule = happened.deciding_rule or 0
-    stays = f"Reallocation chose {happened.channel} ({happened.status}) again: {_RULES[0]}."
+def _describe_still_favoured(result: EventOutcome) -> list[str]:
+    rule = result.deciding_rule or 0
+    stays = f"Reallocation chose {result.channel} ({result.status}) again: {_RULES[0]}."
     if rule:
         stays = (
-            f"Reallocation chose {happened.channel} ({happened.status}) again, because it is still "
+            f"Reallocation chose {result.channel} ({result.status}) again, because it is still "
             f"the preferred channel. This was decided by {_RULES.get(rule, f'rule {rule}')}."
         )
     put_time = (
         "The message's put time was reset to the time of the event, which distinguishes it from a "
         "message that is not eligible."
     )
-    return [stays, put_time, *(_rank_for_priority(happened, rule) if rule in _RANKS else [])]
+    return [
+        stays,
+        put_time,
+        *(_rank_versus_priority_advice(result, rule) if rule in _RANKS else []),
+    ]
 
 
-def _rank_for_priority(happened: EventOutcome, rule: int) -> list[str]:
-    """A common misunderstanding: rank is looked at before the status, priority after it."""
-    tier = STATUS_TIERS[happened.status]
-    outranked = [x for x in happened.candidates if x[c.ELIMINATED_BY] in _RANKS]
+def _rank_versus_priority_advice(result: EventOutcome, rule: int) -> list[str]:
+    """Explain that CLWLRANK ignores channel status, and whether CLWLPRTY would have helped."""
+    tier = STATUS_TIERS[result.status]
+    outranked = [x for x in result.candidates if x[c.ELIMINATED_BY] in _RANKS]
     better = [x for x in outranked if x[c.STATUS_TIER] < tier and x[c.PUT_ENABLED]]
     sentence = (
         f"{_RANKS[rule]} is checked before channel status (rules 8 to 11), so messages stay with "
@@ -239,22 +213,15 @@ def _rank_for_priority(happened: EventOutcome, rule: int) -> list[str]:
     return [sentence, instead]
 
 
-# MERGED explain:
-# One waiting message explained: what happened to it at each event of its channel, and why.
-#
-# Source: SEMANTICS 8, P27 to P32; Dick's article (why messages stay, and how rank and priority
-# differ).
-
-
-_CHOSE: Final = (
+_EVALUATED_OUTCOMES: Final = (
     w.Reallocation.MOVED.value,
     w.Reallocation.STILL_FAVOURED.value,
     w.Reallocation.FAILED.value,
 )
-_ASKED_AS: Final = "STOPPED"
-"""A status to ask who would wait with; who does is a matter of the status before it."""
-_AFTER_ALL: Final = 2**63 - 1
-_SHOWN: Final = ("dest_qmgr", "channel", "status", "eliminated_by", "why")
+_PROBE_STATUS: Final = "STOPPED"
+"""Any status would do: the waiting messages depend on the status before the event."""
+_END_OF_TIME: Final = 2**63 - 1
+_CANDIDATE_KEYS: Final = ("dest_qmgr", "channel", "status", "eliminated_by", "why")
 Document = dict[str, Any]
 Situation = tuple[str, str, str]
 
@@ -263,56 +230,31 @@ class UnknownMessageError(InputError):
     """No message with this identifier was routed."""
 
 
-@dataclass(frozen=True, slots=True)
-class _RepeatRequest:
-    """What the message asks for again."""
-
-    qmgr: str
-    object_type: str
-    object_name: str
-    object_qmgr: str
-    via: str
-
-
 def explain_message(
     lake: Lake, message_id: bytes, qmgr: str | None, ladder: RuleSet
 ) -> list[Document]:
-    """Tell the story of each outcome of the messages with this identifier.
+    """Explain the reallocations of every message with this MsgId, optionally on one queue manager.
 
-    Args:
-        lake: routed.
-        message_id: MQMD.MsgId; applications may give it to several messages.
-        qmgr: only outcomes of this queue manager; None = of all.
-        ladder: the lake's rules.
-
-    Returns:
-        One document per outcome: where it is, `summary` in words, and `events`, each with its
-        `words` and the candidates of its choice.
-
-    Raises:
-        UnknownMessageError: there is none.
+    Returns one document per outcome, with its location, a `summary`, and `events`. Each event has
+    its explanation (`words`) and candidates. Raises UnknownMessageError if nothing matches.
     """
     outcomes = lake.read(OUTCOMES.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
     if qmgr is not None:
         outcomes = outcomes.where(F.col(c.QMGR) == qmgr)
     order = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.DEST_QMGR, w.MESSAGE_KEY, w.DUPLICATE)
-    matches = identified(lake, outcomes).orderBy(*order).collect()
+    matches = with_message_keys(lake, outcomes).orderBy(*order).collect()
     if not matches:
         where = f" on {qmgr}" if qmgr else ""
         raise UnknownMessageError(
             f"no message {message_id.hex().upper()}{where} has been routed in {lake.root}: check "
             "the message ID, or run `clwl route` first"
         )
-    rows = _events_of(lake, message_id)
-    return [_story(lake, row, rows, ladder) for row in matches]
+    rows = _read_reallocations(lake, message_id)
+    return [_explain_outcome(lake, row, rows, ladder) for row in matches]
 
 
 def message_id_of(text: str) -> bytes:
-    """The identifier that a hexadecimal text means.
-
-    Raises:
-        UsageError: it is none.
-    """
+    """Parse a hexadecimal MsgId, or raise UsageError."""
     try:
         return bytes.fromhex(text)
     except ValueError as error:
@@ -322,21 +264,24 @@ def message_id_of(text: str) -> bytes:
         ) from error
 
 
-def _events_of(lake: Lake, message_id: bytes) -> list[Row]:
-    """The rows of `reallocations` with their events' status and snapshot, in order."""
+def _read_reallocations(lake: Lake, message_id: bytes) -> list[Row]:
+    """Read a message's `reallocations` in order, with each event's status and snapshot."""
     events = done_events(lake).select(w.EVENT_ID, c.STATUS, c.SNAPSHOT_ID)
-    mine = done_reallocations(lake).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
-    return mine.join(events, w.EVENT_ID).orderBy(w.EVENT_NUMBER).collect()
+    rows = done_reallocations(lake).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
+    return rows.join(events, w.EVENT_ID).orderBy(w.EVENT_NUMBER).collect()
 
 
-def _story(lake: Lake, outcome: Row, rows: Sequence[Row], ladder: RuleSet) -> Document:
-    """All that happened to one outcome."""
-    own = [row for row in rows if _same(row, outcome)]
-    request = _RepeatRequest(*(outcome[x] for x in ASKED))
-    judged = _candidates(lake, request, [row for row in own if row[w.OUTCOME] in _CHOSE], ladder)
-    events = [_event(row, outcome, judged.get(_situation(row), [])) for row in own]
+def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleSet) -> Document:
+    """Build one outcome's document: its current location, a summary, and its events."""
+    history = [row for row in rows if _belongs_to_outcome(row, outcome)]
+    candidates = _candidates_by_situation(
+        lake, outcome, [row for row in history if row[w.OUTCOME] in _EVALUATED_OUTCOMES], rules
+    )
+    events = [
+        _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
+    ]
     channel, xmitq = outcome[c.CHANNEL], outcome[c.XMITQ]
-    for row in own:
+    for row in history:
         if row[w.OUTCOME] == w.Reallocation.MOVED.value:
             channel, xmitq = row[w.TO_CHANNEL], row[w.TO_XMITQ]
     document = {
@@ -349,60 +294,64 @@ def _story(lake: Lake, outcome: Row, rows: Sequence[Row], ladder: RuleSet) -> Do
         c.CHANNEL: channel,
         c.XMITQ: xmitq,
     }
-    gone = None if channel is None else _gone(lake, outcome, channel, own, ladder)
-    return {**document, "summary": gone or _summary(outcome, channel, xmitq, own), "events": events}
+    sent = None if channel is None else _why_sent(lake, outcome, channel, history, rules)
+    return {
+        **document,
+        "summary": sent or _describe_location(outcome, channel, xmitq, history),
+        "events": events,
+    }
 
 
-def _same(row: Row, outcome: Row) -> bool:
+def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
     keys = (c.QMGR, w.MESSAGE_KEY, w.DUPLICATE)
     return all(row[key] == outcome[key] for key in keys)
 
 
-def _gone(
-    lake: Lake, outcome: Row, channel: str, own: Sequence[Row], ladder: RuleSet
+def _why_sent(
+    lake: Lake, outcome: Row, channel: str, history: Sequence[Row], rules: RuleSet
 ) -> str | None:
-    """Why it was sent, by the last snapshot; None = it may wait.
+    """Explain why the last snapshot implies that the message was sent; None if it may be waiting.
 
-    Args:
-        lake: where it was routed.
-        outcome: identified.
-        channel: that it goes by now.
-        own: its rows of `reallocations`, in order.
-        ladder: the lake's rules.
+    `channel` is its current channel, and `history` has its rows of `reallocations`, in order.
 
     Source: SEMANTICS 8 ("Who waits"), P40.
     """
-    pins = snapshot_catalog(lake).pins
-    if not pins or ladder.semantics.edition == Edition.FIRST:
+    refs = snapshot_catalog(lake).pins
+    if not refs or rules.semantics.edition == Edition.FIRST:
         return None
-    is_held = bool(own) and own[-1][w.OUTCOME] != w.Reallocation.MOVED.value
-    if is_held and pins[-1].valid_from <= micros(own[-1][w.AT].astimezone(UTC)):
+    stayed = bool(history) and history[-1][w.OUTCOME] != w.Reallocation.MOVED.value
+    if stayed and refs[-1].valid_from <= micros(history[-1][w.AT].astimezone(UTC)):
         return None
-    upto = max(micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in own)))
-    event = ChannelEvent(outcome[c.QMGR], channel, _ASKED_AS, max(upto, pins[-1].valid_from))
-    (waits,) = who_waits_at(lake, [event], ladder.semantics.edition)
+    last_change = max(
+        micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in history))
+    )
+    event = ChannelEvent(
+        outcome[c.QMGR], channel, _PROBE_STATUS, max(last_change, refs[-1].valid_from)
+    )
+    (waits,) = who_waits_at(lake, [event], rules.semantics.edition)
     if waits.is_known:
-        is_left = _is_among(lake, outcome, event.sender, waits)
-        return None if is_left else sent_before(channel, waits, pins[-1].snapshot_id)
-    if own:
-        was = "waited for" if is_held else "was moved to"
+        is_unsent = _is_in_backlog(lake, outcome, event.sender, waits)
+        return None if is_unsent else _already_sent_text(channel, waits, refs[-1].snapshot_id)
+    if history:
+        was = "waited for" if stayed else "was moved to"
         return f"The message {was} {channel}. That channel is up, so the message has been sent."
-    where = f"{moment_text(moment_at(event.at))}: channel {channel} on {event.qmgr}"
-    up = none_waits(where, pins[-1].snapshot_id, "this message has been sent")
+    up = no_backlog_note(event, refs[-1].snapshot_id, "this message has been sent")
     return f"The message was sent over {channel}. {up} (see `clwl reallocate`)."
 
 
-def _is_among(lake: Lake, outcome: Row, sender: Sender, waits: WhoWaits) -> bool:
-    """Whether it is one of those that wait for its channel, when all are put."""
+def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilter) -> bool:
+    """Return whether the outcome is in its channel's backlog once all messages have been put."""
     channels = senders_frame(lake.spark, [sender])
-    left = unsent(waiting_outcomes(lake, channels), {sender: waits}, _AFTER_ALL)
+    rows = unsent(waiting_outcomes(lake, channels), {sender: waits}, _END_OF_TIME)
     for name in (w.MESSAGE_KEY, w.DUPLICATE):
-        left = left.where(F.col(name) == outcome[name])
-    return not left.isEmpty()
+        rows = rows.where(F.col(name) == outcome[name])
+    return not rows.isEmpty()
 
 
-def _summary(outcome: Row, channel: str | None, xmitq: str | None, own: Sequence[Row]) -> str:
-    """Where the message is."""
+def _describe_location(
+    outcome: Row, channel: str | None, xmitq: str | None, history: Sequence[Row]
+) -> str:
+    """Return a sentence that says which queue the message is on."""
     if outcome[c.CHANNEL] is None:
         ended = f"its put failed with reason code {outcome[c.REASON]}"
         if outcome[c.REASON] == 0:
@@ -414,57 +363,54 @@ def _summary(outcome: Row, channel: str | None, xmitq: str | None, own: Sequence
             )
         return f"The message never waited for a cluster-sender channel: {ended}."
     if channel is None:
-        place = f"on the transmission queue {xmitq}" if xmitq else "on a local queue"
-        return f"The message is no longer waiting for a cluster-sender channel: it is {place}."
+        location = f"on the transmission queue {xmitq}" if xmitq else "on a local queue"
+        return f"The message is no longer waiting for a cluster-sender channel: it is {location}."
     sentence = f"The message is waiting for {channel} on {xmitq}."
     return (
         sentence
-        if own
+        if history
         else f"{sentence} No stop of that channel has been simulated with `clwl reallocate`."
     )
 
 
-def _situation(row: Row) -> Situation:
+def _situation_key(row: Row) -> Situation:
+    """Return the (snapshot, channel, status) of a reallocation's event."""
     return row[c.SNAPSHOT_ID], row[w.FROM_CHANNEL], row[c.STATUS]
 
 
-def _candidates(
-    lake: Lake, request: _RepeatRequest, chose: Sequence[Row], ladder: RuleSet
+def _candidates_by_situation(
+    lake: Lake, outcome: Row, reallocations: Sequence[Row], rules: RuleSet
 ) -> dict[Situation, list[Document]]:
-    """The candidates of the message's choice in each situation, with reasons."""
-    if not chose:
+    """Plan the message's put in each situation, and return the candidates with their reasons."""
+    if not reallocations:
         return {}
-    spark = lake.spark
-    stops = sorted({(request.qmgr, *_situation(row), STATUS_TIERS[row[c.STATUS]]) for row in chose})
-    types = f"qmgr string, snapshot_id string, {STOPPED_CHANNEL} string, {STOPPED_STATUS} string"
-    stop_frame = frame_from_rows(spark, stops, f"{types}, stopped_tier int")
-    requests = frame_from_rows(
-        spark,
-        [[getattr(request, name) for name in ASKED]],
-        ", ".join(f"{name} string" for name in ASKED),
-    )
+    stops = {(outcome[c.QMGR], *_situation_key(row)) for row in reallocations}
+    schema = ", ".join(f"{name} string" for name in REQUEST_COLUMNS)
+    requests = frame_from_rows(lake.spark, [[outcome[name] for name in REQUEST_COLUMNS]], schema)
     topology = consistent_topology(lake, sorted({x[1] for x in stops}), inline)
-    judged = judge(lake, requests, stop_frame, topology, ladder, inline)
+    planned = plan_situations(
+        lake, requests, situations_frame(lake.spark, stops), topology, rules, inline
+    )
     plan_ids = {
         row[c.PLAN_ID]: (row[c.SNAPSHOT_ID], row[STOPPED_CHANNEL], row[STOPPED_STATUS])
-        for row in judged.plans.collect()
+        for row in planned.plans.collect()
     }
     by_situation: dict[Situation, list[Document]] = {
         situation: [] for situation in plan_ids.values()
     }
-    for candidate in judged.candidates.collect():
+    for candidate in planned.candidates.collect():
         by_situation[plan_ids[candidate[c.PLAN_ID]]].append(candidate.asDict())
     for rows in by_situation.values():
         rows.sort(key=lambda row: tuple(row[x] for x in (*ROUTE_ORDER, c.CHANNEL_CLUSTER)))
-        whys = reasons_why(rows, request.qmgr, request.via, ladder.algorithm)
+        whys = reasons_why(rows, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
         for verdict, why in zip(rows, whys, strict=True):
             verdict["why"] = why
     return by_situation
 
 
-def _event(row: Row, outcome: Row, candidates: list[Document]) -> Document:
-    """One event of the message's channel."""
-    happened = EventOutcome(
+def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Document:
+    """Build an element of `events`: the stored result, its explanation and its candidates."""
+    result = EventOutcome(
         outcome=w.Reallocation(row[w.OUTCOME]),
         channel=row[w.FROM_CHANNEL],
         status=row[c.STATUS],
@@ -477,11 +423,11 @@ def _event(row: Row, outcome: Row, candidates: list[Document]) -> Document:
         candidates=candidates,
     )
     names = (w.EVENT_ID, c.SNAPSHOT_ID, c.STATUS, w.FROM_CHANNEL, w.OUTCOME)
-    also = (w.TO_CHANNEL, w.TO_XMITQ, w.DECIDING_RULE, w.INELIGIBLE_REASON, c.REASON)
+    details = (w.TO_CHANNEL, w.TO_XMITQ, w.DECIDING_RULE, w.INELIGIBLE_REASON, c.REASON)
     return {
         **{name: row[name] for name in names},
         w.AT: moment_text(row[w.AT]),
-        **{name: row[name] for name in also},
-        "words": in_words(happened),
-        "candidates": [{name: x[name] for name in _SHOWN} for x in candidates],
+        **{name: row[name] for name in details},
+        "words": describe_outcome(result),
+        "candidates": [{name: x[name] for name in _CANDIDATE_KEYS} for x in candidates],
     }

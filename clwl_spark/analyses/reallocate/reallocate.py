@@ -1,4 +1,11 @@
-"""Apply channel events to all waiting messages, and store the results."""
+"""Apply channel events to all waiting messages, and store the results.
+
+Each queue manager is one task. It returns its rows in blocks (Arrow streams), so that a busy
+queue manager's rows can be spread over all cores before they are written.
+
+An event takes effect when its row says DONE, which is written last. The next run deletes the rows
+of a killed run, and so starts from the same state.
+"""
 
 import json
 import time
@@ -14,28 +21,28 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.reallocate.events import (
     ChannelEvent,
     LakeEvent,
-    place_events,
+    missing_backlog_note,
+    no_backlog_note,
+    resolve_events,
     senders_frame,
 )
-from clwl_spark.analyses.reallocate.explain import none_waits, some_are_missing
+from clwl_spark.analyses.reallocate.history import PriorHistory, prior_histories
 from clwl_spark.analyses.reallocate.plans import (
-    ASKED,
+    REQUEST_COLUMNS,
     SITUATIONS,
-    PriorHistory,
-    direct_plans,
-    judge,
-    pasts,
-    plans_for_one,
+    direct_topic_plans,
+    named_qmgr_plans,
+    plan_situations,
     situation_facts,
-    situations,
+    situations_frame,
 )
-from clwl_spark.analyses.reallocate.redrive import Redrive
+from clwl_spark.analyses.reallocate.redrive import Reallocator
 from clwl_spark.analyses.reallocate.waiting import (
-    ORDER,
     SYSTEM_PREFIX,
+    XMITQ_ORDER,
     is_publication,
-    sorted_by,
-    waiting_messages,
+    messages_to_reallocate,
+    sort_nulls_first,
 )
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
@@ -54,14 +61,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
-
-# MERGED blocks:
-# All that waits meets events: queue managers side by side, each in one task, in order.
-#
-# Rows come out in blocks, Arrow streams of many rows, so that a hot queue manager's rows are spread
-# over all cores again before they are written.
-
+from clwl_spark.tables.timestamps import moment_at
 
 EVENTS: Final = "events"
 PAST: Final = "past"
@@ -75,35 +75,39 @@ _BLOCK_ARROW: Final = pa.schema(
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 
 
-def redriven(lake: Lake, events: Sequence[LakeEvent], ladder: RuleSet) -> DataFrame:
-    """Let all that waits meet the events; nothing is written.
+def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet) -> DataFrame:
+    """Reallocate the messages that wait at the events, without writing anything.
 
     Grain: one row per block of at most 100,000 reallocations: (qmgr, data, figures).
     """
     spark = lake.spark
-    channels = _channels(spark, events)
-    plans = _plans_of_waiting(lake, channels)
-    stops = situations(lake, events)
-    keep = fitting(plans.join(F.broadcast(stops), c.QMGR).count())
+    channels = senders_frame(spark, [x.what.sender for x in events])
+    plans = _original_plans(lake, channels)
+    stops = situations_frame(
+        spark, [(x.what.qmgr, x.snapshot_id, x.what.channel, x.what.status) for x in events]
+    )
+    materialize = fitting(plans.join(F.broadcast(stops), c.QMGR).count())
     published = plans.where(is_publication())
     ids = {event.snapshot_id for event in events}
     ids |= {row[0] for row in published.select(c.SNAPSHOT_ID).distinct().collect()}
     topology = consistent_topology(lake, sorted(ids), checkpoint)
-    direct = direct_plans(published, topology, ladder, keep)
-    named = keep(direct.union(plans_for_one(lake, plans, ladder.semantics)).distinct())
-    is_systems = F.startswith(c.OBJECT_NAME, F.lit(SYSTEM_PREFIX))
-    choosing = plans.where(~is_systems).join(F.broadcast(named), c.PLAN_ID, "left_anti")
-    requests = choosing.select(*ASKED).distinct()
-    judged = judge(lake, requests, stops, topology, ladder, keep)
-    facts = situation_facts(judged, topology, ladder)
-    own = _documents(spark, events, pasts(lake, events, checkpoint))
-    documents = own.join(facts, c.QMGR, "left").select(c.QMGR, *_DOCUMENTS)
-    messages = waiting_messages(lake, channels, named)
-    return _side_by_side(messages, checkpoint(documents))
+    direct = direct_topic_plans(published, topology, rules, materialize)
+    bound_plans = materialize(
+        direct.union(named_qmgr_plans(lake, plans, rules.semantics)).distinct()
+    )
+    is_system_queue = F.startswith(c.OBJECT_NAME, F.lit(SYSTEM_PREFIX))
+    choosing = plans.where(~is_system_queue).join(F.broadcast(bound_plans), c.PLAN_ID, "left_anti")
+    requests = choosing.select(*REQUEST_COLUMNS).distinct()
+    planned = plan_situations(lake, requests, stops, topology, rules, materialize)
+    facts = situation_facts(planned, topology, rules)
+    inputs = _worker_inputs(spark, events, prior_histories(lake, events, checkpoint))
+    documents = inputs.join(facts, c.QMGR, "left").select(c.QMGR, *_DOCUMENTS)
+    messages = messages_to_reallocate(lake, channels, bound_plans)
+    return _reallocate_by_qmgr(messages, checkpoint(documents))
 
 
-def unpack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per block in, one row of `reallocations` per message and event out."""
+def _unpack_blocks(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Expand blocks into rows of `reallocations`, one per message and event."""
     for batch in batches:
         for qmgr, data in zip(batch.column(c.QMGR), batch.column(DATA), strict=True):
             rows = from_ipc(data.as_buffer())
@@ -114,18 +118,13 @@ def unpack(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
 
 
 def reallocation_rows(blocks: DataFrame) -> DataFrame:
-    """The blocks as rows of `reallocations`."""
+    """Convert `reallocation_blocks` to rows of `reallocations`, using all cores."""
     spread = blocks.select(c.QMGR, DATA).repartition(cores(blocks.sparkSession))
-    return spread.mapInArrow(unpack, REALLOCATIONS.schema)
+    return spread.mapInArrow(_unpack_blocks, REALLOCATIONS.schema)
 
 
-def _channels(spark: SparkSession, events: Sequence[LakeEvent]) -> DataFrame:
-    """The channels of the events, (qmgr, channel)."""
-    return senders_frame(spark, [x.what.sender for x in events])
-
-
-def _plans_of_waiting(lake: Lake, channels: DataFrame) -> DataFrame:
-    """The plans of the first puts of all messages that may wait for the channels."""
+def _original_plans(lake: Lake, channels: DataFrame) -> DataFrame:
+    """Return the plans of the original puts of all messages that may wait for the channels."""
     pairs = F.broadcast(channels)
     routed = lake.read(OUTCOMES.name).join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
     moved = (
@@ -137,13 +136,13 @@ def _plans_of_waiting(lake: Lake, channels: DataFrame) -> DataFrame:
     return checkpoint(lake.read(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi"))
 
 
-def _documents(
-    spark: SparkSession, events: Sequence[LakeEvent], past: dict[str, PriorHistory]
+def _worker_inputs(
+    spark: SparkSession, events: Sequence[LakeEvent], histories: dict[str, PriorHistory]
 ) -> DataFrame:
-    """(qmgr, events, past): what a worker has to know beside the plans."""
+    """Return (qmgr, events, past): each queue manager's events and balancing history, as JSON."""
     rows = []
-    for qmgr, before in past.items():
-        own = [
+    for qmgr, history in histories.items():
+        qmgr_events = [
             {
                 w.EVENT_ID: x.event_id,
                 "number": x.number,
@@ -157,41 +156,34 @@ def _documents(
             for x in events
             if x.what.qmgr == qmgr
         ]
-        rows.append((qmgr, json.dumps(own), json.dumps(before.to_json())))
+        rows.append((qmgr, json.dumps(qmgr_events), json.dumps(history.to_json())))
     return frame_from_rows(spark, rows, f"qmgr string, {EVENTS} string, {PAST} string")
 
 
-def _side_by_side(messages: DataFrame, documents: DataFrame) -> DataFrame:
-    """Each queue manager's messages and its documents, in one task."""
+def _reallocate_by_qmgr(messages: DataFrame, documents: DataFrame) -> DataFrame:
+    """Run one reallocation task per queue manager, on its messages and its row of documents."""
     documented = messages.withColumns({x: F.lit(None).cast("string") for x in _DOCUMENTS})
-    nothing = {
+    nulls = {
         x.name: F.lit(None).cast(x.dataType)
         for x in messages.schema
         if x.name not in documents.columns
     }
-    together = documented.unionByName(documents.withColumns(nothing))
-    return together.groupBy(c.QMGR).applyInArrow(_redrive, _BLOCK_SCHEMA)
+    together = documented.unionByName(documents.withColumns(nulls))
+    return together.groupBy(c.QMGR).applyInArrow(_reallocate_qmgr, _BLOCK_SCHEMA)
 
 
-def _redrive(rows: pa.Table) -> pa.Table:
-    """One queue manager's messages, in order, meet its events; runs in `applyInArrow`."""
+def _reallocate_qmgr(rows: pa.Table) -> pa.Table:
+    """Sort one queue manager's messages and apply its events; runs in `applyInArrow`."""
     is_message = pc.is_null(rows[EVENTS])
     (documents,) = rows.filter(pc.invert(is_message)).select(_DOCUMENTS).to_pylist()
     messages = rows.filter(is_message).drop_columns(list(_DOCUMENTS))
-    in_order = sorted_by(messages, *(messages[x] for x in ORDER))
+    in_order = sort_nulls_first(messages, *(messages[x] for x in XMITQ_ORDER))
     qmgr = rows[c.QMGR][0].as_py()
-    blocks = Redrive(qmgr, in_order, documents).run()
+    blocks = Reallocator(qmgr, in_order, documents).run()
     cells = ([[qmgr], [block.data], [block.figures]] for block in blocks)
     return pa.Table.from_batches(
         [pa.record_batch(row, schema=_BLOCK_ARROW) for row in cells], _BLOCK_ARROW
     )
-
-
-# MERGED run:
-# Run channel events over all that waits, queue managers side by side, and write what came of it.
-#
-# An event counts when its row says DONE, which is written last: rows of a run that was killed are
-# taken away by the next one, which so begins where the killed one began.
 
 
 WRITTEN: Final = (REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES)
@@ -200,10 +192,10 @@ _COUNTS: Final = (w.WAITING, w.MOVED, w.STILL_FAVOURED, w.FAILED, w.NOT_ELIGIBLE
 
 @dataclass(frozen=True, slots=True)
 class EventSummary:
-    """What became of the messages that waited at one event.
+    """The counts of one event's results.
 
-    `reasons` counts NOT_ELIGIBLE messages by reason, `rules` STILL_FAVOURED ones by deciding rule.
-    Of an event that does not count all counts are 0, and nothing is written.
+    `reasons` counts NOT_ELIGIBLE messages by reason, and `rules` STILL_FAVOURED ones by deciding
+    rule. All counts are 0 for an event without effect.
     """
 
     event: LakeEvent
@@ -215,22 +207,20 @@ class EventSummary:
 
     @property
     def note(self) -> str | None:
-        """A sentence on who waits, where the counts do not say it all."""
-        what = self.event.what
-        where = f"{moment_text(moment_at(what.at))}: channel {what.channel} on {what.qmgr}"
+        """A warning that no messages wait, or that the lake lacks part of the backlog."""
         if not self.event.counts:
-            return none_waits(where, self.event.snapshot_id)
+            return no_backlog_note(self.event.what, self.event.snapshot_id)
         if self.missing:
-            return some_are_missing(where, self.missing, self.counts[w.WAITING])
+            return missing_backlog_note(self.event.what, self.missing, self.counts[w.WAITING])
         return None
 
     @property
     def missing(self) -> int:
-        """Messages of the backlog that the lake does not know."""
+        """The number of messages in the backlog that are not in the lake."""
         return max((self.event.waits.last or 0) - self.counts[w.WAITING], 0)
 
     def to_json(self) -> dict[str, Any]:
-        """An element of `events` in the document of `clwl reallocate --json`."""
+        """Return an element of `events` in `clwl reallocate --json`."""
         what, waits = self.event.what, self.event.waits
         return {
             w.EVENT_ID: self.event.event_id or None,
@@ -240,8 +230,8 @@ class EventSummary:
             w.AT: moment_at(what.at).isoformat(),
             c.SNAPSHOT_ID: self.event.snapshot_id,
             w.WAITING_BY: waits.by.value,
-            w.SINCE: _iso(what.since),
-            w.PUT_FROM: _iso(waits.put_from) if waits.by is w.WaitingBy.TIER else None,
+            w.SINCE: _iso_timestamp(what.since),
+            w.PUT_FROM: _iso_timestamp(waits.put_from) if waits.by is w.WaitingBy.TIER else None,
             c.BACKLOG: waits.last,
             "missing": self.missing,
             "note": self.note,
@@ -253,13 +243,13 @@ class EventSummary:
 
 @dataclass(frozen=True, slots=True)
 class ReallocationSummary:
-    """What a run did."""
+    """The results of all events of one `clwl reallocate` run, and its duration."""
 
     events: tuple[EventSummary, ...]
     seconds: float = 0.0
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl reallocate --json`."""
+        """Return the output of `clwl reallocate --json`."""
         totals = {name: sum(x.counts[name] for x in self.events) for name in _COUNTS}
         return {
             EVENTS: [x.to_json() for x in self.events],
@@ -269,52 +259,44 @@ class ReallocationSummary:
 
 
 def reallocate(lake: Lake, wanted: Sequence[ChannelEvent], ladder: RuleSet) -> ReallocationSummary:
-    """Run events, in order for each queue manager, and write what became of each waiting message.
+    """Apply events in time order, and store the result for each waiting message.
 
-    Of an event for which nothing says that messages wait, nothing is written: the channel was up.
-
-    Args:
-        lake: routed; its tables `reallocations` and `reallocation_*` are written.
-        wanted: the events, in any order.
-        ladder: the lake's rules.
+    Nothing is stored for an event whose channel was up and has no specified backlog.
 
     Raises:
-        UnknownEventError: no such queue manager or channel, or no snapshot in force yet.
-        EarlierEventError: an event before the last one of its queue manager.
-        UsageError: a status that channels do not have.
-        MissingLakeError: nothing was routed yet.
+        MissingLakeError: nothing has been routed yet. See `resolve_events` for invalid events.
     """
     started = time.monotonic()
     lake.read(OUTCOMES.name)
     lake.create(WRITTEN)
-    _take_back_killed_runs(lake)
-    placed = place_events(lake, wanted, ladder.semantics.edition)
-    events = [x for x in placed if x.counts]
+    _delete_unfinished_events(lake)
+    resolved = resolve_events(lake, wanted, ladder.semantics.edition)
+    events = [x for x in resolved if x.counts]
     done: list[EventSummary] = []
     if events:
-        with persisted(redriven(lake, events, ladder)) as blocks:
-            done.extend(_summaries(blocks, events))
-            _write(lake, blocks, done)
+        with persisted(reallocation_blocks(lake, events, ladder)) as blocks:
+            done.extend(_event_summaries(blocks, events))
+            _store_results(lake, blocks, done)
     by_id = {x.event.event_id: x for x in done}
-    summaries = tuple(by_id.get(x.event_id) or _empty_summary(x) for x in placed)
+    summaries = tuple(by_id.get(x.event_id) or _empty_summary(x) for x in resolved)
     return ReallocationSummary(summaries, round(time.monotonic() - started, 3))
 
 
-def _iso(moment: int | None) -> str | None:
-    return None if moment is None else moment_at(moment).isoformat()
+def _iso_timestamp(microseconds: int | None) -> str | None:
+    return None if microseconds is None else moment_at(microseconds).isoformat()
 
 
 def _empty_summary(event: LakeEvent) -> EventSummary:
-    """Of an event that does not count."""
+    """Return zero counts for an event without effect."""
     return EventSummary(event, dict.fromkeys(_COUNTS, 0), 0, {}, {}, [])
 
 
-def _summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator[EventSummary]:
-    """What the blocks say of themselves, by event, in order."""
+def _event_summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator[EventSummary]:
+    """Collect each event's counts from its last block, in event order."""
     documents = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
-    figures = {row[w.EVENT_ID]: row for row in (json.loads(x[0]) for x in documents)}
+    by_event = {row[w.EVENT_ID]: row for row in (json.loads(x[0]) for x in documents)}
     for event in events:
-        totals = figures[event.event_id]
+        totals = by_event[event.event_id]
         counts = {name: totals[name] for name in _COUNTS}
         yield EventSummary(
             event,
@@ -326,8 +308,8 @@ def _summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator[Event
         )
 
 
-def _write(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
-    """Write the rows between two rows of each event: RUNNING, and DONE, from which on it counts."""
+def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
+    """Mark the events RUNNING, write their results and choices, and then mark them DONE."""
     lake.append(REALLOCATION_EVENTS.name, _event_rows(lake, done, w.Progress.RUNNING))
     lake.append(REALLOCATIONS.name, reallocation_rows(blocks))
     chosen = [(x.event.event_id, *row) for x in done for row in x.choices]
@@ -338,6 +320,7 @@ def _write(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
 
 
 def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: w.Progress) -> pa.Table:
+    """Build the events' rows of `reallocation_events`."""
     rows = [
         (
             x.event.event_id,
@@ -359,8 +342,8 @@ def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: w.Progress) 
     return lake.arrow_rows(REALLOCATION_EVENTS.name, rows)
 
 
-def _take_back_killed_runs(lake: Lake) -> None:
-    """Delete what events left that were not DONE; one run at a time works on a lake."""
+def _delete_unfinished_events(lake: Lake) -> None:
+    """Delete the rows of events that are not DONE. Only one run at a time works on a lake."""
     events = lake.read_or_empty(REALLOCATION_EVENTS.name)
     killed = events.where(F.col(w.PROGRESS) != w.Progress.DONE.value).select(w.EVENT_ID).collect()
     if not killed:

@@ -1,4 +1,11 @@
-"""Apply events to one queue manager's waiting messages, in a worker."""
+"""Apply events to one queue manager's waiting messages, in a worker.
+
+Events are sequential: each starts from the balancing history and the message locations that the
+previous one left. Routes are chosen by routing's kernel. Results are kept once per distinct
+answer, because millions of messages share a few. A message needs about 100 bytes of memory.
+
+Source: SEMANTICS 8, P22, P27, P29 to P32.
+"""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -10,7 +17,12 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.analyses.reallocate.waiting import INELIGIBLE, REASONS, REQUEST_KEY
+from clwl_spark.analyses.reallocate.waiting import (
+    INELIGIBLE,
+    INELIGIBLE_REASONS,
+    REQUEST_KEY,
+    REROUTED,
+)
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
 from clwl_spark.mq.vocabulary import LARGEST_STEP
@@ -21,38 +33,32 @@ from clwl_spark.routing.bucket_plans import read_facts
 from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
 
-# MERGED choosing:
-# Waiting messages choose in turn, each alone: routing's own kernel without bindings.
-#
-# Source: SEMANTICS 8, P22.
 
-
-def choose(
+def choose_routes(
     plan: NDArray[np.int32],
     choices: Choices,
     counter: NDArray[np.int64],
     balance: NDArray[np.int64],
 ) -> NDArray[np.int64]:
-    """Let messages choose, one after the other.
+    """Choose a route for each message in turn, without bindings, and update the history in place.
 
     Args:
-        plan: (messages,) index of each one's plan.
-        choices: of the plans.
-        counter: (1,) choices ever made; changed.
-        balance: (channels, 2) the history; changed.
+        plan: (messages,) index of each message's plan.
+        counter: (1,) the number of choices ever made.
+        balance: (channels, 2) sequence number and factor.
 
     Returns:
         (messages,) index of the chosen route, or NOT_CHOSEN.
     """
     count = len(plan)
     chosen = np.full(count, NOT_CHOSEN, dtype=np.int64)
-    nothing = np.zeros(count, dtype=np.int64)
+    zeros = np.zeros(count, dtype=np.int64)
     route_in_turn(
         Puts(
             plan,
             np.zeros(count, np.int32),
             np.full(count, NO_KEY, np.int32),
-            nothing,
+            zeros,
             np.arange(count, dtype=np.int64),
         ),
         choices,
@@ -71,15 +77,8 @@ def choose(
     return chosen
 
 
-# MERGED ends:
-# What became of an event's messages, by distinct answer: millions of messages share a few.
-#
-# Source: SEMANTICS 8 (outcomes), P22, P32.
-
-
 NOWHERE: Final = -1
-_CHOSE_ANEW: Final = (w.Reallocation.MOVED, w.Reallocation.STILL_FAVOURED)
-SAID: Final = pa.schema(
+RESULT_SCHEMA: Final = pa.schema(
     [
         (w.OUTCOME, pa.string()),
         (w.DECIDING_RULE, pa.int32()),
@@ -94,12 +93,12 @@ SAID: Final = pa.schema(
 
 @dataclass
 class NameCodes:
-    """Channel or queue names as integers; `NOWHERE` stands for null."""
+    """Encodes channel or queue names as integers; `NOWHERE` stands for null."""
 
     names: list[str]
 
     def code(self, name: str | None) -> int:
-        """The integer of a name."""
+        """Return a name's code, assigning one if the name is new."""
         if name is None:
             return NOWHERE
         if name not in self.names:
@@ -107,23 +106,23 @@ class NameCodes:
         return self.names.index(name)
 
     def codes(self, column: pa.ChunkedArray) -> NDArray[np.int32]:
-        """The integers of a column."""
+        """Encode a column of names."""
         encoded = column.combine_chunks().dictionary_encode()
-        known = np.array([self.code(x) for x in encoded.dictionary.to_pylist()] or [0], np.int32)
+        lookup = np.array([self.code(x) for x in encoded.dictionary.to_pylist()] or [0], np.int32)
         indices = encoded.indices.fill_null(0).to_numpy(zero_copy_only=False)
         null = column.is_null().to_numpy()
-        return np.where(null, NOWHERE, known[indices]).astype(np.int32)
+        return np.where(null, NOWHERE, lookup[indices]).astype(np.int32)
 
     def column(self, codes: NDArray[np.int32]) -> pa.Array:
-        """The names of integers."""
+        """Decode codes into a column of names."""
         indices = pa.array(codes, mask=codes == NOWHERE)
         return pa.DictionaryArray.from_arrays(indices, pa.array(self.names, pa.string())).cast(
             pa.string()
         )
 
 
-class ReallocationResult(NamedTuple):
-    """What became of a message; the first columns are those of `SAID`."""
+class MessageResult(NamedTuple):
+    """The result of an event for one message; the first fields are those of `RESULT_SCHEMA`."""
 
     outcome: str
     deciding_rule: int | None = None
@@ -137,16 +136,16 @@ class ReallocationResult(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Ends:
-    """What became of the messages of an event, by distinct answer.
+class EventResults:
+    """The results of an event for all its messages, stored once per distinct answer.
 
     Attributes:
-        answer: (messages,) index into the rest.
-        answers: rows of `SAID`.
-        moved: (answers,) the message goes elsewhere.
+        answer: (messages,) index into the other fields.
+        answers: rows of `RESULT_SCHEMA`.
+        moved: (answers,) the message changes channel.
         put_again: (answers,) its put time becomes that of the event.
-        channel: (answers,) code of the channel that it then waits for.
-        xmitq: (answers,) code of the queue that it is then on.
+        channel: (answers,) code of its new channel.
+        xmitq: (answers,) code of its new transmission queue.
     """
 
     answer: NDArray[np.int64]
@@ -157,27 +156,24 @@ class Ends:
     xmitq: NDArray[np.int32]
 
 
-def left_alone(reason: str) -> ReallocationResult:
-    """What is told of a message that is not eligible."""
-    return ReallocationResult(w.Reallocation.NOT_ELIGIBLE.value, ineligible_reason=reason)
+def ineligible_result(reason: str) -> MessageResult:
+    """Return the result for a message that is not eligible for reallocation."""
+    return MessageResult(w.Reallocation.NOT_ELIGIBLE.value, ineligible_reason=reason)
 
 
-def result_of(
+def rerouted_result(
     answer: Mapping[str, Any], stopped: str, deciding: Mapping[int, int | None]
-) -> ReallocationResult:
-    """What is told of a message that chose.
+) -> MessageResult:
+    """Classify a new routing answer (a row of `ANSWER_SCHEMA`) as failed, still favoured or moved.
 
-    Args:
-        answer: of routing, a row of `ANSWER_SCHEMA`.
-        stopped: name of the channel that it waited for.
-        deciding: by plan, the rule that decides where that channel is chosen again.
+    `stopped` is the message's channel. `deciding` has, by plan, the rule that favours that channel.
     """
     if answer[c.REASON] != 0:
-        return ReallocationResult(w.Reallocation.FAILED.value, reason=answer[c.REASON])
+        return MessageResult(w.Reallocation.FAILED.value, reason=answer[c.REASON])
     if answer[c.CHANNEL] == stopped:
         rule = deciding.get(answer[c.PLAN_ID])
-        return ReallocationResult(w.Reallocation.STILL_FAVOURED.value, deciding_rule=rule)
-    return ReallocationResult(
+        return MessageResult(w.Reallocation.STILL_FAVOURED.value, deciding_rule=rule)
+    return MessageResult(
         w.Reallocation.MOVED.value,
         to_qmgr=answer[c.DEST_QMGR],
         to_object=answer[c.DEST_OBJECT],
@@ -187,38 +183,34 @@ def result_of(
     )
 
 
-def gathered(
+def results_to_columns(
     answer: NDArray[np.int64],
-    results: Sequence[ReallocationResult],
+    results: Sequence[MessageResult],
     channels: NameCodes,
     queues: NameCodes,
-) -> Ends:
-    """The answers as columns.
+) -> EventResults:
+    """Convert distinct results to columns; `answer` has each message's index into `results`.
 
-    Args:
-        answer: (messages,) index into `results`.
-        results: the distinct answers.
-        channels: codes of channels; new ones are added.
-        queues: codes of transmission queues; new ones are added.
+    New channel and queue names are added to `channels` and `queues`.
     """
-    columns = list(zip(*results, strict=True))[: len(SAID)] or [()] * len(SAID)
-    arrays = [pa.array(x, f.type) for x, f in zip(columns, SAID, strict=True)]
-    return Ends(
+    columns = list(zip(*results, strict=True))[: len(RESULT_SCHEMA)] or [()] * len(RESULT_SCHEMA)
+    arrays = [pa.array(x, f.type) for x, f in zip(columns, RESULT_SCHEMA, strict=True)]
+    return EventResults(
         answer,
-        pa.Table.from_arrays(arrays, schema=SAID),
+        pa.Table.from_arrays(arrays, schema=RESULT_SCHEMA),
         np.array([x.outcome == w.Reallocation.MOVED for x in results], dtype=np.bool_),
-        np.array([x.outcome in _CHOSE_ANEW for x in results], dtype=np.bool_),
+        np.array([x.outcome in REROUTED for x in results], dtype=np.bool_),
         np.array([channels.code(x.to_channel) for x in results], dtype=np.int32),
         np.array([queues.code(x.to_xmitq) for x in results], dtype=np.int32),
     )
 
 
-def counts_of(ends: Ends) -> dict[str, Any]:
-    """Messages by outcome, by reason, and by deciding rule."""
-    each = np.bincount(ends.answer, minlength=ends.answers.num_rows).tolist()
-    counts: dict[str, Any] = {w.WAITING: len(ends.answer), "reasons": {}, "rules": {}}
+def count_results(results: EventResults) -> dict[str, Any]:
+    """Count an event's messages by outcome, by ineligible reason and by deciding rule."""
+    per_answer = np.bincount(results.answer, minlength=results.answers.num_rows).tolist()
+    counts: dict[str, Any] = {w.WAITING: len(results.answer), "reasons": {}, "rules": {}}
     counts |= {x.value.lower(): 0 for x in w.Reallocation}
-    for row, count in zip(ends.answers.to_pylist(), each, strict=True):
+    for row, count in zip(results.answers.to_pylist(), per_answer, strict=True):
         counts[row[w.OUTCOME].lower()] += count
         for name, kind in (("reasons", w.INELIGIBLE_REASON), ("rules", w.DECIDING_RULE)):
             if row[kind] is not None:
@@ -227,45 +219,30 @@ def counts_of(ends: Ends) -> dict[str, Any]:
     return counts
 
 
-# MERGED redrive:
-# The waiting messages of one queue manager meet its events, one event after the other; no Spark.
-#
-# Events of one queue manager are sequential, as messages are: each begins with the history, and
-# with
-# the messages where they are, that the one before it left. Choosing is routing's own kernel.
-#
-# Memory: about 100 bytes for each waiting message of the queue manager, its message id included.
-#
-# Source: SEMANTICS 8, P22, P27, P29 to P32.
-
-
 ROWS_AT_A_TIME: Final = 100_000
-NAMED_QMGR: Final = REASONS.index(w.IneligibleReason.NAMED_QMGR)
+NAMED_QMGR: Final = INELIGIBLE_REASONS.index(w.IneligibleReason.NAMED_QMGR)
 
 
 @dataclass(frozen=True, slots=True)
 class EventBlock:
-    """Rows of one event as an Arrow stream; the last block of each event has its figures."""
+    """Rows of one event as an Arrow stream; an event's last block has its counts, as JSON."""
 
     data: bytes
     figures: str = ""
 
 
-class Redrive:
-    """One queue manager's waiting messages, and its history as it goes from event to event."""
+class Reallocator:
+    """Applies events in order to one queue manager's waiting messages and balancing history."""
 
     def __init__(self, qmgr: str, messages: pa.Table, documents: dict[str, str | None]) -> None:
-        """Take the messages, in transmission queue order.
+        """Take the rows of `messages_to_reallocate`, in transmission queue order.
 
-        Args:
-            qmgr: the queue manager.
-            messages: columns of `waiting.waiting_messages`, by (put_seq, message_id).
-            documents: JSON of `facts`, `situations`, `events` and `past`.
+        `documents` has the JSON of `facts`, `situations`, `events` and `past`.
         """
         self._messages = messages
         events = json.loads(documents["events"] or "[]")
         self._events: list[dict[str, Any]] = events
-        self._past: dict[str, Any] = json.loads(documents["past"] or "{}")
+        self._history: dict[str, Any] = json.loads(documents["past"] or "{}")
         self._read_plans(qmgr, documents)
         self._channels, self._queues = NameCodes([]), NameCodes([])
         self._channel = self._channels.codes(messages[c.CHANNEL])
@@ -275,82 +252,94 @@ class Redrive:
         self._keys, self._request = np.unique(messages[REQUEST_KEY].to_numpy(), return_inverse=True)
 
     def run(self) -> Iterator[EventBlock]:
-        """Run the events in order."""
+        """Apply all events in order, and yield their results in blocks."""
         for event in self._events:
-            yield from self._run(event)
+            yield from self._apply_event(event)
 
     def _read_plans(self, qmgr: str, documents: dict[str, str | None]) -> None:
-        """Plans, the situations that they are for, and the history over their channels."""
+        """Load the plans, index them by situation, and load the history of their channels."""
         facts = read_document(documents[FACTS])
         plans = read_facts({qmgr: facts}, sorted(set(facts[PLANS][c.SNAPSHOT_ID])))
         self._index = plans.index
         self._choices = plans.choices_of(0)
-        self._to = plans.channels_of(0)
-        self._named = AnswerCodes(plans)
-        self._plan_of: dict[tuple[str, str, str], dict[int, dict[str, Any]]] = {}
+        self._destinations = plans.channels_of(0)
+        self._answer_codes = AnswerCodes(plans)
+        self._situation_plans: dict[tuple[str, str, str], dict[int, dict[str, Any]]] = {}
         for row in json.loads(documents["situations"] or "[]"):
             key = (row[c.SNAPSHOT_ID], row["stopped_channel"], row["stopped_status"])
-            self._plan_of.setdefault(key, {})[row["request_key"]] = row
-        known = {(to, channel): values for to, channel, *values in self._past.get("balance", [])}
-        rows = [known.get(channel, [0, 0]) for channel in self._to]
+            self._situation_plans.setdefault(key, {})[row["request_key"]] = row
+        history = {
+            (to, channel): values for to, channel, *values in self._history.get("balance", [])
+        }
+        rows = [history.get(channel, [0, 0]) for channel in self._destinations]
         self._balance = np.array(rows, dtype=np.int64).reshape(len(rows), 2)
-        self._counter = np.array([self._past.get("counter", 0)], dtype=np.int64)
+        self._counter = np.array([self._history.get("counter", 0)], dtype=np.int64)
 
-    def _run(self, event: dict[str, Any]) -> Iterator[EventBlock]:
-        """Run one event: who waits, who chooses, what they choose, where they then are."""
-        if event[w.EVENT_ID] in self._past.get("resetting", []):
+    def _apply_event(self, event: dict[str, Any]) -> Iterator[EventBlock]:
+        """Reroute the eligible messages that wait at one event, and yield the results in blocks."""
+        if event[w.EVENT_ID] in self._history.get("resetting", []):
             self._balance[:, 1] = 0
         channel = self._channels.code(event[c.CHANNEL])
-        waits = self._waiting(event, channel)
-        rows = self._plan_of.get((event[c.SNAPSHOT_ID], event[c.CHANNEL], event[c.STATUS]), {})
-        ineligible = self._why_not(waits, rows)
+        waits = self._waiting_indexes(event, channel)
+        plans = self._situation_plans.get(
+            (event[c.SNAPSHOT_ID], event[c.CHANNEL], event[c.STATUS]), {}
+        )
+        ineligible = self._ineligible_codes(waits, plans)
         choosing = waits[ineligible == 0]
-        plan = self._plan_index(choosing, rows)
+        plan = self._plan_index(choosing, plans)
         before = int(self._counter[0])
-        chosen = choose(plan, self._choices, self._counter, self._balance)
-        ends = self._ends(ineligible, plan, chosen, event[c.CHANNEL], rows)
+        chosen = choose_routes(plan, self._choices, self._counter, self._balance)
+        results = self._group_results(ineligible, plan, chosen, event[c.CHANNEL], plans)
         from_xmitq = self._xmitq[waits]
-        moved = ends.moved[ends.answer]
-        self._channel[waits] = np.where(moved, ends.channel[ends.answer], channel)
-        self._xmitq[waits] = np.where(moved, ends.xmitq[ends.answer], from_xmitq)
-        self._put_time[waits[ends.put_again[ends.answer]]] = event[w.AT]
-        figures = json.dumps(
+        moved = results.moved[results.answer]
+        self._channel[waits] = np.where(moved, results.channel[results.answer], channel)
+        self._xmitq[waits] = np.where(moved, results.xmitq[results.answer], from_xmitq)
+        self._put_time[waits[results.put_again[results.answer]]] = event[w.AT]
+        counts = json.dumps(
             {w.EVENT_ID: event[w.EVENT_ID]}
-            | counts_of(ends)
-            | {"choices": self._added(chosen), w.CHOICES_MADE: int(self._counter[0]) - before}
+            | count_results(results)
+            | {
+                "choices": self._choice_totals(chosen),
+                w.CHOICES_MADE: int(self._counter[0]) - before,
+            }
         )
         starts = range(0, max(len(waits), 1), ROWS_AT_A_TIME)
         for start in starts:
             part = slice(start, start + ROWS_AT_A_TIME)
-            rows_of = self._rows(event, waits[part], ends, ends.answer[part], from_xmitq[part])
-            yield EventBlock(to_ipc(rows_of), figures if start == starts[-1] else "")
+            block = self._result_rows(
+                event, waits[part], results, results.answer[part], from_xmitq[part]
+            )
+            yield EventBlock(to_ipc(block), counts if start == starts[-1] else "")
 
-    def _waiting(self, event: dict[str, Any], channel: int) -> NDArray[np.int64]:
-        """(waiting,) the channel's messages that wait at an event, in order (SEMANTICS 8)."""
+    def _waiting_indexes(self, event: dict[str, Any], channel: int) -> NDArray[np.int64]:
+        """Return the indexes of the messages that wait for the channel at an event, in order."""
         is_waiting = (self._channel == channel) & (self._put_time <= event[w.AT])
         if event.get(w.PUT_FROM) is not None:
             is_waiting &= self._put_time >= event[w.PUT_FROM]
-        places: NDArray[np.int64] = np.nonzero(is_waiting)[0]
+        indexes: NDArray[np.int64] = np.nonzero(is_waiting)[0]
         last = event.get(c.BACKLOG)
-        return places if last is None else places[max(len(places) - last, 0) :]
+        return indexes if last is None else indexes[max(len(indexes) - last, 0) :]
 
-    def _why_not(
-        self, waits: NDArray[np.int64], rows: dict[int, dict[str, Any]]
+    def _ineligible_codes(
+        self, waits: NDArray[np.int64], plans: dict[int, dict[str, Any]]
     ) -> NDArray[np.int8]:
-        """(waiting,) code of `REASONS`; a topic that is DIRECT now names a queue manager (P31)."""
+        """Return each waiting message's code of `INELIGIBLE_REASONS`.
+
+        A publication to a topic that is now CLROUTE(DIRECT) counts as naming a queue manager (P31).
+        """
         codes: NDArray[np.int8] = self._ineligible[waits].copy()
-        is_direct = np.array([bool(rows.get(int(x), {}).get("is_direct")) for x in self._keys])
+        is_direct = np.array([bool(plans.get(int(x), {}).get("is_direct")) for x in self._keys])
         if is_direct.any():
-            names = is_direct[self._request[waits]]
-            codes[names & ((codes == 0) | (codes > NAMED_QMGR))] = NAMED_QMGR
+            names_qmgr = is_direct[self._request[waits]]
+            codes[names_qmgr & ((codes == 0) | (codes > NAMED_QMGR))] = NAMED_QMGR
         return codes
 
     def _plan_index(
-        self, choosing: NDArray[np.int64], rows: dict[int, dict[str, Any]]
+        self, choosing: NDArray[np.int64], plans: dict[int, dict[str, Any]]
     ) -> NDArray[np.int32]:
-        """(choosing,) index of each message's plan in this situation."""
+        """Return the index of each message's plan, given the situation's plans by request key."""
         index = self._index
-        ids = [rows.get(int(x), {}).get(c.PLAN_ID, 0) for x in self._keys]
+        ids = [plans.get(int(x), {}).get(c.PLAN_ID, 0) for x in self._keys]
         of_request = np.array([index.get(x, NOWHERE) for x in ids] or [0], dtype=np.int32)
         plan = of_request[self._request[choosing]]
         if (plan == NOWHERE).any():
@@ -361,34 +350,34 @@ class Redrive:
             )
         return plan
 
-    def _ends(
+    def _group_results(
         self,
         ineligible: NDArray[np.int8],
         plan: NDArray[np.int32],
         chosen: NDArray[np.int64],
         stopped: str,
-        rows: dict[int, dict[str, Any]],
-    ) -> Ends:
-        """What became of each waiting message, by distinct (reason, plan, route)."""
+        plans: dict[int, dict[str, Any]],
+    ) -> EventResults:
+        """Group the waiting messages' results by distinct (reason, plan, route)."""
         code = -ineligible.astype(np.int64)
         free = np.zeros(len(plan), dtype=np.bool_)
-        code[ineligible == 0] = self._named.codes(plan, None, chosen, free)
+        code[ineligible == 0] = self._answer_codes.codes(plan, None, chosen, free)
         answer, unique = pd.factorize(code)
-        deciding = {row[c.PLAN_ID]: row.get(w.DECIDING_RULE) for row in rows.values()}
-        answers = iter(self._named.answers(unique[unique >= 0]).to_pylist())
+        deciding = {row[c.PLAN_ID]: row.get(w.DECIDING_RULE) for row in plans.values()}
+        answers = iter(self._answer_codes.answers(unique[unique >= 0]).to_pylist())
         results = [
-            left_alone(REASONS[-value])
+            ineligible_result(INELIGIBLE_REASONS[-value])
             if value < 0
-            else result_of(next(answers), stopped, deciding)
+            else rerouted_result(next(answers), stopped, deciding)
             for value in unique.tolist()
         ]
-        return gathered(answer, results, self._channels, self._queues)
+        return results_to_columns(answer, results, self._channels, self._queues)
 
-    def _added(self, chosen: NDArray[np.int64]) -> list[list[Any]]:
-        """[dest_qmgr, channel, chosen, last, factor] of each channel that the event chose."""
+    def _choice_totals(self, chosen: NDArray[np.int64]) -> list[list[Any]]:
+        """Return [dest_qmgr, channel, chosen, last, factor] for each chosen channel."""
         routes = chosen[chosen != NOT_CHOSEN]
         channel = self._choices.channel[routes]
-        size = len(self._to)
+        size = len(self._destinations)
         count = np.bincount(channel, minlength=size)
         factor = np.bincount(
             channel, weights=LARGEST_STEP // self._choices.weight[routes], minlength=size
@@ -396,33 +385,33 @@ class Redrive:
         last = np.zeros(size, dtype=np.int64)
         last[channel] = np.arange(1, len(routes) + 1)
         return [
-            [*self._to[at], int(count[at]), int(last[at]), int(factor[at])]
+            [*self._destinations[at], int(count[at]), int(last[at]), int(factor[at])]
             for at in np.nonzero(count)[0].tolist()
         ]
 
-    def _rows(
+    def _result_rows(
         self,
         event: dict[str, Any],
         waits: NDArray[np.int64],
-        ends: Ends,
+        results: EventResults,
         answer: NDArray[np.int64],
         from_xmitq: NDArray[np.int32],
     ) -> pa.Table:
-        """Rows of `reallocations` less what is the same for the whole event."""
+        """Build a block's rows of `reallocations`, without the `qmgr` column."""
         of_message = self._messages.select(
             [c.MESSAGE_ID, c.PUT_SEQ, c.PLAN_ID, w.MESSAGE_KEY, w.DUPLICATE]
         ).take(pa.array(waits))
-        of_answer = ends.answers.take(pa.array(answer))
-        same = {
+        of_answer = results.answers.take(pa.array(answer))
+        of_event = {
             w.EVENT_ID: pa.repeat(event[w.EVENT_ID], len(waits)),
             w.FROM_CHANNEL: pa.repeat(event[c.CHANNEL], len(waits)),
             w.AT: pa.repeat(pa.scalar(event[w.AT], pa.int64()), len(waits)),
             w.EVENT_NUMBER: pa.repeat(pa.scalar(event["number"], pa.int64()), len(waits)),
         }
-        placed = {
+        locations = {
             w.TO_CHANNEL: self._channels.column(self._channel[waits]),
             w.FROM_XMITQ: self._queues.column(from_xmitq),
             w.TO_XMITQ: self._queues.column(self._xmitq[waits]),
         }
         columns = [{x: t[x] for x in t.column_names} for t in (of_message, of_answer)]
-        return pa.table({**columns[0], **columns[1], **same, **placed}).combine_chunks()
+        return pa.table({**columns[0], **columns[1], **of_event, **locations}).combine_chunks()

@@ -1,1 +1,1 @@
-"""What each queue manager's cluster repository knows, and since when."""
+"""The contents of cluster repositories: simulated from events, or read from snapshots."""

@@ -1,4 +1,8 @@
-"""Repositories, their records and updates, and the events of a scenario."""
+"""Repositories, their records and updates, and the events of a scenario file.
+
+Source: Hughson's deck, "Considerations for Full Repositories", "First MQOPEN of a Queue", "Cluster
+Topic Hosts", "Incorrectly deleted queue managers", "Refreshing repository information".
+"""
 
 import heapq
 from collections import Counter, deque
@@ -17,20 +21,12 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.settings import duration, moment
 from clwl_spark.small_files import read_toml
 
-# MERGED words:
-# What repositories hold and send, and for how long. No Spark.
-#
-# Source: Hughson's deck, "Considerations for Full Repositories", "First MQOPEN of a Queue",
-# "Cluster
-# Topic Hosts", "Incorrectly deleted queue managers", "Refreshing repository information".
-
-
-SUBSCRIBED_AT: Final = 2
-"""Full repositories that a queue manager publishes to and subscribes with, if there are as many."""
+FULL_REPOSITORIES_USED: Final = 2
+"""The number of full repositories that a queue manager publishes to and subscribes with."""
 
 
 class RecordKind(StrEnum):
-    """What a record describes; QMGR is a queue manager with its CLUSRCVR."""
+    """The type of a cluster object; QMGR is a queue manager with its CLUSRCVR."""
 
     QMGR = "QMGR"
     QUEUE = "QUEUE"
@@ -38,7 +34,7 @@ class RecordKind(StrEnum):
 
 
 class MessageKind(StrEnum):
-    """Messages between repositories; each carries one record, one subscription or one order."""
+    """The type of a repository message. Each carries one record, subscription or removal."""
 
     PUBLICATION = "publication"
     BETWEEN_FULL = "between full repositories"
@@ -50,7 +46,7 @@ class MessageKind(StrEnum):
 
 
 class UnknownReason(StrEnum):
-    """Why a queue manager does not know an object that its owner defines."""
+    """Why a repository lacks an object that its owner defines."""
 
     NEVER_OPENED = "NEVER_OPENED"
     REFRESHED = "REFRESHED"
@@ -60,7 +56,7 @@ class UnknownReason(StrEnum):
 
 
 class KnownReason(StrEnum):
-    """Why a queue manager knows an object."""
+    """Why a repository has an object."""
 
     OWN = "OWN"
     FULL_REPOSITORY = "FULL_REPOSITORY"
@@ -68,8 +64,8 @@ class KnownReason(StrEnum):
     PUSHED = "PUSHED"
 
 
-class Key(NamedTuple):
-    """An object: what it is, its name, and the QMID of the queue manager that owns it."""
+class ObjectKey(NamedTuple):
+    """Identifies a cluster object by its type, its name and the QMID of its owner."""
 
     kind: RecordKind
     name: str
@@ -77,7 +73,7 @@ class Key(NamedTuple):
 
 
 class Interest(NamedTuple):
-    """What a subscription is for: every object of this kind and name, whoever owns it."""
+    """The subject of a subscription: every object of this type and name, whoever owns it."""
 
     kind: RecordKind
     name: str
@@ -85,15 +81,14 @@ class Interest(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Periods:
-    """How long things last.
+    """Renewal intervals and lifetimes, from Hughson's deck.
 
     Attributes:
-        resubscribe: a subscription is renewed so often (Hughson's deck: 30 days).
-        republish: an owner publishes an unchanged object again so often. Hughson's deck has members
-            complain 27 days after a topic host was lost, which is when they expected news.
-        expiry: a record or subscription that was not renewed is forgotten (Hughson's deck: 90
-        days).
-        topic_expiry: the same for a topic (Hughson's deck: 30 days).
+        resubscribe: the interval at which a subscription is renewed.
+        republish: the interval at which an owner publishes an unchanged object. In the deck,
+            members report a missing update 27 days after a topic host is lost.
+        expiry: the lifetime of a record or subscription that is not renewed.
+        topic_expiry: the same for a topic.
     """
 
     resubscribe: timedelta = timedelta(days=30)
@@ -102,25 +97,22 @@ class Periods:
     topic_expiry: timedelta = timedelta(days=30)
 
     def of(self, kind: RecordKind) -> timedelta:
-        """How long a record of that kind lasts without a renewal."""
+        """Return how long a record of this kind lasts without a renewal."""
         return self.topic_expiry if kind is RecordKind.TOPIC else self.expiry
 
 
 @dataclass(frozen=True, slots=True)
 class CacheRecord:
-    """An object as its owner defined it at some time.
+    """One version of a cluster object, as its owner published it.
 
     Attributes:
-        key: the object.
-        qmgr: name of the owner.
-        incarnation: grows with every REFRESH CLUSTER of the owner.
-        version: grows with every change of the object, from 1 on.
-        published: when the owner last published it.
-        attributes: what it says.
-        deleted: the object is no more.
+        qmgr: the owner's name.
+        incarnation: increases with every REFRESH CLUSTER on the owner.
+        version: increases with every change to the object, from 1.
+        deleted: the record announces the object's deletion.
     """
 
-    key: Key
+    key: ObjectKey
     qmgr: str
     incarnation: int
     version: int
@@ -130,54 +122,46 @@ class CacheRecord:
 
     @property
     def order(self) -> tuple[int, int, datetime]:
-        """A record with a greater one is newer."""
+        """A sort key that is greater for a newer record of the same object."""
         return self.incarnation, self.version, self.published
 
     def expires(self, periods: Periods) -> datetime:
-        """When it is forgotten if nothing new comes."""
+        """Return the time at which the record expires unless it is republished."""
         return self.published + periods.of(self.key.kind)
 
-    def wanted_by(self) -> Interest:
-        """The subscription that asks for it; of a queue manager by its name."""
+    def interest(self) -> Interest:
+        """Return the subscription subject that matches this record."""
         return Interest(self.key.kind, self.key.name)
 
 
-# MERGED state:
-# The queue managers of one cluster, what each holds, and the messages on their way. No Spark.
-
-
-Pair = frozenset[str]
-"""The QMIDs of two queue managers."""
+QmidPair = frozenset[str]
 
 
 class RepositoryError(InputError):
-    """Something that cannot happen in a cluster, or that nobody in it knows of."""
+    """A scenario is invalid or impossible, or a queue manager is not in the cluster."""
 
 
 @dataclass(slots=True)
 class Node:
-    """A queue manager; one that is made anew under the same name is another node.
+    """A simulated queue manager and its repository. Recreating it makes a new node.
 
     Attributes:
-        name: queue manager name.
-        qmid: its identity.
         full: it is a full repository.
         prefers: full repositories to which it has a manually defined CLUSSDR.
-        up: it runs; what is sent to it meanwhile waits in `inbox`.
-        ended: since when it is no more.
-        incarnation: grows with REFRESH CLUSTER.
-        own: its own objects.
-        cache: other queue managers' objects that it knows.
-        learned: since when it knows each of them.
-        wants: its subscriptions and when each was last renewed.
-        forgotten: objects that it knew once, why and since when it does not.
-        subscribers: of a full repository: who wants what, by QMID, renewed when.
-        members: of a full repository: who publishes to it, by QMID, renewed when.
+        up: it is running; otherwise its messages wait in `inbox`.
+        ended: when it left the cluster or was deleted.
+        incarnation: increases with every REFRESH CLUSTER.
+        own: the objects that it defines.
+        cache: other queue managers' objects; `learned` has the time when each first arrived.
+        subscriptions: its subscriptions, with the time of their last renewal.
+        forgotten: objects dropped from the cache, with the reason and time.
+        subscribers: on a full repository, the QMIDs and renewal times of each subscription.
+        members: on a full repository, the QMIDs that publish to it, and when they last did.
         removed: owners removed by RESET CLUSTER, and up to which incarnation.
-        deleted: the last news of objects that their owner deleted.
-        remake: its two full repositories are no more what they were.
-        restored: when it went back to a backup.
-        had_topics: it has known a cluster topic, so that all were told of every queue manager.
+        deleted: the deletion records that it has received.
+        must_register: one of its full repositories was demoted while it was stopped.
+        restored: when it was restored from a backup.
+        had_topics: it has had a cluster topic, so all queue managers were announced to all.
     """
 
     name: str
@@ -187,40 +171,41 @@ class Node:
     up: bool = True
     ended: datetime | None = None
     incarnation: int = 1
-    own: dict[Key, CacheRecord] = field(default_factory=dict)
-    cache: dict[Key, CacheRecord] = field(default_factory=dict)
-    learned: dict[Key, datetime] = field(default_factory=dict)
-    wants: dict[Interest, datetime] = field(default_factory=dict)
-    forgotten: dict[Key, tuple[UnknownReason, datetime]] = field(default_factory=dict)
+    own: dict[ObjectKey, CacheRecord] = field(default_factory=dict)
+    cache: dict[ObjectKey, CacheRecord] = field(default_factory=dict)
+    learned: dict[ObjectKey, datetime] = field(default_factory=dict)
+    subscriptions: dict[Interest, datetime] = field(default_factory=dict)
+    forgotten: dict[ObjectKey, tuple[UnknownReason, datetime]] = field(default_factory=dict)
     subscribers: dict[Interest, dict[str, datetime]] = field(default_factory=dict)
     members: dict[str, datetime] = field(default_factory=dict)
     removed: dict[str, int] = field(default_factory=dict)
-    deleted: dict[Key, CacheRecord] = field(default_factory=dict)
-    inbox: "deque[Message]" = field(default_factory=deque)
-    remake: bool = False
+    deleted: dict[ObjectKey, CacheRecord] = field(default_factory=dict)
+    inbox: "deque[RepositoryMessage]" = field(default_factory=deque)
+    must_register: bool = False
     restored: datetime | None = None
     had_topics: bool = False
 
+    def qmgr_record(self) -> CacheRecord:
+        """Return the record that describes this queue manager and its CLUSRCVR."""
+        return self.own[ObjectKey(RecordKind.QMGR, self.name, self.qmid)]
+
     def all_known(self) -> Iterator[CacheRecord]:
-        """Its own objects and the others that it knows."""
+        """Yield the records of its own objects and of those in its cache."""
         yield from self.own.values()
         yield from self.cache.values()
 
     def knows_topics(self) -> bool:
-        """Whether it knows a cluster topic, which makes the cluster a publish/subscribe one."""
+        """Return whether it has a cluster topic, which makes this a publish/subscribe cluster."""
         return any(record.key.kind is RecordKind.TOPIC for record in self.all_known())
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
-    """One message between repositories.
+class RepositoryMessage:
+    """A message between two repositories, which are identified by QMID.
 
     Attributes:
-        kind: what it is for.
-        sender: QMID.
-        to: QMID.
-        body: a Record, a Want, or the QMID and incarnation to remove.
-        pass_on: of a publication: the receiver passes it on to the other full repositories.
+        body: a `CacheRecord`, an `Interest`, or the QMID and incarnation to remove.
+        pass_on: the receiver forwards this publication to the other full repositories.
     """
 
     kind: MessageKind
@@ -232,50 +217,42 @@ class Message:
 
 @dataclass(slots=True)
 class Cluster:
-    """A cluster at a moment.
+    """The state of a simulated cluster at the time `now`.
 
     Attributes:
-        name: the cluster.
-        now: the moment.
-        periods: how long things last.
-        nodes: every queue manager that was ever in it, by QMID.
-        wire: messages on their way at this moment, first in first out.
-        sent: messages sent so far, by kind.
-        changed: when each version of each object was made; a deletion is the last.
-        timers: (due, tick, QMID, object or subscription): something to look at then.
-        armed: those of them that are set.
-        tick: tells timers of one moment apart.
-        cut: pairs of QMIDs between which no channel runs.
-        strangers: those of them of which neither has the other's present CONNAME.
-        held: messages that wait for the channel between two of them, in order.
-        backups: what queue managers were when they were last backed up, by QMID.
+        nodes: every queue manager that was ever a member, by QMID.
+        wire: messages in transit, first in first out.
+        sent: the number of messages sent so far, by kind.
+        changed: when each version of each object was created, including its deletion.
+        timers: a heap of (due, tick, QMID, object or subscription); `tick` breaks ties.
+        armed: the (QMID, object or subscription) of the timers that are set.
+        cut: pairs of queue managers that are disconnected.
+        strangers: reconnected pairs in which neither has the other's current CONNAME.
+        held: messages that wait for a channel between such a pair, in order.
+        backups: each queue manager's last backup, by QMID.
     """
 
     name: str
     now: datetime
     periods: Periods = field(default_factory=Periods)
     nodes: dict[str, Node] = field(default_factory=dict)
-    wire: deque[Message] = field(default_factory=deque)
+    wire: deque[RepositoryMessage] = field(default_factory=deque)
     sent: Counter[MessageKind] = field(default_factory=Counter)
-    changed: dict[Key, list[tuple[int, datetime]]] = field(default_factory=dict)
-    timers: list[tuple[datetime, int, str, Key | Interest]] = field(default_factory=list)
-    armed: set[tuple[str, Key | Interest]] = field(default_factory=set)
+    changed: dict[ObjectKey, list[tuple[int, datetime]]] = field(default_factory=dict)
+    timers: list[tuple[datetime, int, str, ObjectKey | Interest]] = field(default_factory=list)
+    armed: set[tuple[str, ObjectKey | Interest]] = field(default_factory=set)
     tick: Iterator[int] = field(default_factory=count)
-    cut: set[Pair] = field(default_factory=set)
-    strangers: set[Pair] = field(default_factory=set)
-    held: "deque[Message]" = field(default_factory=deque)
+    cut: set[QmidPair] = field(default_factory=set)
+    strangers: set[QmidPair] = field(default_factory=set)
+    held: "deque[RepositoryMessage]" = field(default_factory=deque)
     backups: dict[str, Node] = field(default_factory=dict)
 
     def alive(self) -> list[Node]:
-        """The queue managers that are, running or not."""
+        """Return the queue managers that still exist, whether running or stopped."""
         return [node for node in self.nodes.values() if node.ended is None]
 
     def node(self, name: str) -> Node:
-        """The queue manager of that name that is now.
-
-        Raises:
-            RepositoryError: there is none.
-        """
+        """Return the existing queue manager with this name, or raise RepositoryError."""
         node = next((x for x in self.alive() if x.name == name), None)
         if node is None:
             names = ", ".join(sorted(x.name for x in self.alive())) or "none yet"
@@ -287,55 +264,53 @@ class Cluster:
         return node
 
     def full_repositories(self, but: Node | None = None) -> list[Node]:
-        """Full repositories, in order of name."""
+        """Return the full repositories, except `but`, sorted by name."""
         repositories = [node for node in self.alive() if node.full and node is not but]
         return sorted(repositories, key=lambda node: (node.name, node.qmid))
 
 
-def send(cluster: Cluster, kind: MessageKind, parties: tuple[Node, Node], body: object) -> None:
-    """Put one message on the wire, from the first party to the second."""
+def send_message(
+    cluster: Cluster, kind: MessageKind, parties: tuple[Node, Node], body: object
+) -> None:
+    """Count and queue a repository message from the first party to the second."""
     sender, to = parties
     cluster.sent[kind] += 1
-    cluster.wire.append(Message(kind, sender.qmid, to.qmid, body))
+    cluster.wire.append(RepositoryMessage(kind, sender.qmid, to.qmid, body))
 
 
-def targets(cluster: Cluster, node: Node) -> list[Node]:
-    """The two full repositories that a queue manager turns to now.
+def chosen_repositories(cluster: Cluster, node: Node) -> list[Node]:
+    """Return the two full repositories that a queue manager now publishes to and subscribes with.
 
-    Those that run go before others, and among them those with a manually defined CLUSSDR.
+    It prefers those that are running, and then those to which it has a manually defined CLUSSDR.
     Source: Hughson's deck, "Considerations for Full Repositories", third page of notes.
     """
     repositories = cluster.full_repositories(but=node)
     repositories.sort(key=lambda full: (not full.up, full.name not in node.prefers))
-    return repositories[:SUBSCRIBED_AT]
+    return repositories[:FULL_REPOSITORIES_USED]
 
 
-def arm(cluster: Cluster, node: Node, what: Key | Interest, due: datetime) -> None:
-    """Look at something of a node's when it is due; one timer each is enough."""
-    if (node.qmid, what) not in cluster.armed:
-        cluster.armed.add((node.qmid, what))
-        heapq.heappush(cluster.timers, (due, next(cluster.tick), node.qmid, what))
-
-
-# MERGED events:
-# What happens in a cluster, and how a TOML file tells it. No Spark.
+def set_timer(cluster: Cluster, node: Node, subject: ObjectKey | Interest, due: datetime) -> None:
+    """Schedule the renewal or expiry of a record or subscription, unless it already has a timer."""
+    if (node.qmid, subject) not in cluster.armed:
+        cluster.armed.add((node.qmid, subject))
+        heapq.heappush(cluster.timers, (due, next(cluster.tick), node.qmid, subject))
 
 
 _Name = Annotated[str, Field(min_length=1, max_length=48)]
 
 
 class EventKind(StrEnum):
-    """What happens.
+    """The action of a scenario event.
 
-    Reasons for a REFRESH: BACKUP and RESTORE (the queue manager goes back to its last backup),
-    PURGE (messages between repositories that wait for it are removed), DISCONNECT and CONNECT of
-    two queue managers (`of` is the other one), CONNAME (that of its CLUSRCVR is altered).
+    On a queue manager: JOIN (as a full repository with `full`), LEAVE, LOSE (deleted without
+    leaving), RECREATE (same name, new QMID), STOP, START, SUSPEND, RESUME, PROMOTE to a full
+    repository, DEMOTE to a partial one, REFRESH CLUSTER, and RESET CLUSTER of a `qmid`.
 
-    Of a queue manager: JOIN (as a full repository with `full`), LEAVE in good order, LOSE (deleted
-    without leaving), RECREATE under the same name with another QMID, STOP, START, SUSPEND, RESUME,
-    PROMOTE to a full repository, DEMOTE to a partial one, REFRESH CLUSTER, RESET CLUSTER of a
-    `qmid` on a full repository. Of an object: DEFINE, ALTER, DELETE. OPEN is an MQOPEN of a queue
-    or, with `of`, of a queue manager. WAIT lets time pass.
+    On an object: DEFINE, ALTER, DELETE, and OPEN of a queue or, with `of`, of a queue manager.
+
+    Faults that call for a REFRESH: BACKUP and RESTORE, PURGE (delete the repository messages that
+    wait for it), DISCONNECT from and CONNECT to the queue manager `of`, and CONNAME (alter that of
+    its CLUSRCVR). WAIT only lets time pass.
     """
 
     JOIN = "join"
@@ -363,8 +338,8 @@ class EventKind(StrEnum):
     WAIT = "wait"
 
 
-_OF_OBJECTS = (EventKind.DEFINE, EventKind.ALTER, EventKind.DELETE)
-_OF_TWO = (EventKind.DISCONNECT, EventKind.CONNECT)
+_OBJECT_EVENTS = (EventKind.DEFINE, EventKind.ALTER, EventKind.DELETE)
+_CONNECTION_EVENTS = (EventKind.DISCONNECT, EventKind.CONNECT)
 
 
 class Event(BaseModel):
@@ -400,34 +375,34 @@ class Event(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _read_times(cls, fields: Any) -> Any:  # noqa: ANN401  (whatever a file has there)
-        """`at` as written: a moment of TOML, an ISO text, or a duration."""
+        """Parse an `at` that is a string, as an ISO timestamp or a duration."""
         if isinstance(fields, dict) and isinstance(fields.get("at"), str):
-            return fields | {"at": _time(fields["at"])}
+            return fields | {"at": _parse_time(fields["at"])}
         return fields
 
     @model_validator(mode="after")
-    def _says_enough(self) -> Self:
-        """Each kind of event names what it is about."""
+    def _check_required_keys(self) -> Self:
+        """Check that the event has the keys that its action needs."""
         needs = {
             "qmgr": self.do is not EventKind.WAIT,
-            "queue or topic": self.do in _OF_OBJECTS,
+            "queue or topic": self.do in _OBJECT_EVENTS,
             "queue or of": self.do is EventKind.OPEN,
-            "of": self.do in _OF_TWO,
+            "of": self.do in _CONNECTION_EVENTS,
             "qmid": self.do is EventKind.RESET,
         }
-        for what, needed in needs.items():
-            given = [name for name in what.split(" or ") if getattr(self, name) is not None]
-            if needed and len(given) != 1:
-                how = "exactly one of" if " or " in what else "a value for"
+        for keys, needed in needs.items():
+            present = [name for name in keys.split(" or ") if getattr(self, name) is not None]
+            if needed and len(present) != 1:
+                how = "exactly one of" if " or " in keys else "a value for"
                 raise ValueError(
-                    f"the {self.do.value} event needs {how} {what}. Correct its keys in the "
+                    f"the {self.do.value} event needs {how} {keys}. Correct its keys in the "
                     "--events file"
                 )
         return self
 
     @property
-    def want(self) -> Interest:
-        """The object that it is about; a queue manager by its name."""
+    def interest(self) -> Interest:
+        """The queue, topic or queue manager that the event refers to."""
         if self.queue is not None:
             return Interest(RecordKind.QUEUE, self.queue)
         if self.topic is not None:
@@ -435,7 +410,7 @@ class Event(BaseModel):
         return Interest(RecordKind.QMGR, str(self.of or self.qmgr))
 
 
-class Story(BaseModel):
+class Scenario(BaseModel):
     """Events of one cluster.
 
     Attributes:
@@ -451,60 +426,51 @@ class Story(BaseModel):
     events: Annotated[tuple[Event, ...], Field(min_length=1)]
 
     def moment_of(self, at: datetime | timedelta) -> datetime:
-        """A time of the story as a moment; a moment without a zone is UTC.
+        """Convert a timestamp, or an offset from the start, to an aware datetime (UTC by default).
 
-        Raises:
-            RepositoryError: the calendar has no room around it for renewals and expiry.
+        Raises RepositoryError if it is too near the calendar's limits for renewals and expiry.
         """
         with suppress(OverflowError):
-            moment = self.start + at if isinstance(at, timedelta) else at
-            if MINYEAR < moment.year < MAXYEAR:
-                return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
-        named = f"{self.start.isoformat()} + {at}" if isinstance(at, timedelta) else at.isoformat()
+            timestamp = self.start + at if isinstance(at, timedelta) else at
+            if MINYEAR < timestamp.year < MAXYEAR:
+                return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=UTC)
+        text = f"{self.start.isoformat()} + {at}" if isinstance(at, timedelta) else at.isoformat()
         raise RepositoryError(
-            f"the time {named} is out of range: use a time in the years {MINYEAR + 1} to "
+            f"the time {text} is out of range: use a time in the years {MINYEAR + 1} to "
             f"{MAXYEAR - 1}"
         )
 
     def in_order(self) -> list[tuple[datetime, Event]]:
-        """The events with their moments, in the order in which they happen."""
+        """Return (time, event) pairs, sorted by time."""
         timed = [(self.moment_of(event.at), event) for event in self.events]
         return sorted(timed, key=lambda pair: pair[0])
 
 
-def read_story(path: Path) -> Story:
-    """The story that a TOML file tells.
-
-    Raises:
-        RepositoryError: no such file, no TOML, an unknown name, or an event that lacks something.
-    """
+def read_story(path: Path) -> Scenario:
+    """Read a scenario from a TOML file; raise RepositoryError if it is missing or invalid."""
     try:
         document, _ = read_toml(path)
     except UsageError as error:
         raise RepositoryError(str(error)) from error
-    return make_story(document, str(path))
+    return make_scenario(document, str(path))
 
 
-def make_story(document: dict[str, Any], where: str) -> Story:
-    """The story that these values tell; `where` names their place in errors.
-
-    Raises:
-        RepositoryError: an unknown name, or an event that lacks something.
-    """
+def make_scenario(document: dict[str, Any], where: str) -> Scenario:
+    """Validate a scenario's values, or raise a RepositoryError that starts with `where`."""
     try:
-        story = Story.model_validate(document)
+        scenario = Scenario.model_validate(document)
     except ValidationError as error:
         first = error.errors()[0]
-        place = ".".join(str(x) for x in first["loc"])
-        words = str(first["msg"]).removeprefix("Value error, ")
-        raise RepositoryError(f"{where}: {place}: {words}") from error
-    if story.start.tzinfo is None:
-        return story.model_copy(update={"start": story.start.replace(tzinfo=UTC)})
-    return story
+        location = ".".join(str(x) for x in first["loc"])
+        message = str(first["msg"]).removeprefix("Value error, ")
+        raise RepositoryError(f"{where}: {location}: {message}") from error
+    if scenario.start.tzinfo is None:
+        return scenario.model_copy(update={"start": scenario.start.replace(tzinfo=UTC)})
+    return scenario
 
 
-def _time(text: str) -> datetime | timedelta:
-    """A duration or a moment; pydantic wants its own kind of error."""
+def _parse_time(text: str) -> datetime | timedelta:
+    """Parse a duration or a timestamp. Errors are ValueErrors, as pydantic requires."""
     try:
         return duration(text) if text[-1:].isalpha() and "T" not in text else moment(text)
     except UsageError as error:

@@ -1,4 +1,28 @@
-"""Simulate how events and time change a cluster's repositories."""
+"""Simulate how events and time change a cluster's repositories.
+
+A message arrives at once, unless its receiver is stopped or disconnected; then it waits, in order.
+
+Source: Hughson's deck, "WMQ Cluster Architecture" (steps 1 to 11), "First MQOPEN of a Queue",
+"Cluster Topics", "Deleting objects", and the sections cited in `model`. Where the deck is silent,
+the simulation assumes:
+
+- An owner publishes to two full repositories, and the first forwards the record to all others
+  (step 9). A full repository sends its own objects to all others itself.
+- Both full repositories that hold a subscription report each change.
+- A message carries one record. A subscription without a match gets no answer, and remains.
+- A partial repository ignores records that it did not request, unless they go to all members.
+- After a join or refresh, both full repositories send the queue manager all full repositories,
+  and in a publish/subscribe cluster all queue managers and topics. A full repository does the same
+  when it hears again from a member that it forgot in its own REFRESH CLUSTER.
+- Two queue managers that both change CONNAME while disconnected cannot reconnect. REFRESH CLUSTER
+  on either connects them, because its manual CLUSSDR has the new CONNAME.
+- RESET CLUSTER removes what the owner has published so far. Only the owner's REFRESH CLUSTER, or
+  joining again, restores it, which is why the deck advises REFRESH after a mistaken RESET.
+- A queue manager restored from a backup continues with the version numbers of that time. Others
+  treat its updates as outdated until REFRESH CLUSTER.
+- After REFRESH CLUSTER, a full repository copies everything from another running one. If there is
+  none, it starts empty and fills as the members publish.
+"""
 
 import heapq
 from collections import deque
@@ -14,47 +38,32 @@ from clwl_spark.analyses.repository.model import (
     Event,
     EventKind,
     Interest,
-    Key,
-    Message,
     MessageKind,
     Node,
+    ObjectKey,
     Periods,
     RecordKind,
     RepositoryError,
-    Story,
+    RepositoryMessage,
+    Scenario,
     UnknownReason,
-    arm,
-    send,
-    targets,
+    chosen_repositories,
+    send_message,
+    set_timer,
 )
 
-# MERGED delivery:
-# What repositories do with what they are sent. No Spark.
-#
-# Source: Hughson's deck, "WMQ Cluster Architecture" (steps 1 to 11), "First MQOPEN of a Queue",
-# "Cluster Topics". Choices where it is silent:
-# - Of the two full repositories that an owner publishes to, the first passes the record on to all
-#   others (step 9); a full repository that owns the object tells all others itself.
-# - Each of the two full repositories that a queue manager subscribed with tells it of a change.
-# - One message carries one record. A subscription that nothing matches gets no answer, and stays.
-# - A partial repository passes over what it has not asked for and what nobody tells to all.
-# - A queue manager that joins or refreshes is told of all full repositories by each of its two, and
-#   in a publish/subscribe cluster of every queue manager and topic. So is one that publishes to a
-#   full repository which forgot it by its own REFRESH CLUSTER, and could tell it nothing until
-# then.
 
+def _deliver(cluster: Cluster) -> None:
+    """Deliver all messages in transit, and the replies that they cause.
 
-def deliver(cluster: Cluster) -> None:
-    """Deliver what is on the wire, and what comes of it; what is for a stopped one waits there.
-
-    What has no channel that runs waits where it is.
+    Messages for a stopped or disconnected queue manager wait.
     """
     while cluster.wire:
         message = cluster.wire.popleft()
         node = cluster.nodes[message.to]
         if node.ended is not None:
             continue
-        if is_cut(cluster, message.sender, message.to):
+        if _is_disconnected(cluster, message.sender, message.to):
             cluster.held.append(message)
         elif node.up:
             _receive(cluster, node, message)
@@ -62,137 +71,125 @@ def deliver(cluster: Cluster) -> None:
             node.inbox.append(message)
 
 
-def is_cut(cluster: Cluster, one: str, other: str) -> bool:
-    """Whether no channel runs between two queue managers, given by QMID."""
+def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
+    """Return whether no channel can run between two queue managers, given by QMID."""
     pair = frozenset((one, other))
     return pair in cluster.cut or pair in cluster.strangers
 
 
-def publish(cluster: Cluster, owner: Node, record: CacheRecord) -> None:
-    """An owner tells of one of its objects: two full repositories, or as one all the others."""
+def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> None:
+    """Send an owner's record to its two full repositories, or from a full one to all others."""
     if owner.full:
         for other in cluster.full_repositories(but=owner):
-            send(cluster, MessageKind.BETWEEN_FULL, (owner, other), record)
-        _notify(cluster, owner, record)
+            send_message(cluster, MessageKind.BETWEEN_FULL, (owner, other), record)
+        _notify_subscribers(cluster, owner, record)
         return
-    for position, full in enumerate(targets(cluster, owner)):
+    for position, full in enumerate(chosen_repositories(cluster, owner)):
         cluster.sent[MessageKind.PUBLICATION] += 1
-        message = Message(
+        message = RepositoryMessage(
             MessageKind.PUBLICATION, owner.qmid, full.qmid, record, pass_on=position == 0
         )
         cluster.wire.append(message)
 
 
-def subscribe(cluster: Cluster, node: Node, want: Interest) -> None:
-    """Ask the two full repositories for an object, now and whenever it changes."""
-    node.wants[want] = cluster.now
-    arm(cluster, node, want, cluster.now + cluster.periods.resubscribe)
-    for full in targets(cluster, node):
-        send(cluster, MessageKind.SUBSCRIPTION, (node, full), want)
+def _subscribe(cluster: Cluster, node: Node, interest: Interest) -> None:
+    """Subscribe to an object at the queue manager's two full repositories, and schedule renewal."""
+    node.subscriptions[interest] = cluster.now
+    set_timer(cluster, node, interest, cluster.now + cluster.periods.resubscribe)
+    for full in chosen_repositories(cluster, node):
+        send_message(cluster, MessageKind.SUBSCRIPTION, (node, full), interest)
 
 
-def forget(node: Node, key: Key, why: UnknownReason, cluster: Cluster) -> None:
-    """Take an object out of what a queue manager knows."""
+def _drop_record(node: Node, key: ObjectKey, why: UnknownReason, cluster: Cluster) -> None:
+    """Remove an object from a queue manager's cache, and record why and when."""
     del node.cache[key]
     del node.learned[key]
     node.forgotten[key] = (why, cluster.now)
 
 
-def _receive(cluster: Cluster, node: Node, message: Message) -> None:
-    """One message at a queue manager that runs."""
+def _receive(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
+    """Process one message on a running queue manager: a removal, a subscription or a record."""
     sender = cluster.nodes[message.sender]
     if message.kind is MessageKind.REMOVAL:
-        remove_owner(cluster, node, *message.body)
+        _remove_owner(cluster, node, *message.body)
     elif message.kind is MessageKind.SUBSCRIPTION:
-        _answer(cluster, node, sender, message.body)
+        _answer_subscription(cluster, node, sender, message.body)
     else:
-        _learn(cluster, node, sender, message)
+        _receive_record(cluster, node, sender, message)
 
 
-def _answer(cluster: Cluster, full: Node, sender: Node, want: Interest) -> None:
-    """A full repository notes a subscription and answers with what it knows of it.
+def _answer_subscription(cluster: Cluster, full: Node, sender: Node, interest: Interest) -> None:
+    """Register a subscription on a full repository, and reply with the matching records.
 
-    That something was deleted is told as well: after its own REFRESH CLUSTER it could tell nobody
-    of it, since it had forgotten who had asked.
+    Deletions are included: after its own REFRESH CLUSTER, it had no subscribers to report them to.
     """
     if not full.full:
         return
-    full.subscribers.setdefault(want, {})[sender.qmid] = cluster.now
-    keys = [Key(*want, owner) for owner in cluster.nodes if owner != sender.qmid]
+    full.subscribers.setdefault(interest, {})[sender.qmid] = cluster.now
+    keys = [ObjectKey(*interest, owner) for owner in cluster.nodes if owner != sender.qmid]
     for records in (full.own, full.cache, full.deleted):
         for key in filter(records.__contains__, keys):
-            send(cluster, MessageKind.ANSWER, (full, sender), records[key])
+            send_message(cluster, MessageKind.ANSWER, (full, sender), records[key])
 
 
-def _learn(cluster: Cluster, node: Node, sender: Node, message: Message) -> None:
-    """A record at a queue manager: it keeps news, and as a full repository passes it on."""
+def _receive_record(cluster: Cluster, node: Node, sender: Node, message: RepositoryMessage) -> None:
+    """Accept a record if it is newer; on a full repository, also register its publisher."""
     record: CacheRecord = message.body
     direct = node.full and message.kind is MessageKind.PUBLICATION
-    is_member = sender.qmid in _members(cluster, node)
+    is_member = sender.qmid in _current_members(cluster, node)
     if direct:
         node.members[sender.qmid] = cluster.now
-    if _concerns_nobody(node, record) or _is_left_over(node, sender, message):
+    if _is_own_or_removed(node, record) or _is_obsolete_answer(node, sender, message):
         return
     cached = node.cache.get(record.key) or node.deleted.get(record.key)
     if cached is None or record.order > cached.order:
-        _take_news(cluster, node, message)
-    if direct:
-        _greet(
-            cluster,
-            node,
-            sender,
-            is_known=is_member or sender.full,
-            arrives=_arrives(record, cached),
-        )
-
-
-def _greet(cluster: Cluster, node: Node, sender: Node, *, is_known: bool, arrives: bool) -> None:
-    """A full repository tells who publishes to it what it is to know."""
-    if arrives:
+        _apply_update(cluster, node, message)
+    if direct and _is_join_or_refresh(record, cached):
         _welcome(cluster, node, sender)
-    elif not is_known:
-        _introduce(cluster, node, sender)
+    elif direct and not (is_member or sender.full):
+        _send_broadcast_records(cluster, node, sender)
 
 
-def _concerns_nobody(node: Node, record: CacheRecord) -> bool:
-    """Whether a record is about an own object, or of an owner removed by RESET CLUSTER."""
+def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
+    """Return whether the record is the node's own, or from an owner removed by RESET CLUSTER."""
     owner = record.key.owner
     return owner == node.qmid or record.incarnation <= node.removed.get(owner, 0)
 
 
-def _is_left_over(node: Node, sender: Node, message: Message) -> bool:
-    """Whether a partial repository is told what it asked for before its REFRESH CLUSTER.
+def _is_obsolete_answer(node: Node, sender: Node, message: RepositoryMessage) -> bool:
+    """Return whether a record answers a subscription that REFRESH CLUSTER has since cancelled.
 
-    What waited for a full repository that was stopped is answered late. Kept, such a record would
-    be told of no more: its subscription went with the REFRESH.
+    A full repository that was stopped answers late. Such a record would never be updated.
     """
     record: CacheRecord = message.body
-    if node.full or record.wanted_by() in node.wants or record.key in node.cache:
+    if node.full or record.interest() in node.subscriptions or record.key in node.cache:
         return False
     if record.key.kind is RecordKind.QUEUE:
         return True
-    told_to_all = record.key.kind is RecordKind.TOPIC or is_full_repository(record)
-    return not told_to_all and not sender.knows_topics()
+    is_broadcast = record.key.kind is RecordKind.TOPIC or _is_full_repository(record)
+    return not is_broadcast and not sender.knows_topics()
 
 
-def _take_news(cluster: Cluster, node: Node, message: Message) -> None:
-    """News at a queue manager, kept and passed on, or followed up with a question."""
+def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
+    """Store a newer record. A full repository distributes it; a partial one looks up its owner."""
     record: CacheRecord = message.body
     first_topic = record.key.kind is RecordKind.TOPIC and not node.knows_topics()
     cached = node.cache.get(record.key)
-    _keep(cluster, node, record)
+    _store_record(cluster, node, record)
     if not node.full:
-        _find_owner(cluster, node, record)
+        _subscribe_to_owner(cluster, node, record)
         return
-    _pass_on(cluster, node, message)
+    _forward_publication(cluster, node, message)
     if first_topic and not record.deleted:
-        introduce_all(cluster, node)
-    # Those who were told of a full repository are told that it is none any more.
-    _notify(cluster, node, record, to_all=cached is not None and is_full_repository(cached))
+        _broadcast_members(cluster, node)
+    # All members have a full repository's record, so all must hear of its demotion.
+    _notify_subscribers(
+        cluster, node, record, to_all=cached is not None and _is_full_repository(cached)
+    )
 
 
-def _keep(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Hold the news; a deletion is held as such, so that older news do not bring it back."""
+def _store_record(cluster: Cluster, node: Node, record: CacheRecord) -> None:
+    """Cache a record. A deletion is kept too, so that an older update cannot restore the object."""
     if record.deleted:
         node.deleted[record.key] = record
         node.cache.pop(record.key, None)
@@ -204,209 +201,200 @@ def _keep(cluster: Cluster, node: Node, record: CacheRecord) -> None:
     node.cache[record.key] = record
     node.had_topics |= record.key.kind is RecordKind.TOPIC
     node.learned.setdefault(record.key, cluster.now)
-    arm(cluster, node, record.key, record.expires(cluster.periods))
+    set_timer(cluster, node, record.key, record.expires(cluster.periods))
 
 
-def _pass_on(cluster: Cluster, full: Node, message: Message) -> None:
-    """What an owner published goes to the other full repositories."""
+def _forward_publication(cluster: Cluster, full: Node, message: RepositoryMessage) -> None:
+    """Forward a publication to the other full repositories, if it is marked for forwarding."""
     if not message.pass_on:
         return
     for other in cluster.full_repositories(but=full):
-        send(cluster, MessageKind.BETWEEN_FULL, (full, other), message.body)
+        send_message(cluster, MessageKind.BETWEEN_FULL, (full, other), message.body)
 
 
-def _notify(cluster: Cluster, full: Node, record: CacheRecord, *, to_all: bool = False) -> None:
-    """Tell those who turn to this full repository and care for the object, or all of them."""
-    for node in list(_interested(cluster, full, record, to_all=to_all)):
+def _notify_subscribers(
+    cluster: Cluster, full: Node, record: CacheRecord, *, to_all: bool = False
+) -> None:
+    """Send a record from a full repository to the partial repositories that must receive it."""
+    for node in list(_recipients(cluster, full, record, to_all=to_all)):
         if node.qmid != record.key.owner and not node.full and node.ended is None:
-            send(cluster, MessageKind.NOTICE, (full, node), record)
+            send_message(cluster, MessageKind.NOTICE, (full, node), record)
 
 
-def _interested(
+def _recipients(
     cluster: Cluster, full: Node, record: CacheRecord, *, to_all: bool
 ) -> Iterator[Node]:
-    """Subscribers; for topics, full repositories and in pub/sub clusters all its members.
+    """Return the record's current subscribers, plus all members if it is broadcast.
 
-    Those who were told of a queue manager by reason of a topic are told of it when that is gone,
-    too: that it has left, above all. A partial repository passes over what it does not hold.
-    Those who have not renewed for too long are not among them.
+    Topics and full repositories are broadcast. So are queue managers once there has been a topic:
+    members that received one must hear that it left, even after the topic is deleted.
     """
     oldest = cluster.now - cluster.periods.expiry
-    subscribers = full.subscribers.get(record.wanted_by(), {})
+    subscribers = full.subscribers.get(record.interest(), {})
     renewed = [qmid for qmid, at in subscribers.items() if at > oldest]
     is_qmgr = record.key.kind is RecordKind.QMGR
     if (
         to_all
         or record.key.kind is RecordKind.TOPIC
-        or is_full_repository(record)
+        or _is_full_repository(record)
         or (is_qmgr and full.had_topics)
     ):
-        renewed += _members(cluster, full)
+        renewed += _current_members(cluster, full)
     return (cluster.nodes[qmid] for qmid in dict.fromkeys(renewed))
 
 
-def _members(cluster: Cluster, full: Node) -> list[str]:
-    """QMIDs of those who published to a full repository, not too long ago."""
+def _current_members(cluster: Cluster, full: Node) -> list[str]:
+    """Return the QMIDs that have published to a full repository within the expiry period."""
     oldest = cluster.now - cluster.periods.expiry
     return [qmid for qmid, at in full.members.items() if at > oldest]
 
 
-def _find_owner(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """A partial repository that knows an object needs a channel to its owner, if necessary.
+def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> None:
+    """Subscribe to the queue manager that owns a record, if its CLUSRCVR is needed.
 
-    Of an owner that is no full repository any more it was told as one; now it has to ask.
+    This includes a demoted full repository, whose record is no longer broadcast.
     """
     if record.deleted:
         return
     if record.key.kind is RecordKind.QMGR:
-        known = is_full_repository(record) or node.knows_topics() or not _uses(node, record)
+        is_covered = (
+            _is_full_repository(record)
+            or node.knows_topics()
+            or not _subscribes_to_objects_of(node, record)
+        )
     else:
-        known = any(
+        is_covered = any(
             x.kind is RecordKind.QMGR and x.owner == record.key.owner
             for x in (*node.cache, *node.own)
         )
-    want = Interest(RecordKind.QMGR, record.qmgr)
-    if not known and want not in node.wants:
-        subscribe(cluster, node, want)
+    interest = Interest(RecordKind.QMGR, record.qmgr)
+    if not is_covered and interest not in node.subscriptions:
+        _subscribe(cluster, node, interest)
 
 
-def _uses(node: Node, owner: CacheRecord) -> bool:
-    """Whether a queue manager has asked for an object of another one."""
-    own = (x for x in node.cache if x.owner == owner.key.owner and x.kind is not RecordKind.QMGR)
-    return any(Interest(x.kind, x.name) in node.wants for x in own)
+def _subscribes_to_objects_of(node: Node, owner: CacheRecord) -> bool:
+    """Return whether the node subscribes to a cached queue or topic of this owner."""
+    keys = (x for x in node.cache if x.owner == owner.key.owner and x.kind is not RecordKind.QMGR)
+    return any(Interest(x.kind, x.name) in node.subscriptions for x in keys)
 
 
-def _arrives(record: CacheRecord, cached: CacheRecord | None) -> bool:
-    """Whether a publication is that of a queue manager that joins or has refreshed."""
+def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool:
+    """Return whether a published record shows that its queue manager joined or refreshed."""
     if record.key.kind is not RecordKind.QMGR or record.deleted:
         return False
     return record.version == 1 if cached is None else record.incarnation > cached.incarnation
 
 
 def _welcome(cluster: Cluster, full: Node, newcomer: Node) -> None:
-    """Tell a queue manager that joins or has refreshed what it needs from the start.
+    """Cancel the old subscriptions of a member that joined or refreshed, and introduce it."""
+    for subscribers in full.subscribers.values():
+        subscribers.pop(newcomer.qmid, None)
+    _send_broadcast_records(cluster, full, newcomer)
 
-    Queue managers (QMGR) sort before topics, so that nobody has to ask for a topic's owner.
+
+def _send_broadcast_records(cluster: Cluster, full: Node, newcomer: Node) -> None:
+    """Send a member the full repositories, and in a pub/sub cluster all members and topics.
+
+    Queue managers sort before topics, so that the member need not look up a topic's owner.
     """
-    for wanted in full.subscribers.values():
-        wanted.pop(newcomer.qmid, None)
-    _introduce(cluster, full, newcomer)
-
-
-def _introduce(cluster: Cluster, full: Node, newcomer: Node) -> None:
-    """Tell a queue manager what is told to all."""
-    everything = full.knows_topics()
+    is_pubsub = full.knows_topics()
     for record in sorted(full.all_known(), key=lambda record: record.key):
-        pushed = everything and record.key.kind is not RecordKind.QUEUE
-        if record.key.owner != newcomer.qmid and (pushed or is_full_repository(record)):
-            send(cluster, MessageKind.WELCOME, (full, newcomer), record)
+        pushed = is_pubsub and record.key.kind is not RecordKind.QUEUE
+        if record.key.owner != newcomer.qmid and (pushed or _is_full_repository(record)):
+            send_message(cluster, MessageKind.WELCOME, (full, newcomer), record)
 
 
-def is_full_repository(record: CacheRecord) -> bool:
-    """Whether it is the record of a full repository."""
+def _is_full_repository(record: CacheRecord) -> bool:
+    """Return whether the record describes a queue manager that is a full repository."""
     return record.key.kind is RecordKind.QMGR and record.attributes.get("qmtype") == "REPOS"
 
 
-def introduce_all(cluster: Cluster, full: Node) -> None:
-    """The first topic: from now on every queue manager knows every other one."""
+def _broadcast_members(cluster: Cluster, full: Node) -> None:
+    """Send every partial repository's record to all members, when the first topic appears."""
     qmgrs = [
-        x for x in full.all_known() if x.key.kind is RecordKind.QMGR and not is_full_repository(x)
+        x for x in full.all_known() if x.key.kind is RecordKind.QMGR and not _is_full_repository(x)
     ]
     for qmid in full.members:
         for record in qmgrs:
             member = cluster.nodes[qmid]
             if record.key.owner != qmid and member.ended is None and not member.full:
-                send(cluster, MessageKind.NOTICE, (full, member), record)
+                send_message(cluster, MessageKind.NOTICE, (full, member), record)
 
 
-def remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) -> None:
-    """Forget everything that an owner has up to an incarnation, and what it subscribed to."""
+def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) -> None:
+    """Apply RESET CLUSTER: drop an owner's records up to an incarnation, and its subscriptions."""
     node.removed[owner] = max(incarnation, node.removed.get(owner, 0))
     for key in [key for key in node.cache if key.owner == owner]:
         if node.cache[key].incarnation <= incarnation:
-            forget(node, key, UnknownReason.RESET, cluster)
+            _drop_record(node, key, UnknownReason.RESET, cluster)
     node.members.pop(owner, None)
-    for wanted in node.subscribers.values():
-        wanted.pop(owner, None)
+    for subscribers in node.subscribers.values():
+        subscribers.pop(owner, None)
 
 
-# MERGED renewal:
-# What time does to a cluster: owners publish again, subscribers ask again, old news expire.
-#
-# Source: Hughson's deck, "Considerations for Full Repositories" (30 days), "Cluster Topic Hosts"
-# (27
-# and 30 days), "Incorrectly deleted queue managers" (90 days); `words.Periods`.
-
-
-def let_pass(cluster: Cluster, until: datetime) -> None:
-    """Let time pass: owners publish and subscribers subscribe again, what is too old expires."""
+def advance_time(cluster: Cluster, until: datetime) -> None:
+    """Advance the clock, running the renewals and expiries that fall due on the way."""
     while cluster.timers and cluster.timers[0][0] <= until:
-        due, _, qmid, what = heapq.heappop(cluster.timers)
+        due, _, qmid, subject = heapq.heappop(cluster.timers)
         cluster.now = due
-        cluster.armed.discard((qmid, what))
+        cluster.armed.discard((qmid, subject))
         node = cluster.nodes[qmid]
         if node.ended is None:
-            look_at(cluster, node, what)
-        deliver(cluster)
+            _renew_or_expire(cluster, node, subject)
+        _deliver(cluster)
     cluster.now = until
 
 
-def look_at(cluster: Cluster, node: Node, what: Key | Interest) -> None:
-    """A timer went off: renew or expire what it is for, or look again later."""
-    if isinstance(what, Interest):
-        _renew_subscription(cluster, node, what)
-    elif what in node.own:
-        _renew_publication(cluster, node, what)
-    elif what in node.cache:
-        expires = node.cache[what].expires(cluster.periods)
+def _renew_or_expire(cluster: Cluster, node: Node, subject: ObjectKey | Interest) -> None:
+    """Renew or expire a record or subscription if it is due; otherwise set its timer again."""
+    if isinstance(subject, Interest):
+        _renew_subscription(cluster, node, subject)
+    elif subject in node.own:
+        _renew_publication(cluster, node, subject)
+    elif subject in node.cache:
+        expires = node.cache[subject].expires(cluster.periods)
         if expires <= cluster.now:
-            forget(node, what, UnknownReason.EXPIRED, cluster)
+            _drop_record(node, subject, UnknownReason.EXPIRED, cluster)
         else:
-            arm(cluster, node, what, expires)
+            set_timer(cluster, node, subject, expires)
 
 
-def _renew_subscription(cluster: Cluster, node: Node, want: Interest) -> None:
-    """Subscribe again when it is time; a stopped queue manager does so when it starts."""
-    if want not in node.wants or node.full:
+def _renew_subscription(cluster: Cluster, node: Node, interest: Interest) -> None:
+    """Subscribe again if renewal is due. A stopped queue manager does so when it starts."""
+    if interest not in node.subscriptions or node.full:
         return
-    due = node.wants[want] + cluster.periods.resubscribe
+    due = node.subscriptions[interest] + cluster.periods.resubscribe
     if due > cluster.now:
-        arm(cluster, node, want, due)
+        set_timer(cluster, node, interest, due)
     elif node.up:
-        subscribe(cluster, node, want)
+        _subscribe(cluster, node, interest)
 
 
-def _renew_publication(cluster: Cluster, node: Node, key: Key) -> None:
-    """Publish an unchanged object again when it is time; a stopped one does so when it starts."""
+def _renew_publication(cluster: Cluster, node: Node, key: ObjectKey) -> None:
+    """Republish an unchanged object if that is due. A stopped owner does so when it starts."""
     due = node.own[key].published + cluster.periods.republish
     if due > cluster.now:
-        arm(cluster, node, key, due)
+        set_timer(cluster, node, key, due)
     elif node.up:
-        say(cluster, node, node.own[key])
+        _publish(cluster, node, node.own[key])
 
 
-def say(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Publish an own object as of now; a stopped queue manager will when it starts."""
+def _publish(cluster: Cluster, node: Node, record: CacheRecord) -> None:
+    """Stamp an owner's record with the current time, publish it, and schedule its renewal."""
     if not record.deleted:
         stamped = replace(record, published=cluster.now, incarnation=node.incarnation)
         node.own[record.key] = stamped
-        arm(cluster, node, record.key, cluster.now + cluster.periods.republish)
+        set_timer(cluster, node, record.key, cluster.now + cluster.periods.republish)
     else:
         stamped = replace(record, published=cluster.now)
-    publish(cluster, node, stamped)
-
-
-# MERGED definitions:
-# What a queue manager defines, alters, deletes and opens. No Spark.
-#
-# Source: Hughson's deck, "First MQOPEN of a Queue", "Deleting objects".
+    _send_publication(cluster, node, stamped)
 
 
 CONNAME: Final = "conname"
 
 
-def running(cluster: Cluster, event: Event) -> Node:
-    """The event's queue manager, which has to run."""
+def _running_node(cluster: Cluster, event: Event) -> Node:
+    """Return the event's queue manager, or raise RepositoryError if it is stopped."""
     node = cluster.node(str(event.qmgr))
     if not node.up:
         raise RepositoryError(
@@ -416,10 +404,10 @@ def running(cluster: Cluster, event: Event) -> Node:
     return node
 
 
-def define(cluster: Cluster, event: Event) -> None:
-    """DEFINE of a queue or topic; the first topic makes all queue managers known to all."""
-    node = running(cluster, event)
-    key = Key(*event.want, node.qmid)
+def _define_object(cluster: Cluster, event: Event) -> None:
+    """Define and publish a queue or topic. The first topic announces all members to each other."""
+    node = _running_node(cluster, event)
+    key = ObjectKey(*event.interest, node.qmid)
     if key in node.own:
         raise RepositoryError(
             f"cannot define {key.name} on {node.name}: it already exists. To change it, use an "
@@ -427,64 +415,65 @@ def define(cluster: Cluster, event: Event) -> None:
         )
     first_topic = key.kind is RecordKind.TOPIC and not node.knows_topics()
     node.had_topics |= key.kind is RecordKind.TOPIC
-    write(cluster, node, key, event.attributes)
+    _publish_new_version(cluster, node, key, event.attributes)
     if node.full and first_topic:
-        introduce_all(cluster, node)
+        _broadcast_members(cluster, node)
 
 
-def alter(cluster: Cluster, event: Event) -> None:
-    """ALTER of an own object; what is not named stays."""
-    node = running(cluster, event)
-    key = _own_key(node, event)
-    write(cluster, node, key, {**node.own[key].attributes, **event.attributes})
+def _alter_object(cluster: Cluster, event: Event) -> None:
+    """Publish a new version of an object with the event's attributes; the others are unchanged."""
+    node = _running_node(cluster, event)
+    key = _defined_key(node, event)
+    _publish_new_version(cluster, node, key, {**node.own[key].attributes, **event.attributes})
 
 
-def delete(cluster: Cluster, event: Event) -> None:
-    """DELETE of an own object."""
-    node = running(cluster, event)
-    delete_key(cluster, node, _own_key(node, event))
+def _delete_object(cluster: Cluster, event: Event) -> None:
+    """Delete the event's queue or topic from its owner."""
+    node = _running_node(cluster, event)
+    _publish_deletion(cluster, node, _defined_key(node, event))
 
 
-def alter_conname(cluster: Cluster, event: Event) -> None:
-    """The CONNAME of its CLUSRCVR is another one from now on."""
-    node = running(cluster, event)
-    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
-    write(cluster, node, own.key, {**own.attributes, CONNAME: f"altered {cluster.now:%Y-%m-%d}"})
+def _alter_conname(cluster: Cluster, event: Event) -> None:
+    """Publish a new CONNAME for the queue manager's CLUSRCVR."""
+    node = _running_node(cluster, event)
+    own = node.qmgr_record()
+    _publish_new_version(
+        cluster, node, own.key, {**own.attributes, CONNAME: f"altered {cluster.now:%Y-%m-%d}"}
+    )
 
 
-def open_object(cluster: Cluster, event: Event) -> None:
-    """MQOPEN: a partial repository subscribes the first time.
-
-    Source: Hughson's deck, "First MQOPEN of a Queue".
-    """
-    node = running(cluster, event)
-    defined_here = Key(*event.want, node.qmid) in node.own
-    if not node.full and not defined_here and event.want not in node.wants:
-        subscribe(cluster, node, event.want)
+def _open_object(cluster: Cluster, event: Event) -> None:
+    """Simulate MQOPEN: a partial repository subscribes when it first opens a remote object."""
+    node = _running_node(cluster, event)
+    defined_here = ObjectKey(*event.interest, node.qmid) in node.own
+    if not node.full and not defined_here and event.interest not in node.subscriptions:
+        _subscribe(cluster, node, event.interest)
 
 
-def write(cluster: Cluster, node: Node, key: Key, attributes: dict[str, Any]) -> None:
-    """A new version of an own object."""
+def _publish_new_version(
+    cluster: Cluster, node: Node, key: ObjectKey, attributes: dict[str, Any]
+) -> None:
+    """Create and publish the next version of one of the node's objects."""
     version = _next_version(cluster, node, key)
     cluster.changed.setdefault(key, []).append((version, cluster.now))
-    say(
+    _publish(
         cluster,
         node,
         CacheRecord(key, node.name, node.incarnation, version, cluster.now, attributes),
     )
 
 
-def delete_key(cluster: Cluster, node: Node, key: Key) -> None:
-    """The last version of an own object says that it is no more."""
+def _publish_deletion(cluster: Cluster, node: Node, key: ObjectKey) -> None:
+    """Remove one of the node's objects, and publish its deletion as the last version."""
     version = _next_version(cluster, node, key)
     cluster.changed[key].append((version, cluster.now))
-    gone = replace(node.own.pop(key), version=version, deleted=True)
-    say(cluster, node, gone)
+    deletion = replace(node.own.pop(key), version=version, deleted=True)
+    _publish(cluster, node, deletion)
 
 
-def _own_key(node: Node, event: Event) -> Key:
-    """The own object that the event names."""
-    key = Key(*event.want, node.qmid)
+def _defined_key(node: Node, event: Event) -> ObjectKey:
+    """Return the key of the event's object, or raise RepositoryError if it is not defined."""
+    key = ObjectKey(*event.interest, node.qmid)
     if key not in node.own:
         raise RepositoryError(
             f"cannot {event.do.value} {key.name}, because queue manager {node.name} does not "
@@ -493,30 +482,21 @@ def _own_key(node: Node, event: Event) -> Key:
     return key
 
 
-def _next_version(cluster: Cluster, node: Node, key: Key) -> int:
-    """The version after the owner's, which may be behind what others hold after a restore."""
+def _next_version(cluster: Cluster, node: Node, key: ObjectKey) -> int:
+    """Return the owner's next version number, which may lag behind others' after a restore."""
     own = node.own.get(key)
     return (len(cluster.changed.get(key, [])) if own is None else own.version) + 1
 
 
-# MERGED connections:
-# Whether channels run between two queue managers, and what waits for them. No Spark.
-#
-# Source: Hughson's deck. A choice where it is silent: two queue managers that both have a new
-# CONNAME and were not connected meanwhile know only each other's old one; REFRESH CLUSTER on
-# either,
-# whose manual CLUSSDR has the new one, connects them.
-
-
-def disconnect(cluster: Cluster, event: Event) -> None:
-    """No channel runs between the two."""
-    one, other = _pair(cluster, event)
+def _disconnect(cluster: Cluster, event: Event) -> None:
+    """Stop the channels between the event's two queue managers."""
+    one, other = _event_nodes(cluster, event)
     cluster.cut.add(frozenset((one.qmid, other.qmid)))
 
 
-def connect(cluster: Cluster, event: Event) -> None:
-    """The channels between the two run again, and what waited for them goes."""
-    one, other = _pair(cluster, event)
+def _connect(cluster: Cluster, event: Event) -> None:
+    """Reconnect two queue managers, unless each has an outdated CONNAME for the other."""
+    one, other = _event_nodes(cluster, event)
     pair = frozenset((one.qmid, other.qmid))
     if pair not in cluster.cut:
         raise RepositoryError(
@@ -526,17 +506,17 @@ def connect(cluster: Cluster, event: Event) -> None:
     cluster.cut.remove(pair)
     if all(_has_old_conname(x, y) for x, y in ((one, other), (other, one))):
         cluster.strangers.add(pair)
-    _release_held(cluster)
+    _retry_held_messages(cluster)
 
 
-def find_strangers(cluster: Cluster, node: Node) -> None:
-    """REFRESH CLUSTER finds those again by the manual CLUSSDRs, which have the new CONNAMEs."""
+def _reconnect_by_manual_senders(cluster: Cluster, node: Node) -> None:
+    """Reconnect the node to those whose new CONNAME it missed, as REFRESH CLUSTER does."""
     cluster.strangers = {pair for pair in cluster.strangers if node.qmid not in pair}
-    _release_held(cluster)
+    _retry_held_messages(cluster)
 
 
-def purge(cluster: Cluster, event: Event) -> None:
-    """What waits for it is removed: on its command queue, and on others' transmission queues."""
+def _purge_messages(cluster: Cluster, event: Event) -> None:
+    """Delete the repository messages for a queue manager from its command queue and all xmitqs."""
     node = cluster.node(str(event.qmgr))
     lost = len(node.inbox) + sum(x.to == node.qmid for x in cluster.held)
     if not lost:
@@ -548,8 +528,8 @@ def purge(cluster: Cluster, event: Event) -> None:
     cluster.held = deque(x for x in cluster.held if x.to != node.qmid)
 
 
-def _pair(cluster: Cluster, event: Event) -> tuple[Node, Node]:
-    """The two queue managers of the event."""
+def _event_nodes(cluster: Cluster, event: Event) -> tuple[Node, Node]:
+    """Return the two queue managers of a connect or disconnect event."""
     one, other = cluster.node(str(event.qmgr)), cluster.node(str(event.of))
     if one is other:
         raise RepositoryError(
@@ -560,32 +540,20 @@ def _pair(cluster: Cluster, event: Event) -> tuple[Node, Node]:
 
 
 def _has_old_conname(node: Node, other: Node) -> bool:
-    """Whether what a queue manager knows of another one has not its present CONNAME."""
-    key = Key(RecordKind.QMGR, other.name, other.qmid)
-    known, own = node.cache.get(key), other.own[key]
-    return known is not None and known.attributes.get(CONNAME) != own.attributes.get(CONNAME)
+    """Return whether the node's record of another queue manager has an outdated CONNAME."""
+    current = other.qmgr_record()
+    cached = node.cache.get(current.key)
+    return cached is not None and cached.attributes.get(CONNAME) != current.attributes.get(CONNAME)
 
 
-def _release_held(cluster: Cluster) -> None:
-    """What waited for a channel is on its way; what still has none waits again."""
+def _retry_held_messages(cluster: Cluster) -> None:
+    """Resend the messages that waited for a channel; delivery holds them again if necessary."""
     cluster.wire.extend(cluster.held)
     cluster.held.clear()
 
 
-# MERGED membership:
-# How queue managers come, stop, change their part in a cluster, and go. No Spark.
-#
-# Source: Hughson's deck. Choices where it is silent:
-# - RESET CLUSTER removes what the owner has published so far; only its REFRESH CLUSTER (or joining
-#   anew) brings it back, which is why the seed names a mistaken RESET as a reason for REFRESH.
-# - A queue manager that goes back to a backup goes on with the versions of that time, so its news
-#   are older than what others hold, until REFRESH CLUSTER.
-# - REFRESH CLUSTER on a full repository asks another running one for everything; alone it starts
-#   empty, and hears of the others again as they publish.
-
-
-def join(cluster: Cluster, event: Event) -> None:
-    """A queue manager joins: its CLUSRCVR is published, and it hears of the full repositories."""
+def _join_cluster(cluster: Cluster, event: Event) -> None:
+    """Add a queue manager to the cluster, and publish its CLUSRCVR."""
     name = str(event.qmgr)
     if any(node.name == name for node in cluster.alive()):
         raise RepositoryError(
@@ -609,39 +577,39 @@ def join(cluster: Cluster, event: Event) -> None:
     node = Node(name, qmid, event.full, event.prefers)
     cluster.nodes[qmid] = node
     if node.full:
-        _fetch_all(cluster, node)
-    words = {"suspended": False, **event.attributes, "qmtype": _qmtype(node)}
-    write(cluster, node, Key(RecordKind.QMGR, name, qmid), words)
+        _copy_full_repository(cluster, node)
+    attributes = {"suspended": False, **event.attributes, "qmtype": _qmtype(node)}
+    _publish_new_version(cluster, node, ObjectKey(RecordKind.QMGR, name, qmid), attributes)
 
 
-def leave(cluster: Cluster, event: Event) -> None:
-    """It leaves in good order: every object of its is deleted, itself last."""
-    node = running(cluster, event)
+def _leave_cluster(cluster: Cluster, event: Event) -> None:
+    """Remove a queue manager cleanly: it deletes all its objects, and its CLUSRCVR last."""
+    node = _running_node(cluster, event)
     for key in sorted(node.own, reverse=True):
-        delete_key(cluster, node, key)
-    deliver(cluster)
+        _publish_deletion(cluster, node, key)
+    _deliver(cluster)
     node.ended = cluster.now
 
 
-def lose(cluster: Cluster, event: Event) -> None:
-    """It is deleted without leaving; nobody is told."""
+def _lose_qmgr(cluster: Cluster, event: Event) -> None:
+    """Delete a queue manager without notifying the cluster."""
     cluster.node(str(event.qmgr)).ended = cluster.now
 
 
-def recreate(cluster: Cluster, event: Event) -> None:
-    """It is made anew under the same name: another QMID, so another queue manager."""
+def _recreate_qmgr(cluster: Cluster, event: Event) -> None:
+    """Replace a queue manager with one that has the same name and a new QMID."""
     if any(node.name == event.qmgr for node in cluster.alive()):
-        lose(cluster, event)
-    join(cluster, event)
+        _lose_qmgr(cluster, event)
+    _join_cluster(cluster, event)
 
 
-def stop(cluster: Cluster, event: Event) -> None:
-    """It ends; what is sent to it waits."""
-    running(cluster, event).up = False
+def _stop_qmgr(cluster: Cluster, event: Event) -> None:
+    """Stop a queue manager; its messages wait until it starts."""
+    _running_node(cluster, event).up = False
 
 
-def start(cluster: Cluster, event: Event) -> None:
-    """It runs again: what waited for it arrives, and what is due is renewed."""
+def _start_qmgr(cluster: Cluster, event: Event) -> None:
+    """Start a queue manager, deliver its waiting messages, and run its overdue renewals."""
     node = cluster.node(str(event.qmgr))
     if node.up:
         raise RepositoryError(
@@ -651,25 +619,27 @@ def start(cluster: Cluster, event: Event) -> None:
     node.up = True
     cluster.wire.extend(node.inbox)
     node.inbox.clear()
-    deliver(cluster)
-    if node.remake:
-        _turn_elsewhere(cluster, node)
+    _deliver(cluster)
+    if node.must_register:
+        _register_again(cluster, node)
     for key in list(node.own):
-        look_at(cluster, node, key)
-    for want in list(node.wants):
-        look_at(cluster, node, want)
+        _renew_or_expire(cluster, node, key)
+    for interest in list(node.subscriptions):
+        _renew_or_expire(cluster, node, interest)
 
 
-def suspend(cluster: Cluster, event: Event) -> None:
-    """SUSPEND or RESUME QMGR: its own record says so from now on."""
-    node = running(cluster, event)
-    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
-    write(cluster, node, own.key, {**own.attributes, "suspended": event.do is EventKind.SUSPEND})
+def _suspend_or_resume(cluster: Cluster, event: Event) -> None:
+    """Publish the queue manager's record as suspended or resumed."""
+    node = _running_node(cluster, event)
+    own = node.qmgr_record()
+    _publish_new_version(
+        cluster, node, own.key, {**own.attributes, "suspended": event.do is EventKind.SUSPEND}
+    )
 
 
-def change_role(cluster: Cluster, event: Event) -> None:
-    """ALTER QMGR REPOS: a full repository from now on, or a partial one."""
-    node = running(cluster, event)
+def _promote_or_demote(cluster: Cluster, event: Event) -> None:
+    """Simulate ALTER QMGR REPOS, which makes a queue manager a full or a partial repository."""
+    node = _running_node(cluster, event)
     full = event.do is EventKind.PROMOTE
     if node.full == full:
         raise RepositoryError(
@@ -681,46 +651,40 @@ def change_role(cluster: Cluster, event: Event) -> None:
             f"cannot demote {node.name}: it is the last full repository of {cluster.name}. Promote "
             "another queue manager first"
         )
-    own = node.own[Key(RecordKind.QMGR, node.name, node.qmid)]
+    own = node.qmgr_record()
     node.full = full
     if full:
-        node.wants.clear()
-        _fetch_all(cluster, node)
-    write(cluster, node, own.key, {**own.attributes, "qmtype": _qmtype(node)})
+        node.subscriptions.clear()
+        _copy_full_repository(cluster, node)
+    _publish_new_version(cluster, node, own.key, {**own.attributes, "qmtype": _qmtype(node)})
     if not full:
-        _release(cluster, node)
+        _hand_over_members(cluster, node)
 
 
-def refresh(cluster: Cluster, event: Event) -> None:
-    """REFRESH CLUSTER: forget what others own, tell of the own objects anew.
-
-    Source: Hughson's deck, "Refreshing repository information".
-    """
-    node = running(cluster, event)
+def _refresh_cluster(cluster: Cluster, event: Event) -> None:
+    """Simulate REFRESH CLUSTER: discard the cache, and republish the queue manager's objects."""
+    node = _running_node(cluster, event)
     for key in list(node.cache):
-        forget(node, key, UnknownReason.REFRESHED, cluster)
+        _drop_record(node, key, UnknownReason.REFRESHED, cluster)
     if not node.full:
-        # It no longer asks for what it lacked before, whatever that was for.
+        # The refresh cancels all subscriptions, so it is now the reason for every missing object.
         node.forgotten = dict.fromkeys(node.forgotten, (UnknownReason.REFRESHED, cluster.now))
-    node.wants.clear()
+    node.subscriptions.clear()
     node.subscribers.clear()
     node.members.clear()
     node.removed.clear()
     node.deleted.clear()
     node.incarnation += 1
-    find_strangers(cluster, node)
+    _reconnect_by_manual_senders(cluster, node)
     if node.full:
-        _fetch_all(cluster, node)
+        _copy_full_repository(cluster, node)
     for key in sorted(node.own):
-        say(cluster, node, node.own[key])
+        _publish(cluster, node, node.own[key])
 
 
-def reset(cluster: Cluster, event: Event) -> None:
-    """RESET CLUSTER ACTION(FORCEREMOVE) QMID on a full repository, which tells everybody.
-
-    Source: Hughson's deck, "Incorrectly deleted queue managers".
-    """
-    node = running(cluster, event)
+def _reset_cluster(cluster: Cluster, event: Event) -> None:
+    """Simulate RESET CLUSTER ACTION(FORCEREMOVE) on a full repository, and notify all members."""
+    node = _running_node(cluster, event)
     if not node.full:
         raise RepositoryError(
             f"cannot run RESET CLUSTER on {node.name}: it is not a full repository of "
@@ -736,84 +700,74 @@ def reset(cluster: Cluster, event: Event) -> None:
             f"manager in the cluster. In the --events file, use one of these: {others}"
         )
     body = (qmid, owner.incarnation)
-    remove_owner(cluster, node, *body)
+    _remove_owner(cluster, node, *body)
     for other in cluster.alive():
         if other is not node and other is not owner:
-            send(cluster, MessageKind.REMOVAL, (node, other), body)
+            send_message(cluster, MessageKind.REMOVAL, (node, other), body)
 
 
-def backup(cluster: Cluster, event: Event) -> None:
-    """What it is now can be restored later."""
-    node = running(cluster, event)
+def _back_up_qmgr(cluster: Cluster, event: Event) -> None:
+    """Save a copy of the queue manager's state for a later restore event."""
+    node = _running_node(cluster, event)
     cluster.backups[node.qmid] = deepcopy(node)
 
 
-def restore(cluster: Cluster, event: Event) -> None:
-    """It goes back to its last backup, and runs; its REFRESH CLUSTERs stay counted.
-
-    Source: Hughson's deck, "Refreshing repository information".
-    """
-    now = cluster.node(str(event.qmgr))
-    backup = cluster.backups.get(now.qmid)
-    if backup is None:
+def _restore_qmgr(cluster: Cluster, event: Event) -> None:
+    """Restore a queue manager's last backup and start it; it keeps its current incarnation."""
+    current = cluster.node(str(event.qmgr))
+    saved = cluster.backups.get(current.qmid)
+    if saved is None:
         raise RepositoryError(
-            f"cannot restore {now.name}: it has no backup. Add an earlier backup event to the "
+            f"cannot restore {current.name}: it has no backup. Add an earlier backup event to the "
             "--events file"
         )
-    node = deepcopy(backup)
-    node.incarnation, node.inbox, node.restored = now.incarnation, now.inbox, cluster.now
+    node = deepcopy(saved)
+    node.incarnation, node.inbox, node.restored = current.incarnation, current.inbox, cluster.now
     node.up = False
     cluster.nodes[node.qmid] = node
-    start(cluster, event)
+    _start_qmgr(cluster, event)
     for key in list(node.cache):
-        look_at(cluster, node, key)
+        _renew_or_expire(cluster, node, key)
 
 
-def _release(cluster: Cluster, node: Node) -> None:
-    """Those who turned to what was a full repository turn to others."""
-    turned = {*node.members, *(x for wanted in node.subscribers.values() for x in wanted)}
+def _hand_over_members(cluster: Cluster, node: Node) -> None:
+    """Make the users of a demoted full repository register with the remaining ones."""
+    users = {*node.members, *(x for subscribers in node.subscribers.values() for x in subscribers)}
     node.members.clear()
     node.subscribers.clear()
-    deliver(cluster)
-    for qmid in sorted(turned):
+    _deliver(cluster)
+    for qmid in sorted(users):
         other = cluster.nodes[qmid]
-        other.remake = not other.up
+        other.must_register = not other.up
         if other.up and other.ended is None:
-            _turn_elsewhere(cluster, other)
+            _register_again(cluster, other)
 
 
-def _turn_elsewhere(cluster: Cluster, node: Node) -> None:
-    """Publish everything and subscribe to everything again, with whom it turns to now."""
-    node.remake = False
+def _register_again(cluster: Cluster, node: Node) -> None:
+    """Repeat all the node's publications and subscriptions, with its current full repositories."""
+    node.must_register = False
     for record in list(node.own.values()):
-        say(cluster, node, record)
-    for want in list(node.wants):
-        subscribe(cluster, node, want)
+        _publish(cluster, node, record)
+    for interest in list(node.subscriptions):
+        _subscribe(cluster, node, interest)
 
 
-def _fetch_all(cluster: Cluster, node: Node) -> None:
-    """A full repository that has to learn everything asks the first other one that runs."""
+def _copy_full_repository(cluster: Cluster, node: Node) -> None:
+    """Fill a new or refreshed full repository from the first other one that is running."""
     others = [full for full in cluster.full_repositories(but=node) if full.up]
     for record in [] if not others else list(others[0].all_known()):
-        send(cluster, MessageKind.BETWEEN_FULL, (others[0], node), record)
-    deliver(cluster)
+        send_message(cluster, MessageKind.BETWEEN_FULL, (others[0], node), record)
+    _deliver(cluster)
 
 
 def _qmtype(node: Node) -> str:
     return "REPOS" if node.full else "NORMAL"
 
 
-# MERGED transitions:
-# What each event does to a cluster: one function an event. No Spark.
-#
-# What is sent arrives at once, unless the receiver is stopped: then it waits, in order.
+def play(story: Scenario, until: datetime | None = None, periods: Periods | None = None) -> Cluster:
+    """Return the cluster's state after a scenario's events up to `until`, or after the last one.
 
-
-def play(story: Story, until: datetime | None = None, periods: Periods | None = None) -> Cluster:
-    """The cluster after the events up to a moment, by default up to the last one.
-
-    Raises:
-        RepositoryError: an event that cannot happen, or a moment before the first one.
+    Raises RepositoryError if an event is impossible, or `until` is before the first event.
     """
     events = story.in_order()
     end = events[-1][0] if until is None else story.moment_of(until)
@@ -825,48 +779,44 @@ def play(story: Story, until: datetime | None = None, periods: Periods | None = 
     cluster = Cluster(story.cluster, events[0][0], periods or Periods())
     for at, event in events:
         if at <= end:
-            let_pass(cluster, at)
-            happen(cluster, event)
-    let_pass(cluster, end)
+            advance_time(cluster, at)
+            apply_event(cluster, event)
+    advance_time(cluster, end)
     return cluster
 
 
-def happen(cluster: Cluster, event: Event) -> None:
-    """Let one event happen now.
-
-    Raises:
-        RepositoryError: it cannot happen.
-    """
-    _EVENTS[event.do](cluster, event)
-    deliver(cluster)
+def apply_event(cluster: Cluster, event: Event) -> None:
+    """Apply one event now and deliver its messages; raise RepositoryError if it is impossible."""
+    _EVENT_HANDLERS[event.do](cluster, event)
+    _deliver(cluster)
 
 
 def _wait(_cluster: Cluster, _event: Event) -> None:
-    """Nothing but time."""
+    """Do nothing: a wait event only advances the clock."""
 
 
-_EVENTS: Final[dict[EventKind, Callable[[Cluster, Event], None]]] = {
-    EventKind.JOIN: join,
-    EventKind.LEAVE: leave,
-    EventKind.LOSE: lose,
-    EventKind.RECREATE: recreate,
-    EventKind.STOP: stop,
-    EventKind.START: start,
-    EventKind.SUSPEND: suspend,
-    EventKind.RESUME: suspend,
-    EventKind.PROMOTE: change_role,
-    EventKind.DEMOTE: change_role,
-    EventKind.REFRESH: refresh,
-    EventKind.RESET: reset,
-    EventKind.DEFINE: define,
-    EventKind.ALTER: alter,
-    EventKind.DELETE: delete,
-    EventKind.OPEN: open_object,
-    EventKind.BACKUP: backup,
-    EventKind.RESTORE: restore,
-    EventKind.PURGE: purge,
-    EventKind.DISCONNECT: disconnect,
-    EventKind.CONNECT: connect,
-    EventKind.CONNAME: alter_conname,
+_EVENT_HANDLERS: Final[dict[EventKind, Callable[[Cluster, Event], None]]] = {
+    EventKind.JOIN: _join_cluster,
+    EventKind.LEAVE: _leave_cluster,
+    EventKind.LOSE: _lose_qmgr,
+    EventKind.RECREATE: _recreate_qmgr,
+    EventKind.STOP: _stop_qmgr,
+    EventKind.START: _start_qmgr,
+    EventKind.SUSPEND: _suspend_or_resume,
+    EventKind.RESUME: _suspend_or_resume,
+    EventKind.PROMOTE: _promote_or_demote,
+    EventKind.DEMOTE: _promote_or_demote,
+    EventKind.REFRESH: _refresh_cluster,
+    EventKind.RESET: _reset_cluster,
+    EventKind.DEFINE: _define_object,
+    EventKind.ALTER: _alter_object,
+    EventKind.DELETE: _delete_object,
+    EventKind.OPEN: _open_object,
+    EventKind.BACKUP: _back_up_qmgr,
+    EventKind.RESTORE: _restore_qmgr,
+    EventKind.PURGE: _purge_messages,
+    EventKind.DISCONNECT: _disconnect,
+    EventKind.CONNECT: _connect,
+    EventKind.CONNAME: _alter_conname,
     EventKind.WAIT: _wait,
 }

@@ -1,4 +1,11 @@
-"""Compare what a queue manager displays with what the owners define."""
+"""Compare a queue manager's view of its clusters with the owners' definitions.
+
+The view is the one that routing uses, built by the same functions. Objects of all kinds share one
+DataFrame, keyed by `kind`, `name` (for a queue manager, its CLUSRCVR), `qmgr` (the owner) and
+`cluster`. `attributes` holds the displayed values as text.
+
+Source: SEMANTICS S1 to S3; Hughson's deck.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -9,9 +16,9 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.repository.knowledge import where_stopped
+from clwl_spark.analyses.repository.knowledge import describe_where_stopped
 from clwl_spark.analyses.repository.model import RecordKind, RepositoryError
-from clwl_spark.analyses.repository.refresh_cost import RefreshCase, refresh_cost
+from clwl_spark.analyses.repository.refresh_cost import RefreshCase, estimate_refresh_cost
 from clwl_spark.mq.attributes import default_of
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.rows import Row
@@ -36,24 +43,17 @@ from clwl_spark.tables import QUEUE_MANAGERS, VIEWS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_text
 
-# MERGED objects:
-# Cluster objects of every kind in one frame, as owners define them and as a viewer sees them.
-#
-# `kind`, `name`, `qmgr` (the owner) and `cluster` name an object; the name of a queue manager's
-# entry is its CLUSRCVR. `attributes` holds what a repository shows of an object, as text.
-
-
 NAME: Final = "name"
 ATTRIBUTES: Final = "attributes"
-OBJECT: Final = (c.KIND, NAME, c.QMGR, c.CLUSTER)
+_OBJECT_KEY: Final = (c.KIND, NAME, c.QMGR, c.CLUSTER)
 
 OBJECT_TABLES: Final = (
     ("cluster_channels", RecordKind.QMGR, c.CHANNEL, CHANNELS_SEEN_BY),
     ("queues", RecordKind.QUEUE, c.QUEUE, QUEUES_SEEN_BY),
     ("topics", RecordKind.TOPIC, c.TOPIC, TOPICS_SEEN_BY),
 )
-"""Table, kind of its objects, the column of their names, and that of whose rows a viewer sees."""
-_SHOWN: Final = {
+"""Each table with its kind, its name column, and the column that says whose view applies."""
+_DISPLAYED_ATTRIBUTES: Final = {
     RecordKind.QMGR: (
         c.CLWLRANK,
         c.CLWLPRTY,
@@ -66,109 +66,109 @@ _SHOWN: Final = {
     RecordKind.QUEUE: (c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.CLWLUSEQ, c.DEFBIND),
     RecordKind.TOPIC: (c.TOPICSTR, c.CLROUTE, c.PUB_ENABLED, c.SUB_ENABLED, c.PROXYSUB),
 }
-"""What DISPLAY CLUSQMGR, QCLUSTER and TCLUSTER show of the attributes in the tables."""
+"""The stored attributes that DISPLAY CLUSQMGR, QCLUSTER and TCLUSTER show."""
 
 
-def objects(lake: TableSource, snapshots: Sequence[str], viewer: str) -> DataFrame:
-    """The objects of some snapshots, of everybody's view and of one queue manager's.
+def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) -> DataFrame:
+    """Read the snapshots' channels, queues and topics, in the default view and the observer's.
 
     Grain: one row per (snapshot_id, observer, object).
     """
     return reduce(
         DataFrame.unionByName,
         (
-            _uniform(_visible_rows(lake, table, snapshots, viewer), kind, name)
+            _as_objects(_read_view_rows(lake, table, snapshots, observer), kind, name)
             for table, kind, name, _ in OBJECT_TABLES
         ),
     )
 
 
-def looking_at(current: DataFrame, snapshot: str, viewer: str) -> DataFrame:
-    """The viewer's row of `snapshots.views.viewers`: its clusters and sights.
+def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame:
+    """Return a queue manager's row of `views.viewers`: its clusters, and whose views it uses.
 
-    Args:
-        current: the snapshot's rows of `objects`.
-        snapshot: the snapshot.
-        viewer: the queue manager.
+    `current` has the snapshot's rows of `_read_objects`.
     """
     spark = current.sparkSession
     rows = {kind: current.where(F.col(c.KIND) == kind.value) for _, kind, _, _ in OBJECT_TABLES}
-    # Attributes of the queue manager itself decide nothing about what it sees.
-    nothing = frame_from_rows(spark, [], QUEUE_MANAGERS.schema)
+    # The queue manager's own attributes do not affect what it sees.
+    empty = frame_from_rows(spark, [], QUEUE_MANAGERS.schema)
     topology = TopologyFrames(
-        queue_managers=nothing,
+        queue_managers=empty,
         cluster_channels=rows[RecordKind.QMGR].withColumnRenamed(NAME, c.CHANNEL),
-        channel_status=nothing,
+        channel_status=empty,
         queues=rows[RecordKind.QUEUE],
         topics=rows[RecordKind.TOPIC],
-        subscriptions=nothing,
-        views=nothing,
+        subscriptions=empty,
+        views=empty,
     )
-    sender = f"{c.SNAPSHOT_ID} string, {VIEWER} string"
-    return viewers(frame_from_rows(spark, [(snapshot, viewer)], sender), topology)
+    schema = f"{c.SNAPSHOT_ID} string, {VIEWER} string"
+    return viewers(frame_from_rows(spark, [(snapshot, observer)], schema), topology)
 
 
-def seen(current: DataFrame, looking: DataFrame) -> DataFrame:
-    """Other queue managers' objects in the viewer's clusters, as SEMANTICS S2 has it see them.
+def _visible_objects(current: DataFrame, observer_row: DataFrame) -> DataFrame:
+    """Return the other queue managers' objects that the observer sees in its clusters (S2).
 
-    Args:
-        current: the snapshot's rows of `objects`.
-        looking: the viewer's row.
-
-    Grain: one row per object, with the observer whose row it is.
+    Grain: one row per object, with the `observer` whose view it comes from.
     """
     frames = (
         others_rows(
-            looking.select(*VIEW_KEY, CLUSTERS, seen_by),
+            observer_row.select(*VIEW_KEY, CLUSTERS, seen_by),
             current.where(F.col(c.KIND) == kind.value),
             seen_by,
         )
         .where(in_clusters(c.CLUSTER))
-        .select(*OBJECT, F.col(seen_by).alias(c.OBSERVER), ATTRIBUTES)
+        .select(*_OBJECT_KEY, F.col(seen_by).alias(c.OBSERVER), ATTRIBUTES)
         for _, kind, _, seen_by in OBJECT_TABLES
     )
     return reduce(DataFrame.unionByName, frames)
 
 
-def attributes_of(kind: RecordKind) -> Column:
-    """What a repository shows of a row of that kind of object, as text by column."""
-    pairs = [x for column in _SHOWN[kind] for x in (F.lit(column), F.col(column).cast("string"))]
+def _attribute_map(kind: RecordKind) -> Column:
+    """Return a map of the attributes that MQ displays for this kind of object, as text."""
+    pairs = [
+        x
+        for column in _DISPLAYED_ATTRIBUTES[kind]
+        for x in (F.lit(column), F.col(column).cast("string"))
+    ]
     return F.create_map(*pairs)
 
 
-def in_order(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
-    """What is known of them, in their order, which a map that Spark brings here has not."""
-    known = ((x, attributes.get(x)) for x in _SHOWN[RecordKind(kind)])
-    return {x: value for x, value in known if value is not None}
+def _ordered_attributes(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
+    """Drop null attributes and restore their display order, which a collected map has lost."""
+    pairs = ((x, attributes.get(x)) for x in _DISPLAYED_ATTRIBUTES[RecordKind(kind)])
+    return {x: value for x, value in pairs if value is not None}
 
 
-def differing(shown: Column, defined: Column) -> Column:
-    """The attributes that a viewer is shown otherwise than the owner defines them.
+def _differing_attributes(displayed: Column, defined: Column) -> Column:
+    """Return the names of the attributes whose displayed value differs from the definition.
 
-    Not compared is what either side does not say: a definition without it has MQ's default, where
-    there is one.
+    A missing value is not compared, unless it is in the definition and MQ has a default for it.
     """
-    known = {x: default_of(table, x) for table, kind, *_ in OBJECT_TABLES for x in _SHOWN[kind]}
+    by_name = {
+        x: default_of(table, x)
+        for table, kind, *_ in OBJECT_TABLES
+        for x in _DISPLAYED_ATTRIBUTES[kind]
+    }
     for name in (c.SUSPENDED, c.QMTYPE, c.QTYPE, c.CONNAME, c.TOPICSTR):
-        del known[name]  # In these, null is unknown.
-    defaults = F.create_map(*(F.lit(x).cast("string") for pair in known.items() for x in pair))
+        del by_name[name]  # In these, null is unknown.
+    defaults = F.create_map(*(F.lit(x).cast("string") for pair in by_name.items() for x in pair))
 
     def differs(name: Column, value: Column) -> Column:
         return F.coalesce(value != F.coalesce(defined[name], defaults[name]), F.lit(False))
 
-    return F.map_keys(F.map_filter(shown, differs))
+    return F.map_keys(F.map_filter(displayed, differs))
 
 
-def _visible_rows(
-    lake: TableSource, table: str, snapshots: Sequence[str], viewer: str
+def _read_view_rows(
+    lake: TableSource, table: str, snapshots: Sequence[str], observer: str
 ) -> DataFrame:
-    """A table's rows of everybody's view and the viewer's."""
+    """Read a table's rows in the default view and in the observer's."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
-    return rows.where(F.col(c.OBSERVER).isin(EVERYBODY, viewer))
+    return rows.where(F.col(c.OBSERVER).isin(EVERYBODY, observer))
 
 
-def _uniform(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
-    """A table's rows with the columns that all kinds have."""
+def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
+    """Convert channel, queue or topic rows to the columns that all kinds of object share."""
     return rows.select(
         c.SNAPSHOT_ID,
         c.OBSERVER,
@@ -176,89 +176,82 @@ def _uniform(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
         F.col(name).alias(NAME),
         c.QMGR,
         c.CLUSTER,
-        attributes_of(kind).alias(ATTRIBUTES),
+        _attribute_map(kind).alias(ATTRIBUTES),
     )
 
 
-def whole_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
-    """The kinds of objects of which a snapshot has a queue manager's whole view."""
+def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
+    """Return the kinds of object for which the snapshot has a queue manager's complete view."""
     rows = lake.read_or_empty(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id])
-    whole = rows.where((F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)).select(c.TABLE).collect()
-    tables = {row[0] for row in whole}
+    complete = rows.where((F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)).select(c.TABLE).collect()
+    tables = {row[0] for row in complete}
     return frozenset(kind.value for table, kind, _, _ in OBJECT_TABLES if table in tables)
 
 
-# MERGED full_views:
-# What the full repositories of a snapshot know of objects that a queue manager does not see.
-
-
-def with_paths(
-    lake: TableSource, snapshot: str, viewer: str, missing: Sequence[Row], joined: Collection[str]
+def _with_repository_paths(
+    lake: TableSource, snapshot: str, observer: str, missing: Sequence[Row], joined: Collection[str]
 ) -> list[Row]:
-    """Add what each full repository of the object's cluster knows, and where the news stopped.
+    """Add to each missing object which full repositories have it, and where its update stopped.
 
-    Args:
-        lake: with topology.
-        snapshot: the snapshot.
-        viewer: the queue manager that does not see them.
-        missing: kind, name, qmgr, cluster of each object.
-        joined: clusters that the viewer is in.
-
-    Returns:
-        The rows with `path`, a list of (qmgr, knows), null where no view of that kind is told, and
-        `stopped`, in words; none of both where the object is in no cluster of a full repository,
-        and no `stopped` where the viewer is not in its cluster: nothing is on its way there.
+    `path` lists (qmgr, knows), where `knows` is null without a view of that kind of object.
+    `stopped` is null if the object's cluster has no full repository, or is not among the
+    observer's `joined` clusters.
     """
     clusters = {row[c.CLUSTER] for row in missing}
-    full = _full_repositories(objects(lake, [snapshot], viewer), clusters)
+    full = _full_repositories(_read_objects(lake, [snapshot], observer), clusters)
     names = sorted({row[NAME] for row in missing})
-    known = {
-        qmgr: _FullView(lake, snapshot, qmgr, names) for qmgrs in full.values() for qmgr in qmgrs
+    views = {
+        qmgr: _FullRepositoryView(lake, snapshot, qmgr, names)
+        for qmgrs in full.values()
+        for qmgr in qmgrs
     }
-    rows = [row | _path(row, full.get(row[c.CLUSTER], []), known, viewer) for row in missing]
+    rows = [
+        row | _repository_path(row, full.get(row[c.CLUSTER], []), views, observer)
+        for row in missing
+    ]
     return [row if row[c.CLUSTER] in joined else row | {"stopped": None} for row in rows]
 
 
-def _path(row: Row, full: Sequence[str], known: "dict[str, _FullView]", viewer: str) -> Row:
-    """What the others among the cluster's full repositories know of one object."""
-    path = {x: known[x].knows(row) for x in full if x != viewer}
-    stopped = where_stopped(row[c.QMGR], path, viewer) if full else None
+def _repository_path(
+    row: Row, full: Sequence[str], views: "dict[str, _FullRepositoryView]", observer: str
+) -> Row:
+    """Return `path` and `stopped` for one object, from the other full repositories' views."""
+    path = {x: views[x].knows(row) for x in full if x != observer}
+    stopped = describe_where_stopped(row[c.QMGR], path, observer) if full else None
     return {"path": [{c.QMGR: x, "knows": y} for x, y in path.items()], "stopped": stopped}
 
 
+def _is_full_repository() -> Column:
+    """True for the object rows of queue managers that are full repositories."""
+    return F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value
+
+
 def _full_repositories(current: DataFrame, clusters: set[str]) -> dict[str, list[str]]:
-    """The full repositories of each cluster, in order."""
-    is_full = F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value
-    rows = current.where(is_full & F.col(c.CLUSTER).isin(sorted(clusters)))
+    """Return the sorted names of each cluster's full repositories."""
+    rows = current.where(_is_full_repository() & F.col(c.CLUSTER).isin(sorted(clusters)))
     by_cluster: dict[str, list[str]] = {}
     for row in rows.select(c.CLUSTER, c.QMGR).distinct().orderBy(c.CLUSTER, c.QMGR).collect():
         by_cluster.setdefault(row[0], []).append(row[1])
     return by_cluster
 
 
-class _FullView:
-    """What one full repository's own view has of objects of some names."""
+class _FullRepositoryView:
+    """The objects with certain names in one full repository's own view."""
 
     def __init__(self, lake: TableSource, snapshot: str, qmgr: str, names: Sequence[str]) -> None:
-        rows = objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != EVERYBODY)
+        rows = _read_objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != EVERYBODY)
         self._qmgr = qmgr
         self._kinds = {x[0] for x in rows.select(c.KIND).distinct().collect()}
-        named = rows.where(F.col(NAME).isin(list(names))).select(*OBJECT).collect()
-        self._objects = {tuple(x) for x in named}
+        matching = rows.where(F.col(NAME).isin(list(names))).select(*_OBJECT_KEY).collect()
+        self._objects = {tuple(x) for x in matching}
 
     def knows(self, row: Row) -> bool | None:
-        """Whether it has the object; its own it always has; None = no such view is told."""
+        """Return whether it has the object; None if the lake lacks its view of that kind."""
         if row[c.QMGR] == self._qmgr:
             return True
         if row[c.KIND] not in self._kinds:
             return None
-        return tuple(row[x] for x in OBJECT) in self._objects
-
-
-# MERGED view:
-# What a queue manager sees at a moment, what it does not and why, what of it is out of date.
-#
-# The view is the one that routing uses (SEMANTICS S1 to S3), by the same functions.
+        return tuple(row[x] for x in _OBJECT_KEY) in self._objects
 
 
 OTHER_CLUSTER: Final = "OTHER_CLUSTER"
@@ -266,7 +259,7 @@ NOT_SHARED: Final = "NOT_SHARED"
 NEVER_SEEN: Final = "NEVER_SEEN"
 NO_LONGER_SEEN: Final = "NO_LONGER_SEEN"
 GONE: Final = "GONE"
-TEXTS: Final = {
+_MISSING_TEXTS: Final = {
     OTHER_CLUSTER: "shared in a cluster that the queue manager is not in",
     NOT_SHARED: "not shared in a cluster",
     NEVER_SEEN: "missing from this partial repository: it has not been opened there yet, or the "
@@ -276,7 +269,7 @@ TEXTS: Final = {
         "CLUSTER or RESET CLUSTER"
     ),
 }
-TEXTS_OF_FULL: Final = {
+_MISSING_FROM_FULL_TEXTS: Final = {
     NEVER_SEEN: (
         "missing from this full repository: the definition has not arrived, so check the channel "
         "from the owner and the channels between the full repositories"
@@ -286,13 +279,11 @@ TEXTS_OF_FULL: Final = {
         "in time, or it was removed by REFRESH CLUSTER or RESET CLUSTER"
     ),
 }
-"""What is said otherwise of a full repository of the object's cluster."""
-PARTLY_SHOWN: Final = (
+_INCOMPLETE_VIEW_TEXT: Final = (
     "the view of this full repository is incomplete, because its DISPLAY command was filtered or "
     "named one object: ingest unfiltered output, such as that of DISPLAY QCLUSTER(*) ALL"
 )
-""".. and where nothing says that its view of such objects is whole."""
-_NEAREST: Final = 5
+_MAX_QMGRS_LISTED: Final = 5
 _WHEN: Final = "_when"
 _SINCE: Final = "since"
 _DIFFERS: Final = "differs"
@@ -300,20 +291,17 @@ _DIFFERS: Final = "differs"
 
 @dataclass(frozen=True, slots=True)
 class RepositoryView:
-    """A queue manager's view.
+    """The cluster objects that a queue manager sees, lacks or holds out of date at a time.
 
     Attributes:
-        qmgr: the queue manager.
-        at: the moment.
-        snapshot_id: the snapshot in force.
-        valid_from: since when it is.
-        repositories: FULL or PARTIAL, by cluster.
-        known: kind, name, qmgr, cluster, observer, attributes; `*` = by the full repositories.
-        missing: kind, name, qmgr, cluster, why, last_seen, text; of objects that are asked for by
-            name also `path`, what each full repository knows, and where it `stopped`.
-        stale: kind, name, qmgr, cluster, differs, since, age_seconds, at_least; `differs` is the
-            attributes, or GONE where the owner defines no such object.
-        refresh: for each cluster in which it is a partial repository, what REFRESH costs at most.
+        snapshot_id: the snapshot in force, which applies from `valid_from`.
+        repositories: its role in each cluster, FULL or PARTIAL.
+        known: kind, name, qmgr, cluster, observer, attributes. Observer `*` is the default view.
+        missing: kind, name, qmgr, cluster, why, last_seen, text. An object requested by name also
+            has `path` (which full repositories have it) and `stopped`.
+        stale: kind, name, qmgr, cluster, differs, since, age_seconds, at_least. `differs` lists
+            the attributes, or GONE if the owner does not define the object.
+        refresh: the maximum cost of REFRESH CLUSTER in each cluster where it is PARTIAL.
     """
 
     qmgr: str
@@ -327,7 +315,7 @@ class RepositoryView:
     refresh: Sequence[Row]
 
     def to_json(self) -> Row:
-        """The document of `clwl repository --json`."""
+        """Return the output of `clwl repository --json`."""
         return {
             "qmgr": self.qmgr,
             "at": moment_text(self.at, "seconds"),
@@ -344,113 +332,118 @@ class RepositoryView:
 def repository_view(
     lake: TableSource, qmgr: str, at: datetime | None = None, name: str | None = None
 ) -> RepositoryView:
-    """What a queue manager sees at a moment, by default when the last valid snapshot begins.
+    """Return a queue manager's view at a time, by default the start of the last valid snapshot.
 
-    Args:
-        lake: with topology.
-        qmgr: the queue manager.
-        at: the moment.
-        name: only objects of that name, or of the queue manager of that name; then also those
-            that are not shared or in other clusters are given with the reason.
+    `name` selects the objects with that name or owner, including those that are not shared or are
+    in other clusters.
 
     Raises:
-        MissingSnapshotError: no valid snapshot yet at that moment.
-        RepositoryError: the snapshot has nothing of that queue manager.
+        MissingSnapshotError: no snapshot is valid yet at that time.
+        RepositoryError: the snapshot does not have the queue manager.
     """
     times = snapshot_catalog(lake).history(at)
     snapshot, valid_from = list(times.items())[-1]
-    moment = at or valid_from
-    current = inline(objects(lake, [snapshot], qmgr))
-    looking = inline(looking_at(current, snapshot, qmgr))
-    clusters = _clusters(current, looking, qmgr)
-    past = objects(lake, list(times), qmgr).join(_times(lake, times), c.SNAPSHOT_ID)
-    sees = inline(seen(current, looking))
-    whole = whole_kinds(lake, snapshot, qmgr)
-    has = sees.unionByName(_own(current, qmgr, [*clusters]))
-    known = _rows(has, moment)
-    wanted = F.lit(True) if name is None else (F.col(NAME) == name) | (F.col(c.QMGR) == name)
-    unseen = _unseen(current.where(wanted), has, None if name else list(clusters))
-    missing = _missing(inline(unseen), past, qmgr, list(clusters))
-    lacking = _rows(missing, moment)
+    timestamp = at or valid_from
+    current = inline(_read_objects(lake, [snapshot], qmgr))
+    observer_row = inline(_observer_row(current, snapshot, qmgr))
+    clusters = _repository_roles(current, observer_row, qmgr)
+    past = _read_objects(lake, list(times), qmgr).join(_snapshot_times(lake, times), c.SNAPSHOT_ID)
+    visible = inline(_visible_objects(current, observer_row))
+    complete = _complete_kinds(lake, snapshot, qmgr)
+    contents = visible.unionByName(_own_objects(current, qmgr, [*clusters]))
+    known = _collect_objects(contents, timestamp)
+    is_selected = F.lit(True) if name is None else (F.col(NAME) == name) | (F.col(c.QMGR) == name)
+    unseen = _missing_objects(
+        current.where(is_selected), contents, None if name else list(clusters)
+    )
+    missing = _with_missing_reason(inline(unseen), past, qmgr, list(clusters))
+    lacking = _collect_objects(missing, timestamp)
     if name is not None:
-        lacking = with_paths(lake, snapshot, qmgr, lacking, clusters)
+        lacking = _with_repository_paths(lake, snapshot, qmgr, lacking, clusters)
     return RepositoryView(
         qmgr=qmgr,
-        at=moment,
+        at=timestamp,
         snapshot_id=snapshot,
         valid_from=valid_from,
         repositories=clusters,
         known=[row for row in known if name in {None, row[NAME], row[c.QMGR]}],
-        missing=[row | {"text": _text(row, clusters, whole)} for row in lacking],
-        stale=_rows(_stale(current, past, sees.where(wanted), qmgr), moment),
-        refresh=_refresh(current, known, qmgr, clusters),
+        missing=[row | {"text": _explain_missing(row, clusters, complete)} for row in lacking],
+        stale=_collect_objects(
+            _stale_objects(current, past, visible.where(is_selected), qmgr), timestamp
+        ),
+        refresh=_refresh_costs(current, known, qmgr, clusters),
     )
 
 
-def _text(row: Row, clusters: dict[str, str], whole: Collection[str]) -> str:
-    """Why an object is not seen, for a queue manager with these roles in its clusters."""
+def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collection[str]) -> str:
+    """Explain why an object is missing, given the queue manager's role in each cluster."""
     if clusters.get(row[c.CLUSTER]) != "FULL":
-        return TEXTS[row["why"]]
-    if row["why"] == NEVER_SEEN and row[c.KIND] not in whole:
-        return PARTLY_SHOWN
-    return TEXTS_OF_FULL.get(row["why"], TEXTS[row["why"]])
+        return _MISSING_TEXTS[row["why"]]
+    if row["why"] == NEVER_SEEN and row[c.KIND] not in complete_kinds:
+        return _INCOMPLETE_VIEW_TEXT
+    return _MISSING_FROM_FULL_TEXTS.get(row["why"], _MISSING_TEXTS[row["why"]])
 
 
-def _times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
-    """(snapshot_id, _when), for joins."""
+def _snapshot_times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
+    """Return (snapshot_id, _when) as a broadcast DataFrame."""
     schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
     return F.broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
 
 
-def _clusters(current: DataFrame, looking: DataFrame, qmgr: str) -> dict[str, str]:
-    """FULL or PARTIAL for each cluster of the queue manager.
+def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) -> dict[str, str]:
+    """Return FULL or PARTIAL for each of the queue manager's clusters.
 
-    Raises:
-        RepositoryError: the snapshot has no row of it and none that it sees.
+    Raises RepositoryError if the snapshot has neither its definitions nor its view.
     """
-    mine = (F.col(c.QMGR) == qmgr) | (F.col(c.OBSERVER) == qmgr)
-    if current.where(mine).isEmpty():
+    is_related = (F.col(c.QMGR) == qmgr) | (F.col(c.OBSERVER) == qmgr)
+    if current.where(is_related).isEmpty():
         names = sorted(str(row[0]) for row in current.select(c.QMGR).distinct().collect())
-        near = ", ".join(names[:_NEAREST]) + (" ..." if len(names) > _NEAREST else "")
+        near = ", ".join(names[:_MAX_QMGRS_LISTED]) + (
+            " ..." if len(names) > _MAX_QMGRS_LISTED else ""
+        )
         raise RepositoryError(
             f"no queue manager {qmgr} in the cluster configuration that applied at that time. Use "
             f"--qmgr with one of these: {near or 'none'}"
         )
-    is_full = F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value
-    clusters = looking.select(CLUSTERS).collect()[0][0]
-    own = _own(current, qmgr, [*clusters])
-    full = {row[0] for row in own.where(is_full).select(c.CLUSTER).distinct().collect()}
+    clusters = observer_row.select(CLUSTERS).collect()[0][0]
+    own_objects = _own_objects(current, qmgr, [*clusters])
+    full = {
+        row[0]
+        for row in own_objects.where(_is_full_repository()).select(c.CLUSTER).distinct().collect()
+    }
     return {name: "FULL" if name in full else "PARTIAL" for name in sorted(clusters)}
 
 
-def _own(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
-    """The queue manager's own objects, its own view of one before everybody's (S2).
+def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
+    """Return the objects that a queue manager shares in its clusters (S3).
 
-    What it shares in clusters that it is not in is shared in none (S3).
+    Its own view of an object takes precedence over the default view (S2).
     """
-    mine = current.where((F.col(c.QMGR) == qmgr) & F.col(c.CLUSTER).isin(*clusters))
+    rows = current.where((F.col(c.QMGR) == qmgr) & F.col(c.CLUSTER).isin(*clusters))
     best = F.max_by(F.struct(c.OBSERVER, ATTRIBUTES), F.col(c.OBSERVER) != EVERYBODY)
-    return mine.groupBy(*OBJECT).agg(best.alias("row")).select(*OBJECT, "row.*")
+    return rows.groupBy(*_OBJECT_KEY).agg(best.alias("row")).select(*_OBJECT_KEY, "row.*")
 
 
-def _unseen(current: DataFrame, has: DataFrame, clusters: list[str] | None) -> DataFrame:
-    """Objects that are defined and not in the repository: in these clusters, or all for None.
-
-    Grain: one row per object.
-    """
+def _missing_objects(
+    current: DataFrame, contents: DataFrame, clusters: list[str] | None
+) -> DataFrame:
+    """Return the defined objects that the repository lacks, in these clusters or (None) in all."""
     defined = current.where(F.col(c.OBSERVER) == EVERYBODY)
     if clusters is not None:
         defined = defined.where(F.col(c.CLUSTER).isin(clusters))
-    return defined.select(*OBJECT).join(has.select(*OBJECT), list(OBJECT), "left_anti")
+    return defined.select(*_OBJECT_KEY).join(
+        contents.select(*_OBJECT_KEY), list(_OBJECT_KEY), "left_anti"
+    )
 
 
-def _missing(unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
-    """The unseen objects with the reason, and when the queue manager saw each last.
-
-    Grain: one row per object.
-    """
+def _with_missing_reason(
+    unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str]
+) -> DataFrame:
+    """Add to each missing object the reason (`why`), and when the queue manager last saw it."""
     last = (
-        past.where(F.col(c.OBSERVER) == qmgr).groupBy(*OBJECT).agg(F.max(_WHEN).alias("last_seen"))
+        past.where(F.col(c.OBSERVER) == qmgr)
+        .groupBy(*_OBJECT_KEY)
+        .agg(F.max(_WHEN).alias("last_seen"))
     )
     why = (
         F.when(F.col(c.CLUSTER) == "", NOT_SHARED)
@@ -458,110 +451,113 @@ def _missing(unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str])
         .when(F.col("last_seen").isNull(), NEVER_SEEN)
         .otherwise(NO_LONGER_SEEN)
     )
-    return unseen.join(last, list(OBJECT), "left").select(*OBJECT, why.alias("why"), "last_seen")
+    return unseen.join(last, list(_OBJECT_KEY), "left").select(
+        *_OBJECT_KEY, why.alias("why"), "last_seen"
+    )
 
 
-def _stale(current: DataFrame, past: DataFrame, sees: DataFrame, qmgr: str) -> DataFrame:
-    """Objects in the queue manager's own view that are not what their owner defines.
+def _stale_objects(current: DataFrame, past: DataFrame, visible: DataFrame, qmgr: str) -> DataFrame:
+    """Return the objects in a queue manager's own view that differ from their definition.
 
-    A view is compared with definitions of owners of whom this kind of object is defined at all in
-    the snapshot. It differs since the first snapshot after the last one whose definition was
-    as it is seen now; where there is no such one, for at least as long as there are snapshots.
-
-    Grain: one row per object.
+    An object is compared only if the snapshot defines any object of that kind and owner. `since`
+    is the first snapshot after the last one that agreed with the view. If none agreed, it is the
+    earliest snapshot, and `at_least` is true.
     """
-    shown_now = sees.where(F.col(c.OBSERVER) == qmgr)
-    shown_now = shown_now.select(*OBJECT, F.col(ATTRIBUTES).alias("shown"))
-    differs_now = inline(_compared(shown_now, current).where(F.size(_DIFFERS) > 0))
-    compared = _compared(differs_now.select(*OBJECT, "shown"), past)
+    displayed = visible.where(F.col(c.OBSERVER) == qmgr)
+    displayed = displayed.select(*_OBJECT_KEY, F.col(ATTRIBUTES).alias("shown"))
+    differs_now = inline(_compare_with_definitions(displayed, current).where(F.size(_DIFFERS) > 0))
+    compared = _compare_with_definitions(differs_now.select(*_OBJECT_KEY, "shown"), past)
     agreed = (
-        compared.where(F.size(_DIFFERS) == 0).groupBy(*OBJECT).agg(F.max(_WHEN).alias("agreed"))
+        compared.where(F.size(_DIFFERS) == 0)
+        .groupBy(*_OBJECT_KEY)
+        .agg(F.max(_WHEN).alias("agreed"))
     )
     since = (
-        compared.join(agreed, list(OBJECT), "left")
+        compared.join(agreed, list(_OBJECT_KEY), "left")
         .where(F.col("agreed").isNull() | (F.col(_WHEN) > F.col("agreed")))
-        .groupBy(*OBJECT)
+        .groupBy(*_OBJECT_KEY)
         .agg(F.min(_WHEN).alias(_SINCE), F.max("agreed").isNull().alias("at_least"))
     )
-    return differs_now.select(*OBJECT, _DIFFERS).join(since, list(OBJECT))
+    return differs_now.select(*_OBJECT_KEY, _DIFFERS).join(since, list(_OBJECT_KEY))
 
 
-def _compared(shown_now: DataFrame, rows: DataFrame) -> DataFrame:
-    """What is shown, against every snapshot's definition of it.
+def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFrame:
+    """Compare displayed objects with their definition in each snapshot, adding `differs`.
 
-    Grain: one row per (object, snapshot that defines anything of its kind and owner); `_when` is
-    kept where `rows` have it.
+    Grain: one row per (object, snapshot that defines any object of its kind and owner).
     """
     defined = rows.where(F.col(c.OBSERVER) == EVERYBODY)
     snapshot = [x for x in (c.SNAPSHOT_ID, _WHEN) if x in rows.columns]
     owners = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
-    definitions = defined.select(c.SNAPSHOT_ID, *OBJECT, F.col(ATTRIBUTES).alias("defined"))
+    definitions = defined.select(c.SNAPSHOT_ID, *_OBJECT_KEY, F.col(ATTRIBUTES).alias("defined"))
     return (
-        shown_now.join(owners, [c.KIND, c.QMGR])
-        .join(definitions, [c.SNAPSHOT_ID, *OBJECT], "left")
-        .withColumn(_DIFFERS, _difference())
+        displayed.join(owners, [c.KIND, c.QMGR])
+        .join(definitions, [c.SNAPSHOT_ID, *_OBJECT_KEY], "left")
+        .withColumn(_DIFFERS, _differences_or_gone())
     )
 
 
-def _difference() -> Column:
-    """The attributes that differ; GONE alone where there is no definition."""
+def _differences_or_gone() -> Column:
+    """Return the names of the attributes that differ, or only GONE if there is no definition."""
     return F.when(F.col("defined").isNull(), F.array(F.lit(GONE))).otherwise(
-        differing(F.col("shown"), F.col("defined"))
+        _differing_attributes(F.col("shown"), F.col("defined"))
     )
 
 
-def _rows(frame: DataFrame, moment: datetime) -> list[Row]:
-    """A view's rows in order, moments as text and ages in seconds."""
+def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
+    """Collect object rows in key order, with timestamps as text and ages in seconds."""
     rows = [row.asDict() for row in frame.collect()]
-    rows.sort(key=lambda row: tuple(str(row[x]) for x in OBJECT))
+    rows.sort(key=lambda row: tuple(str(row[x]) for x in _OBJECT_KEY))
     for row in rows:
         if _SINCE in row:
-            row["age_seconds"] = int((moment - row[_SINCE].astimezone(UTC)).total_seconds())
+            row["age_seconds"] = int((now - row[_SINCE].astimezone(UTC)).total_seconds())
         for name in (_SINCE, "last_seen"):
             if row.get(name) is not None:
                 row[name] = moment_text(row[name], "seconds")
         if ATTRIBUTES in row:
-            row[ATTRIBUTES] = in_order(row[c.KIND], row[ATTRIBUTES])
+            row[ATTRIBUTES] = _ordered_attributes(row[c.KIND], row[ATTRIBUTES])
     return rows
 
 
-def _refresh(
+def _refresh_costs(
     current: DataFrame, known: Sequence[Row], qmgr: str, clusters: dict[str, str]
 ) -> list[Row]:
-    """What REFRESH CLUSTER costs at most in each cluster: everybody else knows all of it."""
+    """Estimate the maximum cost of REFRESH CLUSTER where the queue manager is PARTIAL."""
     is_own = F.col(c.QMGR) == qmgr
-    # Told where it is a partial one: its own row says so, whatever others have of it.
-    is_full = (F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value) & ~is_own
+    # Its own row says that it is a partial repository here, whatever other views say.
+    is_full = _is_full_repository() & ~is_own
     counted = (
         current.where(F.col(c.CLUSTER).isin(list(clusters)))
         .groupBy(c.CLUSTER)
         .agg(
-            F.count_distinct(_of_kind(RecordKind.QMGR, c.QMGR)).alias("qmgrs"),
+            F.count_distinct(_if_kind(RecordKind.QMGR, c.QMGR)).alias("qmgrs"),
             F.count_distinct(F.when(is_full, F.col(c.QMGR))).alias("full"),
-            F.count_distinct(F.concat(_of_kind(RecordKind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
+            F.count_distinct(F.concat(_if_kind(RecordKind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
                 "topics"
             ),
-            F.count_distinct(F.when(is_own, _of_kind(RecordKind.TOPIC, NAME))).alias("own_topics"),
+            F.count_distinct(F.when(is_own, _if_kind(RecordKind.TOPIC, NAME))).alias("own_topics"),
         )
     )
     counts = {row[0]: row.asDict() for row in counted.collect()}
     cases = (
-        (cluster, _case(counts[cluster], cluster, known, qmgr))
+        (cluster, _worst_refresh_case(counts[cluster], cluster, known, qmgr))
         for cluster, role in clusters.items()
         if role == "PARTIAL" and 1 <= counts[cluster]["full"] < counts[cluster]["qmgrs"]
     )
-    return [{"cluster": cluster, **refresh_cost(case).to_json()} for cluster, case in cases]
+    return [
+        {"cluster": cluster, **estimate_refresh_cost(case).to_json()} for cluster, case in cases
+    ]
 
 
-def _of_kind(kind: RecordKind, column: str) -> Column:
-    """The column in rows of that kind, null in others."""
+def _if_kind(kind: RecordKind, column: str) -> Column:
+    """Return the column's value for objects of this kind, and null for others."""
     return F.when(F.col(c.KIND) == kind.value, F.col(column))
 
 
-def _case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
-    """The case that a snapshot shows; what the queue manager sees itself is what it opens again."""
+def _worst_refresh_case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
+    """Assume that all members use the queue manager's queues, and it reopens those in its view."""
     queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == RecordKind.QUEUE]
-    mine = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
+    hosted = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
     opened = [row for row in queues if row[c.QMGR] != qmgr and row[c.OBSERVER] == qmgr]
     others = counts["qmgrs"] - counts["full"] - 1
     full = {
@@ -574,7 +570,7 @@ def _case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> Refresh
     return RefreshCase(
         qmgrs=counts["qmgrs"],
         full=counts["full"],
-        own_queues=len(mine),
+        own_queues=len(hosted),
         users=others,
         users_of_each=others,
         opened=len({row[NAME] for row in opened}),
@@ -585,73 +581,64 @@ def _case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> Refresh
     )
 
 
-# MERGED own_views:
-# Own views of a snapshot beside what owners define, by observer and table.
-#
-# Source: SEMANTICS S2; Hughson's deck (views).
-
-
 _SEEN: Final = "seen"
 _DEFINED: Final = "defined"
 
 
 def own_views(lake: TableSource, snapshot_id: str) -> list[Row]:
-    """Rows of own views that differ from the definition, by observer and table.
+    """Count the objects in which each queue manager's own view disagrees with the definitions.
 
-    Compared is what `clwl repository` compares: what a view shows at all. What is absent counts
-    where the observer has a view of its own of that table, in its clusters.
+    It compares the same attributes as `clwl repository`. Absent objects count only in the
+    observer's clusters, and only if it has its own view of that table.
 
-    Grain: one row per observer and table where anything is wrong: (observer, table, differs,
-    unknown, absent), the last three numbers of objects.
+    Grain: one row per (observer, table) with a mismatch: `differs`, `unknown` and `absent`.
     """
     mismatches = []
-    clusters = _clusters__from_own_views(lake, snapshot_id)
+    clusters = _cluster_memberships(lake, snapshot_id)
     for name, kind, object_name, _ in OBJECT_TABLES:
         keys = (c.QMGR, object_name, c.CLUSTER)
         table = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
         is_defined = F.col(c.OBSERVER) == EVERYBODY
-        defined = table.where(is_defined).select(*keys, attributes_of(kind).alias(_DEFINED))
-        seen = table.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
-        joined = seen.select(c.OBSERVER, *keys, attributes_of(kind).alias(_SEEN)).join(
+        defined = table.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
+        displayed = table.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
+        joined = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN)).join(
             defined, list(keys), "left"
         )
-        is_unlike = F.size(differing(F.col(_SEEN), F.col(_DEFINED))) > 0
+        is_unlike = F.size(_differing_attributes(F.col(_SEEN), F.col(_DEFINED))) > 0
         counts = joined.groupBy(c.OBSERVER).agg(
             F.count_if(F.col(_DEFINED).isNotNull() & is_unlike).alias("differs"),
             F.count_if(F.col(_DEFINED).isNull()).alias("unknown"),
         )
-        absent = _absent(seen.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
+        absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
         counts = counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
         wrong = counts.where("differs + unknown + absent > 0").orderBy(c.OBSERVER)
         mismatches += [{**row.asDict(), "table": name} for row in wrong.collect()]
     return mismatches
 
 
-def _clusters__from_own_views(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """The clusters of each queue manager that has a CLUSRCVR: (observer, cluster), distinct."""
+def _cluster_memberships(lake: TableSource, snapshot_id: str) -> DataFrame:
+    """Return the distinct (observer, cluster) of all queue managers that have a CLUSRCVR."""
     rows = lake.read_or_empty("cluster_channels", c.SNAPSHOT_ID, [snapshot_id])
     shared = rows.where(F.col(c.CLUSTER) != "")
     return shared.select(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).distinct()
 
 
-def _absent(seen: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFrame:
-    """How many objects of others in its clusters each observer's own view does not have.
+def _count_absent(displayed: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFrame:
+    """Count the other members' objects that each observer's own view lacks: (observer, absent).
 
-    What is defined there less what is seen of it: no observer meets every object.
-
-    Grain: one row per observer that has a view of its own: (observer, absent).
+    It subtracts counts, to avoid joining every observer with every object.
     """
-    observers = seen.select(c.OBSERVER).distinct().join(clusters, c.OBSERVER)
+    observers = displayed.select(c.OBSERVER).distinct().join(clusters, c.OBSERVER)
     sizes = defined.groupBy(c.CLUSTER).agg(F.count(F.lit(1)).alias("size"))
     own = defined.groupBy(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).agg(
         F.count(F.lit(1)).alias("own")
     )
-    here = [c.OBSERVER, c.CLUSTER]
-    defined_there = observers.join(sizes, c.CLUSTER).join(own, here, "left").fillna({"own": 0})
+    key = [c.OBSERVER, c.CLUSTER]
+    defined_there = observers.join(sizes, c.CLUSTER).join(own, key, "left").fillna({"own": 0})
     expected = defined_there.groupBy(c.OBSERVER).agg(
         F.sum(F.col("size") - F.col("own")).alias("expected")
     )
-    visible = seen.join(defined, defined.columns, "left_semi").join(clusters, here, "left_semi")
-    known = visible.groupBy(c.OBSERVER).agg(F.count(F.lit(1)).alias("known"))
-    counts = expected.join(known, c.OBSERVER, "left").fillna({"known": 0})
+    visible = displayed.join(defined, defined.columns, "left_semi").join(clusters, key, "left_semi")
+    found = visible.groupBy(c.OBSERVER).agg(F.count(F.lit(1)).alias("known"))
+    counts = expected.join(found, c.OBSERVER, "left").fillna({"known": 0})
     return counts.select(c.OBSERVER, (F.col("expected") - F.col("known")).alias("absent"))

@@ -1,7 +1,7 @@
-"""What a simulation of a queue-sharing group is told, and how a TOML file tells it. No Spark.
+"""The inputs of a queue-sharing group simulation, and their TOML file.
 
-Source: IBM's page on shared queues; where it gives no figures, the defaults below are orders of
-magnitude of a sysplex and every one of them can be set.
+Source: IBM's page on shared queues. Where it gives no figures, the defaults are typical orders of
+magnitude for a sysplex, and all can be overridden.
 """
 
 from collections.abc import Mapping
@@ -13,8 +13,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_valida
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.small_files import read_toml
 
-MOST_QUEUE_MANAGERS = 32
-"""As many queue managers as a sysplex has members."""
+MAX_QUEUE_MANAGERS = 32
+"""The maximum number of members in a sysplex."""
 
 _Name = Annotated[str, Field(min_length=1, max_length=48)]
 _Share = Annotated[float, Field(ge=0, le=1)]
@@ -56,7 +56,7 @@ class Member(_FrozenModel):
 
     @property
     def slower(self) -> float:
-        """How many times as long everything takes for being busy."""
+        """The factor by which other work on the machine slows this member down."""
         return 1 / (1 - self.busy)
 
 
@@ -80,7 +80,7 @@ class Putter(_FrozenModel):
 
     @property
     def direct_share(self) -> float:
-        """Share of its messages that may go straight to a waiting getter."""
+        """The share of its messages that can go straight to a waiting getter."""
         return (1 - self.persistent) * (1 - self.syncpoint)
 
 
@@ -102,7 +102,7 @@ class SharingGroup(_FrozenModel):
     name: _Name = "QSG1"
     queue: _Name = "SHARED.QUEUE"
     queue_managers: Annotated[
-        tuple[Member, ...], Field(min_length=1, max_length=MOST_QUEUE_MANAGERS)
+        tuple[Member, ...], Field(min_length=1, max_length=MAX_QUEUE_MANAGERS)
     ]
     putters: Annotated[tuple[Putter, ...], Field(min_length=1, max_length=1000)]
     notification_ms: _Milliseconds = 0.2
@@ -112,19 +112,19 @@ class SharingGroup(_FrozenModel):
     confidence: Annotated[float, Field(ge=0.5, le=0.999)] = 0.95
 
     @model_validator(mode="after")
-    def _fits_together(self) -> Self:
-        """Names are unique, putters are connected to members, and somebody gets."""
+    def _check_consistency(self) -> Self:
+        """Check that members are unique, every putter runs on a member, and there is a getter."""
         names = [member.name for member in self.queue_managers]
-        twice = next((name for name in names if names.count(name) > 1), None)
-        if twice is not None:
+        duplicate = next((name for name in names if names.count(name) > 1), None)
+        if duplicate is not None:
             raise ValueError(
-                f"queue manager {twice} is listed twice in the queue-sharing group: remove one of "
-                "the entries"
+                f"queue manager {duplicate} is listed twice in the queue-sharing group: remove "
+                "one of the entries"
             )
-        strange = next((x for x in self.putters if x.queue_manager not in names), None)
-        if strange is not None:
+        outsider = next((x for x in self.putters if x.queue_manager not in names), None)
+        if outsider is not None:
             raise ValueError(
-                f"a putting application runs on {strange.queue_manager}, which is not a member of "
+                f"a putting application runs on {outsider.queue_manager}, which is not a member of "
                 f"queue-sharing group {self.name} ({', '.join(names)}): correct the name, or add "
                 "the queue manager to the group"
             )
@@ -137,11 +137,7 @@ class SharingGroup(_FrozenModel):
 
 
 def read_entries(path: Path) -> dict[str, Any]:
-    """What a TOML file tells of a group, not checked yet.
-
-    Raises:
-        SharingGroupError: no such file, or no TOML.
-    """
+    """Read a group's TOML file without validating it; raise SharingGroupError if unreadable."""
     try:
         return read_toml(path)[0]
     except UsageError as error:
@@ -149,16 +145,12 @@ def read_entries(path: Path) -> dict[str, Any]:
 
 
 def make_group(entries: Mapping[str, Any], where: str) -> SharingGroup:
-    """The group that these values tell; `where` names their place in errors.
-
-    Raises:
-        SharingGroupError: an unknown name, a value that cannot be, or a group without getters.
-    """
+    """Validate a group's values, or raise a SharingGroupError that starts with `where`."""
     try:
         return SharingGroup.model_validate(entries)
     except ValidationError as error:
         first = error.errors()[0]
-        place = ".".join(str(x) for x in first["loc"])
-        words = str(first["msg"]).removeprefix("Value error, ")
-        detail = f"{place}: {words}" if place else words
+        location = ".".join(str(x) for x in first["loc"])
+        message = str(first["msg"]).removeprefix("Value error, ")
+        detail = f"{location}: {message}" if location else message
         raise SharingGroupError(f"{where}: {detail}") from error

@@ -1,4 +1,4 @@
-"""The members of a queue-sharing group, from the topology tables."""
+"""Read the members of a queue-sharing group from a snapshot."""
 
 from pyspark.sql import functions as F
 
@@ -12,17 +12,9 @@ SHARED = "SHARED"
 
 
 def members_of(lake: TableSource, group: str, queue: str, snapshot: str | None = None) -> list[str]:
-    """The queue managers of a group, in order of name, after a look whether the queue is shared.
+    """Return the sorted members of a queue-sharing group, by default in the last valid snapshot.
 
-    Args:
-        lake: with topology.
-        group: QSGNAME.
-        queue: a queue that one of them defines with QSGDISP(SHARED).
-        snapshot: which; default the last valid one.
-
-    Raises:
-        SharingGroupError: no queue manager of that group, or no such shared queue.
-        MissingSnapshotError: no such snapshot, or no valid one.
+    Raises SharingGroupError if it has no members, or none defines `queue` with QSGDISP(SHARED).
     """
     chosen = chosen_snapshot(lake, snapshot)
     of_snapshot = F.col(c.SNAPSHOT_ID) == chosen
@@ -35,12 +27,14 @@ def members_of(lake: TableSource, group: str, queue: str, snapshot: str | None =
             f"no queue manager belongs to queue-sharing group {group} in snapshot {chosen}: use "
             f"--group with one of the groups in the snapshot ({others})"
         )
-    _check_queue(lake, chosen, members, queue)
+    _check_queue_is_shared(lake, chosen, members, queue)
     return members
 
 
-def _check_queue(lake: TableSource, snapshot: str, members: list[str], queue: str) -> None:
-    """Refuse a queue that no member defines as shared, and say how it is defined."""
+def _check_queue_is_shared(
+    lake: TableSource, snapshot: str, members: list[str], queue: str
+) -> None:
+    """Raise SharingGroupError unless a member defines the queue with QSGDISP(SHARED)."""
     defined = (
         lake.read_or_empty(QUEUES.name)
         .where(F.col(c.SNAPSHOT_ID) == snapshot)

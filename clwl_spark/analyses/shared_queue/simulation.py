@@ -1,4 +1,23 @@
-"""Simulate a shared queue event by event, with confidence intervals."""
+"""Simulate a shared queue event by event, and report the results with confidence intervals.
+
+There are three events: a getter finishes a message, a queue manager answers a local put or a
+notification, and an application puts. Ties run in that order. Random numbers come from splitmix64,
+so that a run depends only on its seed.
+
+Source: IBM's page on shared queues. Its rules are:
+
+- A nonpersistent message outside syncpoint goes straight to a waiting local getter, without being
+  written to the queue or causing a notification (`_put`).
+- Any other message is written. If the queue was empty, the coupling facility notifies (`_notify`).
+- The local queue manager serves a waiting getter without waiting for its notification, and so is
+  usually first, unless it is busy (`_wake_local`).
+- The first to answer gets the message, and the others find the queue empty (`_answer`).
+- While messages remain, all notified queue managers pull them (`_finish_message`).
+
+Two assumptions are added. Every queue manager with a getter is notified of every transition,
+including the local one (the page says "all connected queue managers"). A waiting getter receives
+a local put even if older messages are on the queue.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -11,31 +30,10 @@ from numpy.typing import NDArray
 from clwl_spark.analyses.shared_queue.group import SharingGroup
 from clwl_spark.mq.algorithm.compiled import compiled
 
-# MERGED kernel:
-# The simulation of one shared queue, event by event, over arrays; no Spark, no pandas.
-#
-# Three kinds of event: a put, a queue manager's answer (to a local put or to a notification), and
-# a getter that is done with its message and issues its next MQGET. Ties go in the order done,
-# answer, put. Random numbers are splitmix64, so that a run's numbers hang on its seed alone.
-#
-# Source: IBM's page on shared queues. Its rules, and where they are below:
-# - a nonpersistent message out of syncpoint goes straight to a waiting local getter, is not written
-#   to the queue, and nobody is notified: `_put`, first branch;
-# - any other message is written; where the queue was empty, the CF notifies: `_notify`;
-# - the local queue manager does not wait for its notification, but honours a waiting getter at
-#   once, and usually comes first, depending on how busy it is: `_post`;
-# - the first to answer processes the message; the others find the queue empty: `_answer`;
-# - a queue that is not drained is pulled from by everybody who has been notified: `_done`.
-#
-# Choices where the seed is silent: every queue manager with a getter for the queue is notified of
-# every transition, the local one too (the seed: "all connected queue managers"), and a getter that
-# waits is given a message put locally although others are still on the queue.
-
-
 Floats = NDArray[np.float64]
 Longs = NDArray[np.int64]
 Flags = NDArray[np.bool_]
-Words = NDArray[np.uint64]
+Uint64s = NDArray[np.uint64]
 
 DIRECT: Final = 0
 LOCAL: Final = 1
@@ -44,30 +42,30 @@ PULLED: Final = 3
 NOTIFICATIONS: Final = 4
 EMPTY_ANSWERS: Final = 5
 MEASURES: Final = 6
-"""Columns of what is counted per queue manager: gets by how they came about, then the rest."""
+"""Columns of the counts per queue manager; the first four count gets by their cause."""
 TRANSITIONS: Final = 0
 DEEPEST: Final = 1
 WAITED: Final = 2
 TOTALS: Final = 3
-"""Columns of what is counted per run; WAITED is in seconds, summed over messages."""
+"""Columns of the totals per run; WAITED is in seconds, summed over messages."""
 
 _NEVER: Final = np.inf
 
 
-class Group(NamedTuple):
-    """The group as arrays; times in seconds.
+class GroupArrays(NamedTuple):
+    """A queue-sharing group as arrays for the kernel; times are in seconds.
 
     Attributes:
-        getter_start: (qmgrs + 1,) first getter of each queue manager.
-        service: (qmgrs,) mean service time, made longer by how busy it is.
+        getter_start: (qmgrs + 1,) index of each queue manager's first getter.
+        service: (qmgrs,) mean service time, adjusted for load.
         fixed: (qmgrs,) True where service times do not vary.
-        local: (qmgrs,) mean time of a local post.
-        answer: (qmgrs,) mean time of an answer to a notification.
+        local: (qmgrs,) mean time to answer a local put.
+        answer: (qmgrs,) mean time to answer a notification.
         notification: (1,) time that a notification takes.
         putter: (putters,) queue manager of each putter.
-        interval: (putters,) mean time between two puts.
-        even: (putters,) True where it is always that.
-        direct: (putters,) share of messages that may go straight to a waiting getter.
+        interval: (putters,) mean time between puts.
+        even: (putters,) True where the interval does not vary.
+        direct: (putters,) share of messages that can go straight to a waiting getter.
     """
 
     getter_start: Longs
@@ -82,18 +80,18 @@ class Group(NamedTuple):
     direct: Floats
 
 
-class State(NamedTuple):
-    """What one run changes.
+class RunState(NamedTuple):
+    """The mutable state of one simulation run.
 
     Attributes:
-        next_put: (putters,) when each puts next.
-        answer_at: (qmgrs,) when each will answer; infinite if nothing woke it.
+        next_put: (putters,) time of the next put.
+        answer_at: (qmgrs,) time of the next answer; infinite if none is pending.
         answer_how: (qmgrs,) LOCAL or NOTIFIED.
-        done_at: (getters,) when each is done; infinite while it waits.
-        waiting: (qmgrs,) getters that wait.
-        put_time: (messages,) when each message on the queue was put, first come first served.
-        line: (2,) messages taken from the queue, and written to it.
-        random: (1,) state of the random numbers.
+        done_at: (getters,) time at which it finishes its message; infinite while it waits.
+        waiting: (qmgrs,) number of waiting getters.
+        put_time: (messages,) put times of the messages written to the queue, in order.
+        line: (2,) number of messages taken from the queue, and written to it.
+        random: (1,) state of the random number generator.
         counts: (qmgrs, MEASURES) results.
         totals: (TOTALS,) results.
     """
@@ -105,40 +103,39 @@ class State(NamedTuple):
     waiting: Longs
     put_time: Floats
     line: Longs
-    random: Words
+    random: Uint64s
     counts: Longs
     totals: Floats
 
 
 @compiled
-def simulate(group: Group, messages: int, seeds: Words) -> tuple[Longs, Floats]:
-    """Run the queue once for each seed until all messages are got.
+def simulate(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Longs, Floats]:
+    """Run the simulation once per seed, until all messages have been consumed.
 
-    Args:
-        group: with at least one getter and one putter.
-        messages: messages of a run.
-        seeds: (runs,) seeds.
-
-    Returns:
-        (runs, qmgrs, MEASURES) counts per queue manager, and (runs, TOTALS) per run.
+    The group needs a getter and a putter. Returns counts (runs, qmgrs, MEASURES) and totals
+    (runs, TOTALS).
     """
     qmgrs = group.service.shape[0]
     counts = np.zeros((seeds.shape[0], qmgrs, MEASURES), dtype=np.int64)
     totals = np.zeros((seeds.shape[0], TOTALS))
     for run in range(seeds.shape[0]):
-        _run(group, messages, _fresh(group, messages, seeds[run], counts[run], totals[run]))
+        _run_events(
+            group, messages, _initial_state(group, messages, seeds[run], counts[run], totals[run])
+        )
     return counts, totals
 
 
 @compiled
-def _fresh(group: Group, messages: int, seed: np.uint64, counts: Longs, totals: Floats) -> State:
-    """Everybody waits, the queue is empty, each putter has its first put ahead."""
+def _initial_state(
+    group: GroupArrays, messages: int, seed: np.uint64, counts: Longs, totals: Floats
+) -> RunState:
+    """Return a state with an empty queue, all getters waiting, and the first puts scheduled."""
     qmgrs = group.service.shape[0]
     random = np.full(1, seed, dtype=np.uint64)
     next_put = np.zeros(group.putter.shape[0])
     for putter in range(next_put.shape[0]):
-        next_put[putter] = _interval(group, putter, random)
-    return State(
+        next_put[putter] = _next_put_interval(group, putter, random)
+    return RunState(
         next_put,
         np.full(qmgrs, _NEVER),
         np.zeros(qmgrs, dtype=np.int64),
@@ -153,8 +150,8 @@ def _fresh(group: Group, messages: int, seed: np.uint64, counts: Longs, totals: 
 
 
 @compiled
-def _run(group: Group, messages: int, state: State) -> None:
-    """Take the next event until no message is left."""
+def _run_events(group: GroupArrays, messages: int, state: RunState) -> None:
+    """Process events in time order until all messages have been consumed."""
     put, got = 0, 0
     while got < messages:
         done = int(np.argmin(state.done_at))
@@ -162,22 +159,22 @@ def _run(group: Group, messages: int, state: State) -> None:
         putter = int(np.argmin(state.next_put))
         put_at = state.next_put[putter] if put < messages else _NEVER
         if state.done_at[done] <= min(state.answer_at[answer], put_at):
-            got += _done(group, state, done)
+            got += _finish_message(group, state, done)
         elif state.answer_at[answer] <= put_at:
             got += _answer(group, state, answer)
         else:
             put += 1
             got += _put(group, state, putter)
-            state.next_put[putter] = put_at + _interval(group, putter, state.random)
+            state.next_put[putter] = put_at + _next_put_interval(group, putter, state.random)
 
 
 @compiled
-def _put(group: Group, state: State, putter: int) -> int:
-    """A message is put; returns the messages got by it at once, 0 or 1."""
-    now, here = state.next_put[putter], int(group.putter[putter])
-    if _uniform(state.random) < group.direct[putter] and state.waiting[here] > 0:
-        _take(group, state, here, now)
-        state.counts[here, DIRECT] += 1
+def _put(group: GroupArrays, state: RunState, putter: int) -> int:
+    """Put one message; return 1 if a waiting local getter takes it directly, otherwise 0."""
+    now, qmgr = state.next_put[putter], int(group.putter[putter])
+    if _uniform(state.random) < group.direct[putter] and state.waiting[qmgr] > 0:
+        _occupy_getter(group, state, qmgr, now)
+        state.counts[qmgr, DIRECT] += 1
         return 1
     state.put_time[state.line[1]] = now
     state.line[1] += 1
@@ -186,40 +183,42 @@ def _put(group: Group, state: State, putter: int) -> int:
     if depth == 1:
         state.totals[TRANSITIONS] += 1
         _notify(group, state, now)
-    _post(group, state, here, now)
+    _wake_local(group, state, qmgr, now)
     return 0
 
 
 @compiled
-def _notify(group: Group, state: State, now: float) -> None:
-    """The CF tells everybody who has a getter; those who wait will answer."""
+def _notify(group: GroupArrays, state: RunState, now: float) -> None:
+    """Notify every queue manager with a getter, and schedule an answer where one is waiting."""
     arrives = now + group.notification[0]
     for qmgr in range(state.waiting.shape[0]):
         if group.getter_start[qmgr] == group.getter_start[qmgr + 1]:
             continue
         state.counts[qmgr, NOTIFICATIONS] += 1
         if state.waiting[qmgr] > 0:
-            _wake(state, qmgr, arrives + _exponential(group.answer[qmgr], state.random), NOTIFIED)
+            _schedule_answer(
+                state, qmgr, arrives + _exponential(group.answer[qmgr], state.random), NOTIFIED
+            )
 
 
 @compiled
-def _post(group: Group, state: State, here: int, now: float) -> None:
-    """The local queue manager looks after a getter of its own without waiting for the CF."""
-    if state.waiting[here] > 0:
-        _wake(state, here, now + _exponential(group.local[here], state.random), LOCAL)
+def _wake_local(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
+    """Schedule the local queue manager's answer to a put, without waiting for a notification."""
+    if state.waiting[qmgr] > 0:
+        _schedule_answer(state, qmgr, now + _exponential(group.local[qmgr], state.random), LOCAL)
 
 
 @compiled
-def _wake(state: State, qmgr: int, at: float, how: int) -> None:
-    """A queue manager answers once, to what reaches it first."""
+def _schedule_answer(state: RunState, qmgr: int, at: float, how: int) -> None:
+    """Schedule a queue manager's answer, unless an earlier one is pending."""
     if at < state.answer_at[qmgr]:
         state.answer_at[qmgr] = at
         state.answer_how[qmgr] = how
 
 
 @compiled
-def _answer(group: Group, state: State, qmgr: int) -> int:
-    """A woken queue manager lets its waiting getters get what is there; returns how many."""
+def _answer(group: GroupArrays, state: RunState, qmgr: int) -> int:
+    """Let a woken queue manager's waiting getters take messages; return how many they take."""
     now, how = state.answer_at[qmgr], state.answer_how[qmgr]
     state.answer_at[qmgr] = _NEVER
     if state.waiting[qmgr] > 0 and state.line[0] == state.line[1]:
@@ -233,8 +232,8 @@ def _answer(group: Group, state: State, qmgr: int) -> int:
 
 
 @compiled
-def _done(group: Group, state: State, getter: int) -> int:
-    """A getter issues its next MQGET: it takes what is there, or waits."""
+def _finish_message(group: GroupArrays, state: RunState, getter: int) -> int:
+    """Let a getter issue its next MQGET; return 1 if it gets a message, or 0 if it waits."""
     qmgr = int(np.searchsorted(group.getter_start, getter, side="right")) - 1
     now = state.done_at[getter]
     state.done_at[getter] = _NEVER
@@ -247,16 +246,16 @@ def _done(group: Group, state: State, getter: int) -> int:
 
 
 @compiled
-def _take_next(group: Group, state: State, qmgr: int, now: float) -> None:
-    """A getter that waits there takes the first message of the queue."""
+def _take_next(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
+    """Give the oldest message on the queue to a waiting getter of this queue manager."""
     state.totals[WAITED] += now - state.put_time[state.line[0]]
     state.line[0] += 1
-    _take(group, state, qmgr, now)
+    _occupy_getter(group, state, qmgr, now)
 
 
 @compiled
-def _take(group: Group, state: State, qmgr: int, now: float) -> None:
-    """A getter that waits there is busy with a message from now on."""
+def _occupy_getter(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
+    """Mark a waiting getter of this queue manager as busy for one service time."""
     getter = int(group.getter_start[qmgr])
     while state.done_at[getter] != _NEVER:
         getter += 1
@@ -267,21 +266,21 @@ def _take(group: Group, state: State, qmgr: int, now: float) -> None:
 
 
 @compiled
-def _interval(group: Group, putter: int, random: Words) -> float:
-    """Time to a putter's next put."""
+def _next_put_interval(group: GroupArrays, putter: int, random: Uint64s) -> float:
+    """Return the time until a putter's next put."""
     mean = group.interval[putter]
     return mean if group.even[putter] else _exponential(mean, random)
 
 
 @compiled
-def _exponential(mean: float, random: Words) -> float:
-    """An exponentially distributed number; 0 for a mean of 0."""
+def _exponential(mean: float, random: Uint64s) -> float:
+    """Draw an exponentially distributed number; 0 if the mean is 0."""
     return float(-mean * np.log1p(-_uniform(random)))
 
 
 @compiled
-def _uniform(random: Words) -> float:
-    """A number from 0 to below 1: splitmix64, of which the upper 53 bits."""
+def _uniform(random: Uint64s) -> float:
+    """Draw a number in [0, 1) from the upper 53 bits of splitmix64."""
     random[0] += np.uint64(0x9E3779B97F4A7C15)
     z = random[0]
     z = (z ^ (z >> np.uint64(30))) * np.uint64(0xBF58476D1CE4E5B9)
@@ -290,39 +289,32 @@ def _uniform(random: Words) -> float:
     return float(z >> np.uint64(11)) * 2.0**-53
 
 
-# MERGED simulation:
-# Runs of a queue-sharing group, and what they say, with confidence intervals. No Spark.
-
-
-_SECOND: Final = 1000.0
+_MS_PER_SECOND: Final = 1000.0
 HOW: Final = ("direct", "local", "notified", "pulled")
-"""How a message was got, in the order of the kernel's columns."""
+"""How a getter received a message, in the order of the kernel's columns."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """A mean over runs and the interval that holds the true mean with the asked confidence."""
+    """A mean over simulation runs, with its confidence interval."""
 
     mean: float
     low: float
     high: float
 
     def to_json(self) -> dict[str, float]:
-        """Mean and both ends."""
         return {"mean": self.mean, "low": self.low, "high": self.high}
 
 
 @dataclass(frozen=True, slots=True)
 class MemberResult:
-    """What a queue manager did.
+    """The simulation results for one queue manager.
 
     Attributes:
-        qmgr: its name.
-        getters: applications that get there.
-        share: of all messages, those that it got, 0 to 1.
-        how: the parts of `share` by how the messages were got, in the order of `HOW`.
-        notifications: list transition notifications sent to it per run.
-        empty_answers: times per run that it answered one and found the queue empty.
+        share: its share of all messages, 0 to 1.
+        how: `share` split by cause: direct, local, notified and pulled.
+        notifications: list transition notifications that it received, per run.
+        empty_answers: times per run that it answered and found the queue empty.
     """
 
     qmgr: str
@@ -335,16 +327,14 @@ class MemberResult:
 
 @dataclass(frozen=True, slots=True)
 class SharingResult:
-    """What the runs of a group say; counts are per run.
+    """The simulation results for a queue-sharing group; counts are per run.
 
     Attributes:
-        group: what was simulated.
         members: one per queue manager, in the group's order.
-        how: shares of all messages by how they were got, in the order of `HOW`.
+        how: the shares of all messages by cause: direct, local, notified and pulled.
         transitions: how often the queue went from empty to non-empty.
-        notifications: notifications sent.
-        waited_ms: mean time of a message from put to get.
-        deepest: greatest number of messages on the queue.
+        waited_ms: a message's mean time from put to get.
+        deepest: the queue's greatest depth.
     """
 
     group: SharingGroup
@@ -356,7 +346,7 @@ class SharingResult:
     deepest: Estimate
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl share-queue --json`."""
+        """Return the output of `clwl share-queue --json`."""
         group = self.group
         return {
             "group": group.name,
@@ -366,7 +356,7 @@ class SharingResult:
             "seed": group.seed,
             "confidence": group.confidence,
             "queue_managers": [_member_json(member) for member in self.members],
-            "how": _how_json(self.how),
+            "how": _shares_by_cause_json(self.how),
             "transitions": self.transitions.to_json(),
             "notifications": self.notifications.to_json(),
             "waited_ms": self.waited_ms.to_json(),
@@ -375,17 +365,12 @@ class SharingResult:
 
 
 def simulate_group(group: SharingGroup) -> SharingResult:
-    """Simulate the group's runs.
-
-    The same group gives the same result, on any machine and whatever ran before.
-
-    Source: IBM's page on shared queues; `clwl_spark.analyses.shared_queue.simulation`.
-    """
-    counts, totals = simulate(as_arrays(group), group.messages, seeds_of(group))
+    """Estimate each member's share of a shared queue's messages; results are reproducible."""
+    counts, totals = simulate(group_to_arrays(group), group.messages, run_seeds(group))
     shares = counts[:, :, : len(HOW)] / group.messages
 
     def estimated(runs: Floats | Longs) -> Estimate:
-        return estimate(runs, group.confidence)
+        return estimate_mean(runs, group.confidence)
 
     def by_how(runs: Floats) -> tuple[Estimate, ...]:
         return tuple(estimated(runs[:, at]) for at in range(len(HOW)))
@@ -407,22 +392,22 @@ def simulate_group(group: SharingGroup) -> SharingResult:
         how=by_how(shares.sum(axis=1)),
         transitions=estimated(totals[:, TRANSITIONS]),
         notifications=estimated(counts[:, :, NOTIFICATIONS].sum(axis=1)),
-        waited_ms=estimated(totals[:, WAITED] * _SECOND / group.messages),
+        waited_ms=estimated(totals[:, WAITED] * _MS_PER_SECOND / group.messages),
         deepest=estimated(totals[:, DEEPEST]),
     )
 
 
-def as_arrays(group: SharingGroup) -> Group:
-    """The group as the kernel takes it."""
+def group_to_arrays(group: SharingGroup) -> GroupArrays:
+    """Convert a group's settings to the kernel's arrays."""
     members = group.queue_managers
     at = {member.name: index for index, member in enumerate(members)}
-    return Group(
+    return GroupArrays(
         getter_start=np.cumsum([0, *(x.getters for x in members)]).astype(np.int64),
-        service=np.array([x.service_ms * x.slower / _SECOND for x in members]),
+        service=np.array([x.service_ms * x.slower / _MS_PER_SECOND for x in members]),
         fixed=np.array([x.service == "fixed" for x in members]),
-        local=np.array([x.local_ms * x.slower / _SECOND for x in members]),
-        answer=np.array([x.answer_ms * x.slower / _SECOND for x in members]),
-        notification=np.array([group.notification_ms / _SECOND]),
+        local=np.array([x.local_ms * x.slower / _MS_PER_SECOND for x in members]),
+        answer=np.array([x.answer_ms * x.slower / _MS_PER_SECOND for x in members]),
+        notification=np.array([group.notification_ms / _MS_PER_SECOND]),
         putter=np.array([at[x.queue_manager] for x in group.putters], dtype=np.int64),
         interval=np.array([1 / x.rate for x in group.putters]),
         even=np.array([x.arrivals == "even" for x in group.putters]),
@@ -430,33 +415,24 @@ def as_arrays(group: SharingGroup) -> Group:
     )
 
 
-def seeds_of(group: SharingGroup) -> Words:
-    """(runs,) one seed per run; more runs leave the first ones as they are."""
+def run_seeds(group: SharingGroup) -> Uint64s:
+    """Derive one seed per run from the group's seed. Adding runs does not change the first ones."""
     sequence = np.random.SeedSequence(group.seed)
     return sequence.generate_state(group.runs, np.uint64).astype(np.uint64)
 
 
-def estimate(runs: Floats | Longs, confidence: float) -> Estimate:
-    """Mean of independent runs and its confidence interval by Student's distribution.
-
-    Args:
-        runs: (runs,) one value per run, at least 10.
-        confidence: level, 0.5 to 0.999.
-    """
+def estimate_mean(runs: Floats | Longs, confidence: float) -> Estimate:
+    """Return the mean of at least 10 independent runs, with its Student's t confidence interval."""
     mean = float(np.mean(runs))
     error = float(np.std(runs, ddof=1)) / len(runs) ** 0.5
-    reach = student_quantile((1 + confidence) / 2, len(runs) - 1) * error
-    return Estimate(mean, mean - reach, mean + reach)
+    margin = student_quantile((1 + confidence) / 2, len(runs) - 1) * error
+    return Estimate(mean, mean - margin, mean + margin)
 
 
 def student_quantile(probability: float, freedom: int) -> float:
-    """Quantile of Student's distribution, by its expansion about the normal distribution's.
+    """Approximate a quantile of Student's t distribution (Abramowitz and Stegun, 26.7.5).
 
-    Args:
-        probability: 0.5 to below 1.
-        freedom: degrees of freedom, at least 9; there the error is below 0.1 % up to 0.9995.
-
-    Source: Abramowitz and Stegun, 26.7.5.
+    For at least 9 degrees of freedom and a probability from 0.5 to 0.9995, the error is below 0.1%.
     """
     x = NormalDist().inv_cdf(probability)
     terms = (
@@ -470,17 +446,15 @@ def student_quantile(probability: float, freedom: int) -> float:
 
 
 def _member_json(member: MemberResult) -> dict[str, Any]:
-    """A queue manager's part of the document."""
     return {
         "qmgr": member.qmgr,
         "getters": member.getters,
         "share": member.share.to_json(),
-        "how": _how_json(member.how),
+        "how": _shares_by_cause_json(member.how),
         "notifications": member.notifications.to_json(),
         "empty_answers": member.empty_answers.to_json(),
     }
 
 
-def _how_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:
-    """Shares by how messages were got."""
+def _shares_by_cause_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:
     return {name: part.to_json() for name, part in zip(HOW, how, strict=True)}

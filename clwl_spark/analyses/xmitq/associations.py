@@ -1,6 +1,12 @@
-"""Which transmission queue each cluster-sender channel uses, now and after a restart."""
+"""Which transmission queue each cluster-sender channel uses, now and after its next start.
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+A changed definition takes effect when the channel starts. Several cluster-senders can share a
+queue, but a sender or server channel needs one to itself.
+
+Source: SEMANTICS 7, P16, P34; IBM's page on transmission queues.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
@@ -9,7 +15,6 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm import transmit as t
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, precedence
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ChannelType
 from clwl_spark.planning.facts import senders, transmission_queues
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -29,21 +34,13 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
-# MERGED causes:
-# Which change makes a switch pending, what the present queue holds, and queues that MQ makes.
-#
-# Pure Python, no Spark.
-# Source: SEMANTICS 7, P16, P34; IBM's page on transmission queues (three kinds of change; default
-# queues by DEFCLXQ).
-
-
 MODEL_QUEUE: Final = f"{SYSTEM_CLUSTER_TRANSMIT}.MODEL.QUEUE"
 
 Match = tuple[str, str]
 
 
 class SwitchCause(StrEnum):
-    """What made a switch pending."""
+    """The configuration change that makes a channel switch transmission queue."""
 
     PRESENT_IS_GONE = "PRESENT_IS_GONE"
     PRESENT_FITS_LESS = "PRESENT_FITS_LESS"
@@ -51,25 +48,25 @@ class SwitchCause(StrEnum):
     DEFCLXQ_CHANGED = "DEFCLXQ_CHANGED"
 
 
-KINDS: Final = {
+IBM_CHANGE_NUMBERS: Final = {
     SwitchCause.PRESENT_IS_GONE: 1,
     SwitchCause.PRESENT_FITS_LESS: 1,
     SwitchCause.ANOTHER_FITS_BETTER: 2,
     SwitchCause.DEFCLXQ_CHANGED: 3,
 }
-"""The kinds of change, as IBM's page counts them."""
+"""The number of each cause in the list on IBM's page."""
 
 
 @dataclass(frozen=True, slots=True)
 class CurrentXmitq:
-    """What a snapshot says of the queue that a channel has now.
+    """A channel's current transmission queue, as a snapshot shows it.
 
     Attributes:
-        queue: its name; None = the association is not known.
-        is_gone: the queue manager's queues are defined in the snapshot, and it is none of them.
-        clchname_before: its CLCHNAME in the valid snapshot before; None = not known.
-        clchname: its CLCHNAME; "" = blank, or it is not defined.
-        backlog: messages of the channel on it; None = not known.
+        queue: None = the association is unknown.
+        is_gone: the snapshot has the queue manager's definitions, and they lack this queue.
+        clchname_before: its CLCHNAME in the previous valid snapshot; None = unknown.
+        clchname: "" = blank, or the queue is not defined.
+        backlog: the channel's messages on it; None = unknown.
     """
 
     queue: str | None = None
@@ -79,52 +76,52 @@ class CurrentXmitq:
     backlog: int | None = None
 
 
-UNKNOWN: Final = CurrentXmitq()
-"""Of a channel whose association nothing tells."""
+_UNKNOWN_XMITQ: Final = CurrentXmitq()
 
 
-def is_default(queue: str) -> bool:
-    """Whether a transmission queue is one that DEFCLXQ names, not one that is defined by hand."""
+def _is_default_xmitq(queue: str) -> bool:
+    """Return whether DEFCLXQ provides this transmission queue, rather than a definition."""
     return queue.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}.")
 
 
-def is_dynamic(queue: str, channel: str) -> bool:
-    """Whether it is the queue that the queue manager makes for the channel under CHANNEL."""
+def _is_dynamic_xmitq(queue: str, channel: str) -> bool:
+    """Return whether this is the queue that DEFCLXQ(CHANNEL) creates for the channel."""
     return queue == f"{SYSTEM_CLUSTER_TRANSMIT}.{channel}"
 
 
-def cause_of(present: CurrentXmitq, following: str, matches: Sequence[Match]) -> SwitchCause | None:
-    """Which change makes the channel's next start switch queues; None = it does not.
+def switch_cause(
+    current: CurrentXmitq, next_queue: str, matches: Sequence[Match]
+) -> SwitchCause | None:
+    """Return the change that makes the channel switch queues at its next start, or None.
 
-    Args:
-        present: the queue that it has now.
-        following: the queue that it uses from its next start on.
-        matches: (queue, CLCHNAME) of all definitions that fit, in order of precedence.
+    `matches` has the (queue, CLCHNAME) of all matching definitions, in order of precedence.
     """
-    queue = present.queue
-    if queue is None or queue == following:
+    queue = current.queue
+    if queue is None or queue == next_queue:
         return None
-    if is_default(queue):
+    if _is_default_xmitq(queue):
         return (
             SwitchCause.DEFCLXQ_CHANGED
-            if is_default(following)
+            if _is_default_xmitq(next_queue)
             else SwitchCause.ANOTHER_FITS_BETTER
         )
-    if present.is_gone:
+    if current.is_gone:
         return SwitchCause.PRESENT_IS_GONE
-    fitting = dict(matches)
-    if queue not in fitting or following not in fitting:
+    clchnames = dict(matches)
+    if queue not in clchnames or next_queue not in clchnames:
         return SwitchCause.PRESENT_FITS_LESS
-    before = present.clchname_before or present.clchname
-    would_stay = precedence((queue, before)) < precedence((following, fitting[following]))
-    # As it was, it would still be the channel's.
+    before = current.clchname_before or current.clchname
+    would_stay = t.precedence((queue, before)) < t.precedence((next_queue, clchnames[next_queue]))
+    # With its previous CLCHNAME, the current queue would still have won.
     return SwitchCause.PRESENT_FITS_LESS if would_stay else SwitchCause.ANOTHER_FITS_BETTER
 
 
-def cause_text(cause: SwitchCause, present: CurrentXmitq, following: str, defclxq: str) -> str:
-    """The change, in words."""
-    queue = present.queue
-    was = f", which was CLCHNAME({present.clchname_before})," if present.clchname_before else ""
+def _describe_cause(
+    cause: SwitchCause, current: CurrentXmitq, next_queue: str, defclxq: str
+) -> str:
+    """Describe the change that causes a switch, with its number in IBM's list."""
+    queue = current.queue
+    was = f", which was CLCHNAME({current.clchname_before})," if current.clchname_before else ""
     texts = {
         SwitchCause.PRESENT_IS_GONE: (
             f"{queue} is no longer defined; a transmission queue can be deleted while its channel "
@@ -135,17 +132,18 @@ def cause_text(cause: SwitchCause, present: CurrentXmitq, following: str, defclx
             "closely"
         ),
         SwitchCause.ANOTHER_FITS_BETTER: (
-            f"{following} is a better match: it was added, or its CLCHNAME was altered"
+            f"{next_queue} is a better match: it was added, or its CLCHNAME was altered"
         ),
         SwitchCause.DEFCLXQ_CHANGED: f"no CLCHNAME matches, and DEFCLXQ was changed to {defclxq}",
     }
-    return f"{texts[cause]} (case {KINDS[cause]} in IBM's list of changes that cause a switch)"
+    number = IBM_CHANGE_NUMBERS[cause]
+    return f"{texts[cause]} (case {number} in IBM's list of changes that cause a switch)"
 
 
-def backlog_text(present: CurrentXmitq) -> str:
-    """What the queue that a channel leaves still holds for it."""
-    queue, backlog = present.queue, present.backlog
-    if present.is_gone:
+def backlog_text(current: CurrentXmitq) -> str:
+    """Say how many messages the channel has on its current queue, and what happens to them."""
+    queue, backlog = current.queue, current.backlog
+    if current.is_gone:
         return f"{queue} does not exist, so there are no messages to move."
     if backlog is None:
         return (
@@ -160,58 +158,49 @@ def backlog_text(present: CurrentXmitq) -> str:
     )
 
 
-def dynamic_text(queue: str) -> str:
-    """Where a queue of the channel's own comes from."""
+def _describe_dynamic_queue(queue: str) -> str:
+    """Say how the queue manager creates a channel's own transmission queue."""
     return (
         f"{queue} is a permanent dynamic queue, created from {MODEL_QUEUE} when the channel first "
         "needs it"
     )
 
 
-# MERGED present:
-# What is known of the transmission queues that a queue manager's channels have now.
-#
-# Source: SEMANTICS 7, P16; IBM's page on transmission queues.
-
-
-Pair = tuple[str, str]
+_ChannelKey = tuple[str, str]
 """A cluster-sender channel and the queue manager that it leads to."""
 
 
-def one_viewer(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame:
-    """The queue manager as one that looks: (snapshot_id, viewer), one row."""
+def _observer_frame(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame:
+    """Return a DataFrame with the single row (snapshot_id, viewer) for a queue manager."""
     row = [(snapshot_id, qmgr)]
     return frame_from_rows(lake.spark, row, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
 
 
-def queues_of(view_key: DataFrame, topology: TopologyFrames) -> TransmissionQueues:
-    """What `one_viewer` has to choose transmission queues from."""
+def _read_xmitq_config(view_key: DataFrame, topology: TopologyFrames) -> t.TransmissionQueues:
+    """Collect one queue manager's DEFCLXQ, CLCHNAME definitions and current associations."""
     return transmission_queues(senders(view_key, topology).collect()[0].asDict(recursive=True))
 
 
-def present_queues(
-    lake: TableSource, view_key: DataFrame, topology: TopologyFrames, queues: TransmissionQueues
-) -> dict[Pair, CurrentXmitq]:
-    """What is known of the queues that channels have now, by (channel, remote queue manager).
-
-    Args:
-        lake: with topology; the valid snapshot before tells what CLCHNAMEs were.
-        view_key: (snapshot_id, viewer), one row.
-        topology: the snapshot.
-        queues: the queue manager's transmission queues.
-    """
+def _current_xmitqs(
+    lake: TableSource, view_key: DataFrame, topology: TopologyFrames, queues: t.TransmissionQueues
+) -> dict[_ChannelKey, CurrentXmitq]:
+    """Return each channel's current transmission queue, by (channel, remote queue manager)."""
     snapshot_id, qmgr = view_key.collect()[0]
     used = sorted({x for x in queues.current.values() if x})
-    own = own_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
-    existing = {row[0] for row in own.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE).collect()}
+    local_queues = own_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
+    existing = {
+        row[0] for row in local_queues.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE).collect()
+    }
     backlogs = _backlogs(lake, snapshot_id, qmgr)
     names, before = dict(queues.definitions), _clchnames_before(lake, snapshot_id, qmgr)
-    # One whose last queue was deleted has none; its channels still tell that it is defined.
-    is_told = not own.isEmpty() or (bool(before) and _is_defined(view_key, topology))
+    # If its last queue was deleted, its channels still show that its definitions were ingested.
+    has_definitions = not local_queues.isEmpty() or (
+        bool(before) and _defines_cluster_receiver(view_key, topology)
+    )
     return {
         pair: CurrentXmitq(
             queue,
-            is_told and not is_default(queue) and queue not in existing,
+            has_definitions and not _is_default_xmitq(queue) and queue not in existing,
             before.get(queue),
             names.get(queue, ""),
             backlogs.get(pair),
@@ -221,13 +210,13 @@ def present_queues(
     }
 
 
-def _is_defined(view_key: DataFrame, topology: TopologyFrames) -> bool:
-    """Whether the snapshot has a cluster-receiver that the queue manager defines."""
+def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> bool:
+    """Return whether the snapshot has a CLUSRCVR definition of the queue manager."""
     return not own_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
-def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[Pair, int]:
-    """Messages that wait for each CLUSSDR of the queue manager, where its status tells."""
+def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKey, int]:
+    """Return the number of unsent messages of each CLUSSDR whose status reports one."""
     rows = lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
     )
@@ -237,26 +226,19 @@ def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[Pair, int]
 
 
 def _clchnames_before(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[str, str]:
-    """CLCHNAME of the queue manager's queues in the valid snapshot before; none = there is none."""
-    names = [pin.snapshot_id for pin in snapshot_catalog(lake).pins]
+    """Return each queue's CLCHNAME in the previous valid snapshot; empty for the first snapshot."""
+    names = [ref.snapshot_id for ref in snapshot_catalog(lake).pins]
     at = names.index(snapshot_id) if snapshot_id in names else 0
     if at == 0:
         return {}
     earlier = names[at - 1]
     topology = read_topology(lake, [earlier])
-    return dict(queues_of(one_viewer(lake, qmgr, earlier), topology).definitions)
-
-
-# MERGED beside:
-# Sender and server channels that name a transmission queue of cluster-senders.
-#
-# Source: IBM's page on transmission queues (several cluster-senders can open one queue, and one
-# sender or server channel only; after ALTER CHANNEL of its XMITQ no message is moved).
+    return dict(_read_xmitq_config(_observer_frame(lake, qmgr, earlier), topology).definitions)
 
 
 @dataclass(frozen=True, slots=True)
 class MessageChannel:
-    """A sender or server channel and the transmission queue that it takes messages from."""
+    """A sender or server channel and its transmission queue."""
 
     channel: str
     chltype: str
@@ -264,7 +246,7 @@ class MessageChannel:
     conname: str
 
     def beside(self, cluster_senders: Iterable[str]) -> str:
-        """What it means that cluster-senders have its queue, in sentences."""
+        """Return a warning that this channel shares its queue with these cluster-senders."""
         names = sorted(set(cluster_senders))
         others = f" and {len(names) - 1} others" if names[1:] else ""
         return (
@@ -276,7 +258,7 @@ class MessageChannel:
         )
 
     def to_json(self, cluster_sender: str) -> dict[str, Any]:
-        """An element of `message_channels` of a cluster-sender in `clwl xmitq --json`."""
+        """Return an element of a cluster-sender's `message_channels` in `clwl xmitq --json`."""
         return {
             c.CHANNEL: self.channel,
             c.CHLTYPE: self.chltype,
@@ -286,8 +268,8 @@ class MessageChannel:
         }
 
 
-def message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
-    """The channels of a queue manager that name a transmission queue, by name."""
+def _read_message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
+    """Read a queue manager's channels that have an XMITQ, sorted by name."""
     rows = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != "")
     )
@@ -295,47 +277,30 @@ def message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Mes
     return [MessageChannel(x[0], x[1], x[2], x[3] or "") for x in sorted(channels)]
 
 
-def naming(
-    channels: Sequence[MessageChannel], queues: Collection[str | None]
-) -> tuple[MessageChannel, ...]:
-    """Those of the channels that name one of the queues."""
-    return tuple(x for x in channels if x.xmitq in queues)
-
-
 def beside_sentences(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
-    """Sentences on each channel that is beside cluster-senders, in order of names.
+    """Return a warning for each sender or server channel that uses a cluster-sender's queue.
 
-    Args:
-        beside: of cluster-senders, name and the channels that name its queue.
+    `beside` pairs each cluster-sender's name with the channels that use its queue.
     """
-    senders: dict[MessageChannel, list[str]] = {}
+    sharing: dict[MessageChannel, list[str]] = {}
     for cluster_sender, channels in beside:
         for x in channels:
-            senders.setdefault(x, []).append(cluster_sender)
-    by_name = sorted(senders.items(), key=lambda x: x[0].channel)
+            sharing.setdefault(x, []).append(cluster_sender)
+    by_name = sorted(sharing.items(), key=lambda x: x[0].channel)
     return [channel.beside(names) for channel, names in by_name]
-
-
-# MERGED associations:
-# Which transmission queue each cluster-sender channel uses now, and from its next start on.
-#
-# Source: SEMANTICS 7, P16, P34 (IBM's page on transmission queues: a changed definition counts when
-# the channel starts).
 
 
 @dataclass(frozen=True, slots=True)
 class Association:
-    """A cluster-sender channel and its transmission queues.
+    """A cluster-sender channel with its current and its next transmission queue.
 
     Attributes:
-        channel: name of the channel.
-        remote_qmgr: queue manager that it leads to.
-        current: the queue that it is associated with; None = not known.
+        current: None = unknown.
         next: the queue that it uses from its next start on.
-        matches: (queue, CLCHNAME) of all definitions that fit, in order of precedence.
-        defclxq: DEFCLXQ of the queue manager, which decides where nothing fits.
-        present: what else is known of the current queue.
-        beside: sender and server channels that name one of its two queues.
+        matches: (queue, CLCHNAME) of all matching definitions, in order of precedence.
+        defclxq: the queue manager's DEFCLXQ, which applies if nothing matches.
+        present: details of the current queue.
+        beside: sender and server channels that use either queue.
     """
 
     channel: str
@@ -344,54 +309,53 @@ class Association:
     next: str
     matches: Sequence[Match]
     defclxq: str
-    present: CurrentXmitq = UNKNOWN
+    present: CurrentXmitq = _UNKNOWN_XMITQ
     beside: Sequence[MessageChannel] = ()
 
     @property
     def pending(self) -> bool:
-        """Whether the next start switches the channel to another queue."""
+        """True if the channel switches to another queue at its next start."""
         return self.current is not None and self.current != self.next
 
     @property
     def overlap(self) -> bool:
-        """Whether several definitions fit the channel."""
+        """True if several CLCHNAME definitions match the channel."""
         return len(self.matches) > 1
 
     @property
     def why(self) -> str:
-        """Why `next` is the queue that it is, in words."""
+        """An explanation of the CLCHNAME or DEFCLXQ that selects the next queue."""
         if not self.matches:
-            words = f"no CLCHNAME matches, and DEFCLXQ is {self.defclxq}"
-            dynamic = is_dynamic(self.next, self.channel)
-            return f"{words}; {dynamic_text(self.next)}" if dynamic else words
+            text = f"no CLCHNAME matches, and DEFCLXQ is {self.defclxq}"
+            dynamic = _is_dynamic_xmitq(self.next, self.channel)
+            return f"{text}; {_describe_dynamic_queue(self.next)}" if dynamic else text
         queue, clchname = self.matches[0]
-        words = f"CLCHNAME({clchname}) of {queue} {_form(clchname)}"
+        text = f"CLCHNAME({clchname}) of {queue} {_describe_match(clchname)}"
         if not self.overlap:
-            return words
-        return (
-            f"{words}, and takes precedence over {self.matches[1][0]}: {_before(*self.matches[:2])}"
-        )
+            return text
+        reason = _describe_precedence(*self.matches[:2])
+        return f"{text}, and takes precedence over {self.matches[1][0]}: {reason}"
 
     @property
     def cause(self) -> SwitchCause | None:
-        """Which change makes a switch pending; None = none is."""
-        return cause_of(self.present, self.next, self.matches) if self.pending else None
+        """The change that causes the pending switch; None if no switch is pending."""
+        return switch_cause(self.present, self.next, self.matches) if self.pending else None
 
     @property
     def text(self) -> str | None:
-        """What the next start does and why, in sentences; None = it switches nothing."""
+        """An explanation of the pending switch and its backlog; None if no switch is pending."""
         cause = self.cause
         if cause is None:
             return None
         return (
             f"{self.channel} to {self.remote_qmgr} will switch from {self.current} to {self.next} "
             "when it next starts, because "
-            f"{cause_text(cause, self.present, self.next, self.defclxq)}. "
+            f"{_describe_cause(cause, self.present, self.next, self.defclxq)}. "
             f"{backlog_text(self.present)}"
         )
 
     def to_json(self) -> dict[str, Any]:
-        """An element of the document of `clwl xmitq --json`."""
+        """Return one channel's entry in `clwl xmitq --json`."""
         return {
             c.CHANNEL: self.channel,
             c.REMOTE_QMGR: self.remote_qmgr,
@@ -401,7 +365,7 @@ class Association:
             "matches": [{c.XMITQ: queue, c.CLCHNAME: name} for queue, name in self.matches],
             "why": self.why,
             "cause": self.cause,
-            "kind_of_change": None if self.cause is None else KINDS[self.cause],
+            "kind_of_change": None if self.cause is None else IBM_CHANGE_NUMBERS[self.cause],
             c.BACKLOG: self.present.backlog,
             "current_is_gone": self.present.is_gone,
             "text": self.text,
@@ -410,15 +374,9 @@ class Association:
 
 
 def associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Association]:
-    """The channels of a queue manager's clusters, by name and remote queue manager.
+    """Return a queue manager's cluster-senders with their transmission queues, sorted by name.
 
-    Args:
-        lake: with topology.
-        qmgr: the queue manager.
-        snapshot_id: `chosen_snapshot`.
-
-    Raises:
-        UnknownQueueManagerError: the snapshot has nothing of the queue manager.
+    Raises UnknownQueueManagerError if the snapshot does not have the queue manager.
     """
     topology = read_topology(lake, [snapshot_id])
     if not is_defined(qmgr, snapshot_id, topology):
@@ -426,22 +384,25 @@ def associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Associa
             f"no queue manager '{qmgr}' in snapshot {snapshot_id}: check the name (it is "
             "case-sensitive), or ingest its definitions"
         )
-    view_key = one_viewer(lake, qmgr, snapshot_id)
-    queues = queues_of(view_key, topology)
-    seen = channels_in_view(viewers(view_key, topology), topology)
-    remote = seen.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
+    view_key = _observer_frame(lake, qmgr, snapshot_id)
+    queues = _read_xmitq_config(view_key, topology)
+    visible = channels_in_view(viewers(view_key, topology), topology)
+    remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
     pairs = sorted({(row[0], row[1]) for row in remote.select(c.CHANNEL, c.QMGR).collect()})
-    presents = present_queues(lake, view_key, topology, queues)
-    others = message_channels(lake, qmgr, snapshot_id)
-    by_channel = [_association(channel, to, queues, presents) for channel, to in pairs]
-    return [replace(x, beside=naming(others, (x.current, x.next))) for x in by_channel]
+    current = _current_xmitqs(lake, view_key, topology, queues)
+    others = _read_message_channels(lake, qmgr, snapshot_id)
+    by_channel = [_make_association(channel, to, queues, current) for channel, to in pairs]
+    return [
+        replace(x, beside=tuple(y for y in others if y.xmitq in (x.current, x.next)))
+        for x in by_channel
+    ]
 
 
-def _association(
+def _make_association(
     channel: str,
     remote_qmgr: str,
     queues: t.TransmissionQueues,
-    presents: Mapping[Pair, CurrentXmitq],
+    current: Mapping[_ChannelKey, CurrentXmitq],
 ) -> Association:
     return Association(
         channel,
@@ -450,12 +411,12 @@ def _association(
         t.after_next_start(channel, queues),
         t.matches(channel, queues.definitions),
         queues.defclxq,
-        presents.get((channel, remote_qmgr), UNKNOWN),
+        current.get((channel, remote_qmgr), _UNKNOWN_XMITQ),
     )
 
 
-def _form(clchname: str) -> str:
-    """How specific a CLCHNAME is."""
+def _describe_match(clchname: str) -> str:
+    """Say how a CLCHNAME matches: exactly, or with which kind of wildcard."""
     stars = clchname.count("*")
     if stars == 0:
         return "matches the channel name exactly"
@@ -464,8 +425,8 @@ def _form(clchname: str) -> str:
     return "matches with a * before other text" if stars == 1 else f"matches with {stars} wildcards"
 
 
-def _before(first: Match, second: Match) -> str:
-    """What puts the first definition before the second."""
+def _describe_precedence(first: Match, second: Match) -> str:
+    """Say why the first CLCHNAME definition takes precedence over the second."""
     (form, literal, _), (other_form, other_literal, _) = map(t.precedence, (first, second))
     if form != other_form:
         return f"{second[1]} is less specific"

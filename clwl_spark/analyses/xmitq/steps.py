@@ -1,9 +1,9 @@
-"""The two steps of a switch, message after message: integers in arrays, no Spark, no pandas.
+"""The two steps of a transmission queue switch, as a kernel over arrays.
 
-Step 1 moves what is on the old queue to the new one, in transactions, in order, while new messages
-still go to the old queue. It ends when none is left there; from then on, step 2, new messages go
-straight to the new queue. An interruption undoes the transaction in hand and nothing else, and
-the step goes on when the channel starts again.
+Step 1 moves messages from the old queue to the new one, in order and in transactions, while new
+messages still go to the old queue. When none are left, step 2 begins, and new messages go straight
+to the new queue. An interruption rolls back only the current transaction, and the step resumes
+when the channel starts again. All times are in microseconds.
 
 Source: IBM's page on transmission queues, "How the process to switch ..." and "Multiple
 cluster-sender channels ...".
@@ -28,13 +28,7 @@ PUT_ON_NEW: Final = 3
 
 
 class Pace(NamedTuple):
-    """How the switch works.
-
-    Attributes:
-        start: the channel starts, microseconds.
-        per_second: messages that the switch moves in a second.
-        batch: messages in a transaction.
-    """
+    """When a switch starts, and how many messages it moves per second and per transaction."""
 
     start: int
     per_second: int
@@ -42,11 +36,9 @@ class Pace(NamedTuple):
 
 
 class Interruptions(NamedTuple):
-    """When the channel stops and starts again, in order and apart from one another.
+    """The times at which the channel stops and restarts, sorted and without overlap.
 
-    Attributes:
-        stops: (interruptions,) microseconds.
-        starts: (interruptions,) microseconds; NEVER = it stays stopped.
+    A start of NEVER means that the channel stays stopped.
     """
 
     stops: Longs
@@ -57,53 +49,50 @@ class Interruptions(NamedTuple):
 def switch_in_steps(
     arrived: Longs, taken_at: Longs, pace: Pace, stopped: Interruptions
 ) -> tuple[Longs, Codes, int, int]:
-    """Place each message, in the order in which the channel transfers them.
+    """Simulate a switch, and return how and when each message reaches its final queue.
 
-    Workload balancing may work on the same queue at the same time (the channel was stopped, and is
-    started before it is through): it takes a message at its moment in `taken_at`, unless the
-    switch has it then or had it before.
+    If the channel restarts while reallocation is still running, both work on the same queue.
+    Reallocation takes a message at its time in `taken_at`, unless the switch has or had it by then.
 
     Args:
-        arrived: (messages,) when it was put on the old queue, not decreasing after `start`.
-        taken_at: (messages,) when workload balancing would take it; NEVER = it would not.
-        pace: how the switch works.
-        stopped: when it is interrupted.
+        arrived: (messages,) when it was put on the old queue, not decreasing after `pace.start`.
+        taken_at: (messages,) when reallocation would take it; NEVER = it would not.
 
     Returns:
-        (messages,) when each came to where it is; (messages,) how, LEFT to PUT_ON_NEW; when step 2
-        begins, NEVER if not; how many moves interruptions undid.
+        Each message's time and its code (LEFT to PUT_ON_NEW); the start of step 2, or NEVER; and
+        the number of moves that were rolled back.
     """
     placed, how = arrived.copy(), np.zeros(arrived.shape[0], dtype=np.int8)
-    passed_over = np.zeros(arrived.shape[0], dtype=np.bool_)
-    in_hand = np.empty(min(pace.batch, arrived.shape[0]), dtype=np.int64)
-    clock, first, undone = pace.start, 0, 0
+    skipped = np.zeros(arrived.shape[0], dtype=np.bool_)
+    batch = np.empty(min(pace.batch, arrived.shape[0]), dtype=np.int64)
+    clock, first, rolled_back = pace.start, 0, 0
     while True:
-        clock, next_stop = _when_it_runs(clock, stopped)
+        clock, next_stop = _next_running_period(clock, stopped)
         if clock >= NEVER:
             break
-        size, at = _take(clock, first, (arrived, taken_at, placed), how, passed_over, in_hand)
+        size, at = _fill_batch(clock, first, (arrived, taken_at, placed), how, skipped, batch)
         if size == 0:
             how[at:] = PUT_ON_NEW
-            return placed, how, clock, undone
+            return placed, how, clock, rolled_back
         commit = clock + max(size * SECOND // pace.per_second, 1)
         if next_stop < commit:
-            undone += size
-            for message in in_hand[:size]:
-                passed_over[message] |= taken_at[message] <= next_stop
+            rolled_back += size
+            for message in batch[:size]:
+                skipped[message] |= taken_at[message] <= next_stop
             clock = next_stop
             continue
-        for message in in_hand[:size]:
+        for message in batch[:size]:
             how[message], placed[message] = SWITCHED, commit
         clock, first = commit, at
     for message in range(first, arrived.shape[0]):
-        if taken_at[message] < NEVER and not passed_over[message]:
+        if taken_at[message] < NEVER and not skipped[message]:
             how[message], placed[message] = REBALANCED, taken_at[message]
-    return placed, how, NEVER, undone
+    return placed, how, NEVER, rolled_back
 
 
 @compiled
-def _when_it_runs(clock: int, stopped: Interruptions) -> tuple[int, int]:
-    """The moment from which the channel runs, not before `clock`; and when it next stops."""
+def _next_running_period(clock: int, stopped: Interruptions) -> tuple[int, int]:
+    """Return the first time from `clock` on at which the channel runs, and its next stop."""
     for interruption in range(stopped.stops.shape[0]):
         if stopped.stops[interruption] > clock:
             return clock, stopped.stops[interruption]
@@ -112,57 +101,48 @@ def _when_it_runs(clock: int, stopped: Interruptions) -> tuple[int, int]:
 
 
 @compiled
-def _take(
+def _fill_batch(
     clock: int,
     first: int,
     times: tuple[Longs, Longs, Longs],
     how: Codes,
-    passed_over: NDArray[np.bool_],
-    in_hand: Longs,
+    skipped: NDArray[np.bool_],
+    batch: Longs,
 ) -> tuple[int, int]:
-    """Take the next messages on the old queue in hand, as many as go into a transaction.
+    """Fill `batch` with the next messages on the old queue, and mark those already reallocated.
 
-    Those that workload balancing has taken away by then are marked so.
-
-    Returns:
-        How many are in hand, and the first message that was not looked at.
+    Returns the batch size and the index of the first message that was not examined.
     """
     arrived, taken_at, placed = times
     size, at = 0, first
-    while at < arrived.shape[0] and size < in_hand.shape[0] and arrived[at] <= clock:
-        if taken_at[at] <= clock and not passed_over[at]:
+    while at < arrived.shape[0] and size < batch.shape[0] and arrived[at] <= clock:
+        if taken_at[at] <= clock and not skipped[at]:
             how[at], placed[at] = REBALANCED, taken_at[at]
         else:
-            in_hand[size] = at
+            batch[size] = at
             size += 1
         at += 1
     return size, at
 
 
-def examined_at(arrived: Longs, stop: int, per_second: int) -> Longs:
-    """(messages,) when workload balancing, begun at a stop, has looked at each message.
+def reallocation_times(arrived: Longs, stop: int, per_second: int) -> Longs:
+    """Return the time at which a reallocation that starts at `stop` reaches each message.
 
-    It goes through what is on the queue at the stop, in queue order; NEVER for later arrivals.
+    It works through the queue in order. Messages that arrive after the stop get NEVER.
     """
     is_queued = arrived <= stop
-    place = np.cumsum(is_queued)
-    return np.where(is_queued, stop + place * SECOND // per_second, NEVER).astype(np.int64)
+    position = np.cumsum(is_queued)
+    return np.where(is_queued, stop + position * SECOND // per_second, NEVER).astype(np.int64)
 
 
 def greatest_depth(arrived: Longs, placed: Longs, start: int) -> tuple[int, int, int]:
-    """How deep the old queue became while messages were moved off it.
+    """Return the old queue's depth at the start, its peak from then on, and the time of the peak.
 
-    Args:
-        arrived: (messages,) of those that were on the old queue, in microseconds.
-        placed: (messages,) when each left it; NEVER = it did not.
-        start: the switch starts.
-
-    Returns:
-        Depth at the start, greatest depth from then on, and when it was first so deep.
+    `placed` is when each message left the queue, or NEVER.
     """
-    moments = np.unique(np.append(arrived[arrived >= start], start))
-    came = np.searchsorted(np.sort(arrived), moments, side="right")
-    gone = np.searchsorted(np.sort(placed), moments, side="right")
-    depth = came - gone
+    times = np.unique(np.append(arrived[arrived >= start], start))
+    arrivals = np.searchsorted(np.sort(arrived), times, side="right")
+    departures = np.searchsorted(np.sort(placed), times, side="right")
+    depth = arrivals - departures
     at = int(np.argmax(depth))
-    return int(depth[0]), int(depth[at]), int(moments[at])
+    return int(depth[0]), int(depth[at]), int(times[at])

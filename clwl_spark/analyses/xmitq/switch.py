@@ -1,4 +1,11 @@
-"""Simulate a channel's switch of transmission queue on a lake's messages."""
+"""Simulate a channel's switch of transmission queue on a lake's messages.
+
+The channel's messages must keep their order, so they are one task. A message needs about 100 bytes
+of memory. Times are in microseconds since the epoch.
+
+Source: SEMANTICS 7, P27; IBM's page on transmission queues (steps 1 and 2, reallocation during a
+switch, AMQ7341).
+"""
 
 import json
 import uuid
@@ -15,17 +22,24 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
-    WhoWaits,
-    place_events,
+    WaitingFilter,
+    missing_backlog_note,
+    no_backlog_note,
+    resolve_events,
     senders_frame,
     who_waits_at,
 )
-from clwl_spark.analyses.reallocate.explain import none_waits, some_are_missing
-from clwl_spark.analyses.reallocate.reallocate import reallocation_rows, redriven
+from clwl_spark.analyses.reallocate.reallocate import (
+    DATA,
+    FIGURES,
+    reallocation_blocks,
+    reallocation_rows,
+)
+from clwl_spark.analyses.reallocate.redrive import ROWS_AT_A_TIME
 from clwl_spark.analyses.reallocate.waiting import (
     MOVED_AT,
-    ORDER,
-    sorted_by,
+    XMITQ_ORDER,
+    sort_nulls_first,
     unsent,
     waiting_outcomes,
 )
@@ -40,8 +54,8 @@ from clwl_spark.analyses.xmitq.steps import (
     Interruptions,
     Longs,
     Pace,
-    examined_at,
     greatest_depth,
+    reallocation_times,
     switch_in_steps,
 )
 from clwl_spark.planning.plans import RuleSet
@@ -61,19 +75,12 @@ from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import SECOND, moment_at, moment_text
 
-# MERGED playing:
-# The worker of a switch: one channel's messages in order, placed; blocks of rows come out.
-
-
-ROWS_AT_A_TIME: Final = 100_000
-DATA: Final = "data"
-FIGURES: Final = "figures"
-GOES: Final = "goes"
+_IS_REALLOCATED: Final = "goes"
 IS_LATER: Final = "is_later"
 BLOCK_SCHEMA: Final = "data binary, figures string"
 _BLOCK_ARROW: Final = pa.schema([(DATA, pa.binary()), (FIGURES, pa.string())])
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
-_HOW: Final = {
+_PLACEMENT_NAMES: Final = {
     LEFT: w.Placement.LEFT.value,
     SWITCHED: w.Placement.SWITCHED.value,
     REBALANCED: w.Placement.REBALANCED.value,
@@ -89,19 +96,13 @@ COUNTS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class SwitchRequest:
-    """Which switch to play, and how fast things go; moments in microseconds since the epoch.
+    """The channel, timing and speed of a switch to simulate.
 
     Attributes:
-        qmgr: queue manager whose channel it is.
-        snapshot_id: snapshot whose definitions count.
-        association: the channel, with the queue it has and the one it gets.
-        pace: when the channel starts, messages moved a second, messages in a transaction.
-        interruptions: (stop, start) pairs; start is None where it stays stopped.
-        stopped_at: when it was stopped before, so that balancing began; None = not looked at.
-        stopped_status: the status that it had then.
-        rebalanced_per_second: messages that balancing looks at in a second.
-        since: those wait that were put after it, in microseconds; None = not told.
-        backlog: the last so many wait; None = not told.
+        interruptions: (stop, start) pairs; start is None if the channel stays stopped.
+        stopped_at: an earlier stop, which starts reallocation; None = do not simulate one.
+        since: messages put after this time are waiting; None = not specified.
+        backlog: the last N messages are waiting; None = not specified.
     """
 
     qmgr: str
@@ -117,55 +118,55 @@ class SwitchRequest:
 
     @property
     def looked_at(self) -> int:
-        """The moment that says who waits: all that is put later waits as well."""
+        """The time at which the backlog is determined; messages put later also wait."""
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
-def playing(request: SwitchRequest) -> Callable[[pa.Table], pa.Table]:
-    """Make the worker of one switch, of all messages and for `applyInArrow`."""
+def _make_switch_worker(request: SwitchRequest) -> Callable[[pa.Table], pa.Table]:
+    """Return the `applyInArrow` function that simulates the switch on the channel's messages."""
 
     def play(messages: pa.Table) -> pa.Table:
-        played = _played(_in_order(messages), request) if messages.num_rows else ()
-        return pa.Table.from_batches(list(played), _BLOCK_ARROW)
+        blocks = _switch_blocks(_sort_for_switch(messages), request) if messages.num_rows else ()
+        return pa.Table.from_batches(list(blocks), _BLOCK_ARROW)
 
     return play
 
 
-def _in_order(messages: pa.Table) -> pa.Table:
-    """First what was there at the start, in its order (P27); then what came later, as it came."""
+def _sort_for_switch(messages: pa.Table) -> pa.Table:
+    """Sort the messages present at the start in queue order (P27), then later ones by arrival."""
     is_later = messages[IS_LATER]
-    came = pc.if_else(is_later, messages[w.ARRIVED_AT], 0)
-    return sorted_by(messages, is_later, came, *(messages[x] for x in ORDER))
+    arrival = pc.if_else(is_later, messages[w.ARRIVED_AT], 0)
+    return sort_nulls_first(messages, is_later, arrival, *(messages[x] for x in XMITQ_ORDER))
 
 
 @dataclass(frozen=True, slots=True)
 class _Placements:
-    """What `switch_in_steps` says of the messages, and when they arrived."""
+    """The messages' arrival times, followed by the results of `switch_in_steps`."""
 
     arrived: Longs
     placed: Longs
     how: Codes
     step_2: int
-    undone: int
+    rolled_back: int
 
 
-def _played(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBatch]:
-    """Play one switch: blocks of placed messages, the last with the figures."""
+def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBatch]:
+    """Simulate the switch on sorted messages, and yield blocks of rows; the last has the counts."""
     arrived = messages[w.ARRIVED_AT].to_numpy()
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
     if request.stopped_at is not None:
-        looked = examined_at(arrived, request.stopped_at, request.rebalanced_per_second)
-        taken_at = np.where(messages[GOES].to_numpy(), looked, NEVER)
+        reached_at = reallocation_times(arrived, request.stopped_at, request.rebalanced_per_second)
+        taken_at = np.where(messages[_IS_REALLOCATED].to_numpy(), reached_at, NEVER)
     pairs = [(stop, NEVER if start is None else start) for stop, start in request.interruptions]
     table = np.array(pairs, dtype=np.int64).reshape(len(pairs), 2)
     stopped = Interruptions(table[:, 0].copy(), table[:, 1].copy())
     placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
-    rows = _placed_rows(messages, placed, request.association)
+    rows = _placement_rows(messages, placed, request.association)
     for at in range(0, rows.num_rows, ROWS_AT_A_TIME):
         is_last = at + ROWS_AT_A_TIME >= rows.num_rows
         row = [
             [to_ipc(rows.slice(at, ROWS_AT_A_TIME).combine_chunks())],
-            [json.dumps(_figures(placed, request.pace.start)) if is_last else ""],
+            [json.dumps(_switch_metrics(placed, request.pace.start)) if is_last else ""],
         ]
         yield pa.RecordBatch.from_arrays(
             [pa.array(x, f.type) for x, f in zip(row, _BLOCK_ARROW, strict=True)],
@@ -173,8 +174,8 @@ def _played(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBat
         )
 
 
-def _figures(placement: _Placements, start: int) -> dict[str, Any]:
-    """The counts of a switch, and how deep the old queue became."""
+def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
+    """Return a switch's message counts, the start of step 2, and the depth of the old queue."""
     was_on_old = placement.how != PUT_ON_NEW
     arrived = placement.arrived[was_on_old]
     left = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
@@ -182,7 +183,7 @@ def _figures(placement: _Placements, start: int) -> dict[str, Any]:
     return {
         w.WAITING: int((placement.arrived <= start).sum()),
         **{name: int((placement.how == code).sum()) for name, code in COUNTS.items()},
-        "rolled_back": int(placement.undone),
+        "rolled_back": int(placement.rolled_back),
         "step_2_at": None if placement.step_2 == NEVER else int(placement.step_2),
         "arrived_in_step_1": int((arrived > start).sum()),
         "last_arrival_in_step_1": int(arrived.max(initial=start)),
@@ -192,14 +193,16 @@ def _figures(placement: _Placements, start: int) -> dict[str, Any]:
     }
 
 
-def _placed_rows(messages: pa.Table, placement: _Placements, association: Association) -> pa.Table:
-    """The columns of `switched_messages` that differ from message to message."""
-    words = pa.array([_HOW[code] for code in sorted(_HOW)])
+def _placement_rows(
+    messages: pa.Table, placement: _Placements, association: Association
+) -> pa.Table:
+    """Build the columns of `switched_messages` that differ from message to message."""
+    names = pa.array([_PLACEMENT_NAMES[code] for code in sorted(_PLACEMENT_NAMES)])
     queues = pa.array([association.current, association.next], pa.string())
     on_new = pa.array(
         ((placement.how == SWITCHED) | (placement.how == PUT_ON_NEW)).astype(np.int32)
     )
-    away = pa.array(placement.how == REBALANCED)
+    is_rebalanced = pa.array(placement.how == REBALANCED)
     return pa.table(
         {
             w.POSITION: np.arange(len(placement.arrived), dtype=np.int64),
@@ -207,14 +210,14 @@ def _placed_rows(messages: pa.Table, placement: _Placements, association: Associ
             c.MESSAGE_ID: messages[c.MESSAGE_ID],
             w.ARRIVED_AT: placement.arrived,
             w.PLACED_AT: placement.placed,
-            w.HOW: pa.DictionaryArray.from_arrays(placement.how, words).cast(pa.string()),
-            c.XMITQ: pc.if_else(away, messages[w.TO_XMITQ], queues.take(on_new)),
+            w.HOW: pa.DictionaryArray.from_arrays(placement.how, names).cast(pa.string()),
+            c.XMITQ: pc.if_else(is_rebalanced, messages[w.TO_XMITQ], queues.take(on_new)),
         }
     )
 
 
-def figures_of_nothing(request: SwitchRequest) -> dict[str, Any]:
-    """No message at all: step 2 begins when the channel runs."""
+def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
+    """Return the metrics of a switch with no messages: step 2 begins when the channel runs."""
     end = request.pace.start
     for stop, start in request.interruptions:
         if stop <= end:
@@ -224,9 +227,9 @@ def figures_of_nothing(request: SwitchRequest) -> dict[str, Any]:
     return {**counts, **depths, "step_2_at": None if end == NEVER else end}
 
 
-def rows_of(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFrame:
-    """The blocks as rows of `switched_messages`."""
-    same = {
+def _switched_message_rows(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFrame:
+    """Convert the worker's blocks to rows of `switched_messages`, using all cores."""
+    constants = {
         w.SWITCH_ID: switch_id,
         c.QMGR: request.qmgr,
         c.CHANNEL: request.association.channel,
@@ -237,7 +240,7 @@ def rows_of(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFr
             for data in batch.column(DATA):
                 rows = from_ipc(data.as_buffer())
                 columns = {name: rows[name] for name in rows.column_names}
-                columns |= {name: pa.repeat(x, rows.num_rows) for name, x in same.items()}
+                columns |= {name: pa.repeat(x, rows.num_rows) for name, x in constants.items()}
                 for name in (w.ARRIVED_AT, w.PLACED_AT):
                     columns[name] = columns[name].cast(_TIMESTAMP)
                 yield from pa.table({x: columns[x] for x in SWITCHED_MESSAGES.names}).to_batches()
@@ -246,51 +249,38 @@ def rows_of(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFr
     return spread.mapInArrow(unpack, SWITCHED_MESSAGES.schema)
 
 
-# MERGED simulate:
-# A channel's switch played over the lake: what waits, what arrives, what is where in the end.
-#
-# One channel's messages are one task: they keep their order. Memory: about 100 bytes a message.
-#
-# Source: SEMANTICS 7, P27; IBM's page on transmission queues (how the switch works; re-balancing
-# and
-# switching in parallel).
-
-
 WRITTEN: Final = (SWITCHES, SWITCHED_MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
 class SwitchSummary:
-    """How a switch went.
+    """The result of a simulated switch.
 
     Attributes:
-        switch_id: names the rows of `switches` and `switched_messages`.
-        request: what was played.
-        figures: counts; `step_2_at` (None = not reached); depth of the old queue at the start and
-            at its deepest, and arrivals during step 1.
-        waits: which messages of the channel waited.
-        note: a sentence, where nothing says that any did.
+        switch_id: identifies its rows in `switches` and `switched_messages`.
+        figures: message counts, depths of the old queue, and `step_2_at` (None = not reached).
+        note: a warning that no messages wait, or that the lake lacks part of the backlog.
     """
 
     switch_id: str
     request: SwitchRequest
     figures: dict[str, Any]
-    waits: WhoWaits = ALL_WAIT
+    waits: WaitingFilter = ALL_WAIT
     note: str | None = None
 
     @property
     def outrun(self) -> bool:
-        """Whether arrivals made the old queue deeper by more than a transaction."""
+        """True if arrivals made the old queue grow by more than one transaction."""
         start = self.figures["depth_at_start"]
         return bool(self.figures["deepest"] > start + self.request.pace.batch)
 
     @property
     def is_short(self) -> bool:
-        """Whether more wait than the lake has messages of."""
+        """True if the backlog is larger than the number of waiting messages in the lake."""
         return bool((self.waits.last or 0) > self.figures[w.WAITING])
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl xmitq --start-at ... --json`."""
+        """Return the output of `clwl xmitq --start-at ... --json`."""
         end, request = self.figures["step_2_at"], self.request
         return {
             w.SWITCH_ID: self.switch_id,
@@ -311,33 +301,31 @@ class SwitchSummary:
 
 
 def simulate(lake: Lake, request: SwitchRequest, ladder: RuleSet) -> SwitchSummary:
-    """Play a switch and write what became of each message.
+    """Simulate a channel's switch of transmission queue, and store where each message ends up.
 
-    Waiting messages and arrivals are the outcomes that name the channel, before and after the
-    start, less those that were sent before (SEMANTICS 8, "Who waits", when it stopped or else when
-    it starts). Where the channel was stopped before, what balancing would do then is worked out by
-    the re-allocation itself, of which nothing is written.
-
-    Raises:
-        UnknownEventError, EarlierEventError: as `studies.reallocate.run.reallocate`.
+    It covers all the channel's outcomes, except those sent before it stopped, or else before it
+    starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but not
+    stored, and can raise the errors of `resolve_events`.
     """
     lake.create((*WRITTEN, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
     switch_id = uuid.uuid4().hex
-    stop = _stop(request)
+    stop = _stop_event(request)
     (waits,) = who_waits_at(lake, [stop], ladder.semantics.edition)
-    all_of_it = _messages(lake, request, waits, ladder).groupBy()
-    with persisted(all_of_it.applyInArrow(playing(request), BLOCK_SCHEMA)) as blocks:
+    one_group = _messages_to_switch(lake, request, waits, ladder).groupBy()
+    with persisted(one_group.applyInArrow(_make_switch_worker(request), BLOCK_SCHEMA)) as blocks:
         figure_rows = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
-        figures = json.loads(figure_rows[0][0]) if figure_rows else figures_of_nothing(request)
-        note = _note(lake, stop, waits, figures[w.WAITING])
+        figures = (
+            json.loads(figure_rows[0][0]) if figure_rows else _metrics_without_messages(request)
+        )
+        note = _backlog_note(lake, stop, waits, figures[w.WAITING])
         summary = SwitchSummary(switch_id, request, figures, waits, note)
-        lake.append(SWITCHED_MESSAGES.name, rows_of(blocks, switch_id, request))
-        lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_row(summary)]))
+        lake.append(SWITCHED_MESSAGES.name, _switched_message_rows(blocks, switch_id, request))
+        lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_switches_row(summary)]))
     return summary
 
 
-def _stop(request: SwitchRequest) -> ChannelEvent:
-    """The moment from which on the channel's messages wait, as an event."""
+def _stop_event(request: SwitchRequest) -> ChannelEvent:
+    """Return the channel event that determines which messages are waiting."""
     return ChannelEvent(
         request.qmgr,
         request.association.channel,
@@ -348,24 +336,26 @@ def _stop(request: SwitchRequest) -> ChannelEvent:
     )
 
 
-def _note(lake: Lake, stop: ChannelEvent, waits: WhoWaits, waiting: int) -> str | None:
-    """A sentence on who waits, where the steps do not say it all."""
-    where = f"{moment_text(moment_at(stop.at))}: channel {stop.channel} on {stop.qmgr}"
+def _backlog_note(lake: Lake, stop: ChannelEvent, waits: WaitingFilter, waiting: int) -> str | None:
+    """Return a warning if no messages are waiting, or if the lake lacks part of the backlog."""
     if not waits.is_known:
         snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
-        return none_waits(where, snapshot_id, "the switch moves only messages that are put later")
+        return no_backlog_note(
+            stop, snapshot_id, "the switch moves only messages that are put later"
+        )
     missing = max((waits.last or 0) - waiting, 0)
-    return some_are_missing(where, missing, waiting) if missing else None
+    return missing_backlog_note(stop, missing, waiting) if missing else None
 
 
-def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: RuleSet) -> DataFrame:
-    """The channel's messages, with where balancing would send them.
+def _messages_to_switch(
+    lake: Lake, request: SwitchRequest, waits: WaitingFilter, rules: RuleSet
+) -> DataFrame:
+    """Return the channel's unsent messages, marking those that reallocation would move away.
 
-    Events after the moment that is looked at have not been.
+    Events after `request.looked_at` are ignored.
 
-    Grain: one row per outcome that waits for the channel at that moment, or is put later;
-    `arrived_at` in microseconds, `is_later` where that is after the start, `goes` where balancing
-    takes it away, `to_xmitq` the queue that it then goes to.
+    Grain: one row per outcome, with `arrived_at`, `is_later` (it arrives after the start), `goes`
+    (reallocation would move it) and `to_xmitq` (the queue that it would move to).
     """
     sender, at = (request.qmgr, request.association.channel), request.looked_at
     channels = senders_frame(lake.spark, [sender])
@@ -373,21 +363,25 @@ def _messages(lake: Lake, request: SwitchRequest, waits: WhoWaits, ladder: RuleS
     messages = (
         unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)
-        .select(*ORDER, w.ARRIVED_AT)
+        .select(*XMITQ_ORDER, w.ARRIVED_AT)
         .withColumn(IS_LATER, F.col(w.ARRIVED_AT) > request.pace.start)
     )
     if request.stopped_at is None or not waits.is_known:
-        return messages.withColumns({GOES: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")})
-    events = place_events(lake, [_stop(request)], ladder.semantics.edition)
-    chosen = reallocation_rows(redriven(lake, events, ladder))
+        return messages.withColumns(
+            {_IS_REALLOCATED: F.lit(False), w.TO_XMITQ: F.lit(None).cast("string")}
+        )
+    events = resolve_events(lake, [_stop_event(request)], rules.semantics.edition)
+    chosen = reallocation_rows(reallocation_blocks(lake, events, rules))
     moved = chosen.where(F.col(w.OUTCOME) == w.Reallocation.MOVED.value).select(
-        w.MESSAGE_KEY, w.DUPLICATE, w.TO_XMITQ, F.lit(True).alias(GOES)
+        w.MESSAGE_KEY, w.DUPLICATE, w.TO_XMITQ, F.lit(True).alias(_IS_REALLOCATED)
     )
-    return messages.join(moved, [w.MESSAGE_KEY, w.DUPLICATE], "left").fillna({GOES: False})
+    return messages.join(moved, [w.MESSAGE_KEY, w.DUPLICATE], "left").fillna(
+        {_IS_REALLOCATED: False}
+    )
 
 
-def _row(summary: SwitchSummary) -> tuple[Any, ...]:
-    """The row of `switches`."""
+def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
+    """Build the switch's row of the `switches` table."""
     figures, request = summary.figures, summary.request
     end = figures["step_2_at"]
     values = {
@@ -404,99 +398,95 @@ def _row(summary: SwitchSummary) -> tuple[Any, ...]:
     return tuple(values[name] for name in SWITCHES.names)
 
 
-# MERGED timeline_text:
-# A switch in words: its steps with their moments, interruptions, and arrivals that outrun it.
-#
-# Source: IBM's page on transmission queues (steps 1 and 2, what the channel status shows, the
-# message
-# AMQ7341).
-
-
 def step_sentences(summary: SwitchSummary) -> list[str]:
-    """One sentence or two per step and interruption, in order of time."""
+    """Return a timeline of the switch, with one entry for each step and interruption."""
     end = summary.figures["step_2_at"]
     pairs = summary.request.interruptions
-    in_step_1 = [_interruption(x, y) for x, y in pairs if end is None or x < end]
+    in_step_1 = [_describe_interruption(x, y) for x, y in pairs if end is None or x < end]
     in_step_2 = [
-        f"{_at(x)} Interrupted in step 2: nothing is left to move."
+        f"{_time_text(x)} Interrupted in step 2: nothing is left to move."
         for x, _ in pairs
         if end is not None and x >= end
     ]
     return [
-        *_balancing(summary),
-        _step_1(summary),
+        *_describe_reallocation(summary),
+        _describe_step_1(summary),
         *in_step_1,
-        *_undone(summary),
-        *_outrun(summary),
-        _step_2(summary),
+        *_describe_rollbacks(summary),
+        *_describe_queue_growth(summary),
+        _describe_step_2(summary),
         *in_step_2,
     ]
 
 
-def amq7341(channel: str, queue: str) -> str:
-    """The line of the queue manager's error log at step 2."""
+def _amq7341_message(channel: str, queue: str) -> str:
+    """Return the message that the queue manager logs at step 2."""
     return f"AMQ7341: The transmission queue for channel {channel} is {queue}."
 
 
-def _balancing(summary: SwitchSummary) -> list[str]:
-    """What workload balancing took while the channel was stopped, and after."""
+def _describe_reallocation(summary: SwitchSummary) -> list[str]:
+    """Say how many messages were reallocated after an earlier stop, if there was one."""
     request = summary.request
     if request.stopped_at is None:
         return []
-    words = (
-        f"{_at(request.stopped_at)} The channel stops ({request.stopped_status}). Its messages go "
-        f"through workload balancing again at {request.rebalanced_per_second:,} per second, and "
-        f"{summary.figures['rebalanced']:,} are reallocated to other channels before the switch "
-        "reaches them."
+    text = (
+        f"{_time_text(request.stopped_at)} The channel stops ({request.stopped_status}). Its "
+        f"messages go through workload balancing again at {request.rebalanced_per_second:,} per "
+        f"second, and {summary.figures['rebalanced']:,} are reallocated to other channels before "
+        "the switch reaches them."
     )
-    return [words]
+    return [text]
 
 
-def _step_1(summary: SwitchSummary) -> str:
+def _describe_step_1(summary: SwitchSummary) -> str:
     xmitqs = summary.request.association
     figures = summary.figures
     later = figures["arrived_in_step_1"]
     return (
-        f"{_at(summary.request.pace.start)} Step 1: the channel starts. The switch moves its "
-        f"messages from {xmitqs.current} to {xmitqs.next} in order, at "
+        f"{_time_text(summary.request.pace.start)} Step 1: the channel starts. The switch moves "
+        f"its messages from {xmitqs.current} to {xmitqs.next} in order, at "
         f"{summary.request.pace.per_second:,} per second. New messages ({later:,}) still go to "
         f"{xmitqs.current}, which is the queue shown in the channel status."
     )
 
 
-def _interruption(stop: int, start: int | None) -> str:
-    """The channel stops during step 1."""
-    goes_on = "The channel stays stopped." if start is None else f"Step 1 resumes at {_at(start)}."
-    return f"{_at(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
+def _describe_interruption(stop: int, start: int | None) -> str:
+    """Describe a stop of the channel during step 1."""
+    goes_on = (
+        "The channel stays stopped." if start is None else f"Step 1 resumes at {_time_text(start)}."
+    )
+    return f"{_time_text(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
 
 
-def _undone(summary: SwitchSummary) -> list[str]:
-    """What interruptions cost."""
-    undone = summary.figures["rolled_back"]
-    if not undone:
+def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
+    """Say how many moves the interruptions rolled back, if any."""
+    rolled_back = summary.figures["rolled_back"]
+    if not rolled_back:
         return []
-    return [f"Interruptions rolled back {undone:,} moves, leaving those messages on the old queue."]
+    return [
+        f"Interruptions rolled back {rolled_back:,} moves, leaving those messages on the old queue."
+    ]
 
 
-def _outrun(summary: SwitchSummary) -> list[str]:
-    """Arrivals that come faster than the switch moves, and what that means for its end."""
+def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
+    """Warn if messages arrive faster than the switch moves them, and say whether it can finish."""
     if not summary.outrun:
         return []
     figures, pace = summary.figures, summary.request.pace
     old = summary.request.association.current
     seconds = max(figures["last_arrival_in_step_1"] - pace.start, 1) / SECOND
     rate = figures["arrived_in_step_1"] / seconds
-    words = (
+    text = (
         f"Messages arrive faster than they are moved: {old} grows from "
         f"{figures['depth_at_start']:,} to {figures['deepest']:,} messages by "
-        f"{_at(figures['deepest_at'])}"
+        f"{_time_text(figures['deepest_at'])}"
     )
     if figures["step_2_at"] is None:
-        return [f"{words}."]
+        return [f"{text}."]
     if rate < pace.per_second:
         return [
             (
-                f"{words}; the average arrival rate is only {rate:,.1f} per second, so step 1 "
+                f"{text}; the average arrival rate is only {rate:,.1f} per second, so step 1 "
                 "still finishes."
             )
         ]
@@ -504,10 +494,10 @@ def _outrun(summary: SwitchSummary) -> list[str]:
         f"the average arrival rate is {rate:,.1f} per second. At that rate step 1 never finishes. "
         "It finishes here only because arrivals in the lake stop or slow down."
     )
-    return [f"{words}; {end}"]
+    return [f"{text}; {end}"]
 
 
-def _step_2(summary: SwitchSummary) -> str:
+def _describe_step_2(summary: SwitchSummary) -> str:
     xmitqs = summary.request.association
     end = summary.figures["step_2_at"]
     if end is None:
@@ -520,10 +510,10 @@ def _step_2(summary: SwitchSummary) -> str:
         "none of the messages in the lake are left" if summary.is_short else "no messages are left"
     )
     return (
-        f"{_at(end)} Step 2: {left} on {xmitqs.current}. New messages ({new:,}) go straight to "
-        f"{xmitqs.next}. {amq7341(xmitqs.channel, xmitqs.next)}"
+        f"{_time_text(end)} Step 2: {left} on {xmitqs.current}. New messages ({new:,}) go "
+        f"straight to {xmitqs.next}. {_amq7341_message(xmitqs.channel, xmitqs.next)}"
     )
 
 
-def _at(moment: int) -> str:
-    return moment_text(moment_at(moment))
+def _time_text(microseconds: int) -> str:
+    return moment_text(moment_at(microseconds))

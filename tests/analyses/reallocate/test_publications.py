@@ -8,7 +8,7 @@ from waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent, senders_frame
 from clwl_spark.analyses.reallocate.reallocate import reallocate
-from clwl_spark.analyses.reallocate.waiting import from_the_end, waiting_outcomes
+from clwl_spark.analyses.reallocate.waiting import rank_newest_first, waiting_outcomes
 from clwl_spark.analyses.xmitq.associations import Association
 from clwl_spark.analyses.xmitq.steps import Pace
 from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate
@@ -90,7 +90,7 @@ def lake(spark, tmp_path):
 
 def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(spark, lake):
     going = waiting_outcomes(lake, senders_frame(spark, [("PUB", "TO.ANY")]))
-    rows = from_the_end(going, LATER).orderBy("rank").collect()
+    rows = rank_newest_first(going, LATER).orderBy("rank").collect()
     assert [(x.put_at, x.dest_qmgr) for x in rows] == [
         (micros(time), name) for time in TIMES[::-1] for name in NAMES[::-1]
     ]

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.analyses.reallocate import redrive
-from clwl_spark.analyses.reallocate.redrive import Redrive
-from clwl_spark.analyses.reallocate.waiting import REASONS
+from clwl_spark.analyses.reallocate.redrive import Reallocator
+from clwl_spark.analyses.reallocate.waiting import INELIGIBLE_REASONS
 from clwl_spark.errors import LakeStateError
 from clwl_spark.routing.blocks import from_ipc
 
@@ -97,7 +97,7 @@ def messages(rows):
 
 def run(rows, events, past=None):
     """(rows of all events, figures by event)."""
-    blocks = list(Redrive("L", messages(rows), documents(events, past)).run())
+    blocks = list(Reallocator("L", messages(rows), documents(events, past)).run())
     said = [json.loads(block.figures) for block in blocks if block.figures]
     return [row for block in blocks for row in from_ipc(block.data).to_pylist()], said
 
@@ -177,7 +177,7 @@ def test_no_message_is_lost_or_doubled_over_any_chain_of_events(rows, chain, blo
         for row in of_event:
             if rows[row["put_seq"]][1]:
                 assert row["to_channel"] == row["from_channel"]
-                assert row["ineligible_reason"] == REASONS[1]
+                assert row["ineligible_reason"] == INELIGIBLE_REASONS[1]
             place[row["put_seq"]] = row["to_channel"]
     assert len(place) == len(rows)
     assert all(channel in CHANNELS for channel in place.values())
@@ -190,5 +190,5 @@ def test_many_messages_are_one_block_of_columns():
     count = 100_000
     rows = messages([(7, 0, "TO.A")] * 10)
     table = rows.take(pa.array(np.zeros(count, dtype=np.int64)))
-    (block,) = Redrive("L", table, documents([event(1, "TO.A", 10)])).run()
+    (block,) = Reallocator("L", table, documents([event(1, "TO.A", 10)])).run()
     assert from_ipc(block.data).num_rows == count

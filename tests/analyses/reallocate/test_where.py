@@ -15,11 +15,11 @@ from worlds import put_rows
 
 from clwl_spark.analyses.reallocate.explain import explain_message
 from clwl_spark.analyses.where import (
-    MessagePlace,
+    MessageHop,
     MessageQuery,
     MessageState,
     UnknownMessageError,
-    summary,
+    summarize_hops,
     wanted_message,
     where_is,
 )
@@ -267,20 +267,20 @@ def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it()
 
 def test_every_copy_that_was_sent_is_told():
     row = {"object_type": "TOPIC", "object_name": "news", "qmgr": "PUB"}
-    copies = [MessagePlace(1, {**row, "dest_qmgr": x}, MessageState.SENT) for x in ("QM1", "QM2")]
-    home = MessagePlace(1, {**row, "dest_qmgr": "PUB"}, MessageState.ARRIVED)
+    copies = [MessageHop(1, {**row, "dest_qmgr": x}, MessageState.SENT) for x in ("QM1", "QM2")]
+    home = MessageHop(1, {**row, "dest_qmgr": "PUB"}, MessageState.ARRIVED)
     sent = "it was sent to QM1, for its subscribers to news; it was sent to QM2, for its"
-    assert summary(copies) == f"Its 2 copies: {sent} subscribers to news."
-    assert summary([*copies, home]).startswith(f"Its 3 copies: {sent}")
-    on = MessagePlace(2, {**row, "qmgr": "QM1"}, MessageState.ARRIVED)
-    assert summary([copies[0], on]).startswith("It is with the subscribers to news at QM1")
+    assert summarize_hops(copies) == f"Its 2 copies: {sent} subscribers to news."
+    assert summarize_hops([*copies, home]).startswith(f"Its 3 copies: {sent}")
+    on = MessageHop(2, {**row, "qmgr": "QM1"}, MessageState.ARRIVED)
+    assert summarize_hops([copies[0], on]).startswith("It is with the subscribers to news at QM1")
 
 
 def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
     row = {"object_type": "QUEUE", "dest_object": "Q", "dest_qmgr": "GATE"}
-    outside = MessagePlace(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, MessageState.ON_XMITQ)
-    inside = MessagePlace(2, {**row, "qmgr": "GATE"}, MessageState.ARRIVED)
-    assert summary([outside, inside]) == (
+    outside = MessageHop(1, {**row, "qmgr": "OUT", "xmitq": "TO.GATE"}, MessageState.ON_XMITQ)
+    inside = MessageHop(2, {**row, "qmgr": "GATE"}, MessageState.ARRIVED)
+    assert summarize_hops([outside, inside]) == (
         "It is on TO.GATE at OUT, or was sent by that queue's channel; if so, it is on the queue Q "
         "at GATE, unless it has been consumed."
     )

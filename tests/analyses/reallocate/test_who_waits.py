@@ -11,9 +11,9 @@ from worlds import put_rows
 from clwl_spark.analyses.reallocate.events import (
     NONE_WAITS,
     ChannelEvent,
-    SeenSender,
-    WhoWaits,
-    by_status,
+    SenderStatus,
+    WaitingFilter,
+    filter_from_status,
 )
 from clwl_spark.analyses.reallocate.explain import explain_message
 from clwl_spark.analyses.reallocate.reallocate import reallocate
@@ -74,7 +74,7 @@ def waited(lake, summary):
 def test_a_tier_that_is_not_1_tells_since_when_the_channel_is_down(lake):
     """In S3; S2 is down as well, S1 is not; Q3, in which it is up, is no valid snapshot."""
     early, later = run(lake, event(5.5), event(5.6))
-    assert early.event.waits == WhoWaits(WaitingBy.TIER, put_from=micros(half(2)))
+    assert early.event.waits == WaitingFilter(WaitingBy.TIER, put_from=micros(half(2)))
     assert waited(lake, early) == [2, 3, 4]
     assert waited(lake, later) == [2, 3, 4]
     (row,) = lake.read("reallocation_events").where("event_number = 1").collect()
@@ -154,10 +154,10 @@ def test_one_that_an_event_left_has_gone_when_a_later_snapshot_has_its_channel_u
 
 def test_a_backlog_that_is_known_is_the_last_so_many(lake):
     summary, nothing = run(lake, event(9.2), event(10))
-    assert summary.event.waits == WhoWaits(WaitingBy.STATUS_BACKLOG, last=2)
+    assert summary.event.waits == WaitingFilter(WaitingBy.STATUS_BACKLOG, last=2)
     assert waited(lake, summary) == [5, 6]
     # A backlog of 0: none waits, though the channel is down; the event counts.
-    assert nothing.event.waits == WhoWaits(WaitingBy.STATUS_BACKLOG, last=0)
+    assert nothing.event.waits == WaitingFilter(WaitingBy.STATUS_BACKLOG, last=0)
     assert waited(lake, nothing) == []
     assert lake.read("reallocation_events").count() == 2
 
@@ -276,11 +276,11 @@ def test_several_senders_of_one_name_count_together(spark, tmp_path):
     lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
     found = run(lake, *(event(2 * x + 0.9, channel="SHARED") for x in range(5)))
     assert [x.event.waits for x in found] == [
-        WhoWaits(WaitingBy.STATUS_BACKLOG, last=3),
-        WhoWaits(WaitingBy.STATUS_BACKLOG, last=1),
+        WaitingFilter(WaitingBy.STATUS_BACKLOG, last=3),
+        WaitingFilter(WaitingBy.STATUS_BACKLOG, last=1),
         NONE_WAITS,
-        WhoWaits(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
-        WhoWaits(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
+        WaitingFilter(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
+        WaitingFilter(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
     ]
     assert [waited(lake, x) for x in found[:2]] == [[7, 8, 9], [9]]
     assert [waited(lake, x) for x in found[3:]] == [[10], [10]]
@@ -296,6 +296,6 @@ def test_several_senders_of_one_name_count_together(spark, tmp_path):
 def test_the_run_goes_back_to_where_the_channel_was_last_up(tiers, down_from):
     """A snapshot that has no status of it counts as tier 1."""
     pins = [SnapshotRef(f"S{at}", 10 * at) for at in range(3)]
-    seen = {(f"S{at}", SENDER): SeenSender(x) for at, x in enumerate(tiers) if x is not None}
-    who = by_status(SENDER, pins, seen)
-    assert who == (NONE_WAITS if down_from is None else WhoWaits(WaitingBy.TIER, down_from))
+    seen = {(f"S{at}", SENDER): SenderStatus(x) for at, x in enumerate(tiers) if x is not None}
+    who = filter_from_status(SENDER, pins, seen)
+    assert who == (NONE_WAITS if down_from is None else WaitingFilter(WaitingBy.TIER, down_from))

@@ -2,7 +2,7 @@
 
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.repository.model import make_story
+from clwl_spark.analyses.repository.model import make_scenario
 
 NAMES = ("QM1", "QM2", "QM3", "QM4")
 QUEUES = ("A", "B")
@@ -21,7 +21,7 @@ def started(partial=NAMES, full=("FR1", "FR2")):
 
 
 def story(*events):
-    return make_story({"cluster": "DEMO", "events": list(events)}, "test")
+    return make_scenario({"cluster": "DEMO", "events": list(events)}, "test")
 
 
 @st.composite

@@ -14,9 +14,9 @@ from clwl_spark.analyses.repository.model import (
     Periods,
     RecordKind,
     RepositoryError,
-    targets,
+    chosen_repositories,
 )
-from clwl_spark.analyses.repository.simulation import happen, play
+from clwl_spark.analyses.repository.simulation import apply_event, play
 
 TWO = ("QM1", "QM2")
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -83,8 +83,8 @@ def test_a_definition_and_an_open_go_through_no_whole_repository(monkeypatch):
     """Else the time of a story grows with the square of its queues."""
     cluster = after(*started(TWO))
     monkeypatch.setattr(Node, "all_known", None)
-    happen(cluster, Event(**event("2d", "define", "FR1", queue="Q")))
-    happen(cluster, Event(**event("2d", "open", "QM2", queue="Q")))
+    apply_event(cluster, Event(**event("2d", "define", "FR1", queue="Q")))
+    apply_event(cluster, Event(**event("2d", "open", "QM2", queue="Q")))
     assert names(cluster, "QM2") == {"Q"}
 
 
@@ -172,7 +172,7 @@ def test_nobody_tells_a_subscriber_that_has_not_renewed_for_ninety_days():
         )
 
     assert (notices(90), notices(91)) == (2, 0)
-    subscribed = after(*before, until=80).node("QM2").wants[Interest(RecordKind.QUEUE, "Q")]
+    subscribed = after(*before, until=80).node("QM2").subscriptions[Interest(RecordKind.QUEUE, "Q")]
     assert subscribed == START + timedelta(days=1)
 
 
@@ -185,7 +185,7 @@ def test_full_repositories_that_run_go_first_and_then_those_that_are_preferred()
 
     def chosen(*events):
         cluster = after(*told, *events)
-        return [full.name for full in targets(cluster, cluster.node("QM1"))]
+        return [full.name for full in chosen_repositories(cluster, cluster.node("QM1"))]
 
     assert chosen() == ["FR2", "FR4"]
     assert chosen(event("3d", "stop", "FR4")) == ["FR2", "FR1"]
@@ -200,7 +200,9 @@ def test_subscriptions_and_publications_are_renewed_in_their_periods():
     ]
     periods = Periods()
     cluster = after(*before, until=31)
-    assert cluster.node("QM2").wants[Interest(RecordKind.QUEUE, "Q")] == START + timedelta(days=31)
+    assert cluster.node("QM2").subscriptions[Interest(RecordKind.QUEUE, "Q")] == START + timedelta(
+        days=31
+    )
     (row,) = knowledge_of(after(*before, until=28), "QM2", "Q").known
     assert row["published"] == "2026-01-29T00:00:00Z"
     assert row["expires"] == "2026-04-29T00:00:00Z"

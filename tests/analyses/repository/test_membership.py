@@ -8,9 +8,9 @@ from analyses.repository.stories import event, started, story
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.repository.knowledge import where_stopped
+from clwl_spark.analyses.repository.knowledge import describe_where_stopped
 from clwl_spark.analyses.repository.model import RepositoryError, UnknownReason
-from clwl_spark.analyses.repository.simulation import happen, let_pass, play
+from clwl_spark.analyses.repository.simulation import advance_time, apply_event, play
 
 USED = [
     *started(("QM2",)),
@@ -171,10 +171,10 @@ def test_however_roles_and_members_change_full_repositories_come_to_know_what_th
     """What cannot happen is left out. After 90 days all is renewed or has expired."""
     cluster = after()
     for do, qmgr in [*changes, *(("start", x) for x in QMGRS)]:
-        let_pass(cluster, cluster.now + timedelta(days=1))
+        advance_time(cluster, cluster.now + timedelta(days=1))
         with suppress(RepositoryError):
-            happen(cluster, story(event("0d", do, qmgr, queue="Q")).events[0])
-    let_pass(cluster, cluster.now + timedelta(days=91))
+            apply_event(cluster, story(event("0d", do, qmgr, queue="Q")).events[0])
+    advance_time(cluster, cluster.now + timedelta(days=91))
     defined = {key: x.version for node in cluster.alive() for key, x in node.own.items()}
     for full in cluster.full_repositories():
         assert {x.key: x.version for x in full.all_known()} == defined
@@ -213,4 +213,4 @@ def test_what_a_queue_manager_cannot_do_is_refused_with_what_to_do(events, said)
     ],
 )
 def test_a_full_repository_that_nothing_is_told_of_is_neither_blamed_nor_cleared(path, said):
-    assert where_stopped("QM1", path, "QM2") == said
+    assert describe_where_stopped("QM1", path, "QM2") == said

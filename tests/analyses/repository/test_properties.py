@@ -111,7 +111,7 @@ def test_when_all_run_again_all_is_known_where_it_must_be(told):
         assert {row["why"] for row in found.missing} <= {"NEVER_OPENED", "REFRESHED"}
         topics = any(key[0] == "TOPIC" for key in defined(cluster))
         for kind, name, owner in defined(cluster):
-            wanted = (RecordKind(kind), name) in node.wants
+            wanted = (RecordKind(kind), name) in node.subscriptions
             pushed = kind == "TOPIC" or (kind == "QMGR" and topics)
             if wanted or pushed or (cluster.nodes[owner].full and kind == "QMGR"):
                 assert (kind, name, owner) in keys(found.known)

@@ -8,7 +8,7 @@ from analyses.shared_queue.reference_queue import run_once
 
 from clwl_spark.analyses.shared_queue import simulation
 from clwl_spark.analyses.shared_queue.group import make_group
-from clwl_spark.analyses.shared_queue.simulation import HOW, as_arrays, seeds_of
+from clwl_spark.analyses.shared_queue.simulation import HOW, group_to_arrays, run_seeds
 
 CASES = 24
 RUNS = 120
@@ -49,7 +49,7 @@ def random_group(seed):
 @pytest.mark.parametrize("seed", range(CASES))
 def test_means_agree(seed):
     group = random_group(seed)
-    counts, totals = simulation.simulate(as_arrays(group), group.messages, seeds_of(group))
+    counts, totals = simulation.simulate(group_to_arrays(group), group.messages, run_seeds(group))
     plain = [run_once(group, 1000 * seed + run) for run in range(RUNS)]
     pairs = {
         "transitions": (totals[:, simulation.TRANSITIONS], [x["transitions"] for x in plain]),

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from clwl_spark.analyses.shared_queue import simulation
 from clwl_spark.analyses.shared_queue.group import make_group
-from clwl_spark.analyses.shared_queue.simulation import as_arrays, seeds_of, simulate_group
+from clwl_spark.analyses.shared_queue.simulation import group_to_arrays, run_seeds, simulate_group
 
 
 def group_of(members, putters, **more):
@@ -18,7 +18,7 @@ def group_of(members, putters, **more):
 
 
 def simulated(group):
-    return simulation.simulate(as_arrays(group), group.messages, seeds_of(group))
+    return simulation.simulate(group_to_arrays(group), group.messages, run_seeds(group))
 
 
 def test_even_puts_to_a_fixed_getter_by_hand():

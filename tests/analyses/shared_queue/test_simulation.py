@@ -6,7 +6,7 @@ import pytest
 from clwl_spark.analyses.shared_queue.group import make_group
 from clwl_spark.analyses.shared_queue.simulation import (
     HOW,
-    estimate,
+    estimate_mean,
     simulate_group,
     student_quantile,
 )
@@ -37,11 +37,11 @@ def test_quantiles_are_those_of_the_tables(asked, quantile):
 
 def test_an_interval_is_centred_on_the_mean_and_vanishes_without_variation():
     values = np.array([1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0, 8.0, 9.0, 10.0])
-    found = estimate(values, 0.95)
+    found = estimate_mean(values, 0.95)
     assert found.mean == 5.5
     assert found.high - found.mean == pytest.approx(2.2622 * np.std(values, ddof=1) / 10**0.5, 1e-3)
     assert found.mean - found.low == pytest.approx(found.high - found.mean)
-    assert estimate(np.ones(10), 0.99).to_json() == {"mean": 1.0, "low": 1.0, "high": 1.0}
+    assert estimate_mean(np.ones(10), 0.99).to_json() == {"mean": 1.0, "low": 1.0, "high": 1.0}
 
 
 def test_intervals_hold_the_true_share_as_often_as_they_say():

@@ -10,11 +10,11 @@ from pyspark.sql import functions as F
 from worlds import frame
 
 from clwl_spark.analyses.topics import (
-    cluster_definitions,
-    conflicts,
-    summed,
+    cluster_topic_definitions,
+    find_topic_conflicts,
     topic_costs,
     topic_scopes,
+    total_topic_costs,
 )
 from clwl_spark.planning import topic_strings
 from clwl_spark.planning import topic_strings as reached
@@ -97,7 +97,7 @@ def costs_of(spark, members, defined, subscriptions):
         name: frame(spark, name, [{"snapshot_id": "S1", **row} for row in rows])
         for name, rows in told.items()
     }
-    definitions = cluster_definitions(frames["topics"])
+    definitions = cluster_topic_definitions(frames["topics"])
     return topic_costs(definitions, frames["cluster_channels"], frames["subscriptions"])
 
 
@@ -141,7 +141,7 @@ def test_a_thousand_queue_managers(spark):
         for at in range(3)
     ]
     costs = costs_of(spark, members, defined, subscriptions)
-    (topic,) = summed(costs)
+    (topic,) = total_topic_costs(costs)
     assert (topic.members, topic.hosts, topic.subscribers, topic.strings) == (1000, 2, 500, 1500)
     assert topic.proxies == {"DIRECT": (1500 * 999, 1500), "TOPICHOST": (2 * 1500 - 3, 1500)}
     assert topic.channels == {"DIRECT": (999_000, 1998), "TOPICHOST": (3994, 1998)}
@@ -170,8 +170,8 @@ def test_scopes_count_where_the_table_has_them(spark):
     scoped = topics.withColumn("sub_scope", F.when(F.col("qmgr") == "QM2", "QMGR")).withColumn(
         "pub_scope", F.lit("ALL")
     )
-    definitions = cluster_definitions(scoped)
-    found = conflicts(definitions).orderBy("qmgr").collect()
+    definitions = cluster_topic_definitions(scoped)
+    found = find_topic_conflicts(definitions).orderBy("qmgr").collect()
     assert [(x.qmgr, x.attribute, x["value"], x.code) for x in found] == [
         ("QM1", "SUBSCOPE", "ASPARENT", "AMQ9466"), ("QM2", "SUBSCOPE", "QMGR", "AMQ9465"),
     ]  # fmt: skip
@@ -190,7 +190,7 @@ def test_scopes_count_where_the_table_has_them(spark):
 
 def test_a_subscriptions_own_scope_goes_before_the_topics_and_saves_proxies(spark):
     same = {"snapshot_id": "S1", "cluster": "K"}
-    definitions = cluster_definitions(
+    definitions = cluster_topic_definitions(
         frame(spark, "topics", [
             {**same, "qmgr": "QM1", "topic": "OPEN", "topicstr": "/o", "observer": "*"},
             {**same, "qmgr": "QM1", "topic": "HOME", "topicstr": "/h", "sub_scope": "QMGR",
@@ -243,7 +243,7 @@ def test_the_definition_altered_first_was_there_first(spark):
     ]
     common = {"snapshot_id": "S1", "topic": "T", "cluster": "K"}
     topics = frame(spark, "topics", [common | row for row in rows])
-    found = conflicts(cluster_definitions(topics)).collect()
+    found = find_topic_conflicts(cluster_topic_definitions(topics)).collect()
     assert {(x.qmgr, x["value"], x.code) for x in found} == {
         ("QM1", "/new", "AMQ9465"), ("QM2", "/old", "AMQ9466"), ("QM3", "/old", "AMQ9466"),
     }  # fmt: skip

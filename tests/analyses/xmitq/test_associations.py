@@ -23,7 +23,7 @@ from clwl_spark.analyses.xmitq.associations import (
     associations,
     backlog_text,
     beside_sentences,
-    cause_of,
+    switch_cause,
 )
 from clwl_spark.snapshots.catalog import MissingSnapshotError, chosen_snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
@@ -114,7 +114,7 @@ def test_a_pending_switch_says_which_change_it_comes_from(lake):
     ],
 )  # fmt: skip
 def test_the_three_kinds_of_change(present, following, matches, cause):
-    assert cause_of(present, following, matches) is cause
+    assert switch_cause(present, following, matches) is cause
 
 
 def test_what_the_old_queue_holds():

@@ -7,7 +7,7 @@ import pytest
 from analyses.trace.way_files import lake_of
 from readings import read_text
 
-from clwl_spark.analyses.xmitq.associations import KINDS, associations
+from clwl_spark.analyses.xmitq.associations import IBM_CHANGE_NUMBERS, associations
 
 FOLDER = Path(__file__).parent / "scenarios"
 NAMES = sorted(folder.name for folder in FOLDER.iterdir() if folder.is_dir())
@@ -60,7 +60,7 @@ def test_scenario(lake, name):
             "before": before[channel].next,
             "after": of.next,
             "pending": "yes" if of.pending else "no",
-            "kind": "" if of.cause is None else str(KINDS[of.cause]),
+            "kind": "" if of.cause is None else str(IBM_CHANGE_NUMBERS[of.cause]),
         }
         for channel, of in after.items()
     }

@@ -13,8 +13,8 @@ from clwl_spark.analyses.xmitq.steps import (
     SWITCHED,
     Interruptions,
     Pace,
-    examined_at,
     greatest_depth,
+    reallocation_times,
     switch_in_steps,
 )
 from clwl_spark.tables.timestamps import SECOND
@@ -81,7 +81,7 @@ def test_the_transaction_in_hand_is_undone_and_its_messages_move_once():
 
 def test_workload_balancing_and_the_switch_share_a_quickly_restarted_queue():
     arrived = np.zeros(6, dtype=np.int64)
-    looked = examined_at(arrived, 0, 1)
+    looked = reallocation_times(arrived, 0, 1)
     assert looked.tolist() == [x * SECOND for x in range(1, 7)]
     can_go = np.array([True, False, True, True, False, True])
     taken = np.where(can_go, looked, NEVER)
@@ -101,7 +101,7 @@ def test_what_balancing_passed_over_in_hand_of_the_switch_stays_with_the_switch(
 
 
 def test_later_arrivals_are_not_looked_at_by_balancing():
-    assert examined_at(longs(0, 9), 5, 1).tolist() == [5 + SECOND, NEVER]
+    assert reallocation_times(longs(0, 9), 5, 1).tolist() == [5 + SECOND, NEVER]
 
 
 def test_depth_grows_where_arrivals_outrun_the_move():
@@ -137,7 +137,7 @@ def test_interrupted_at_every_point_it_ends_as_if_it_had_not_been(moments, pace,
             assert (placed[how == PUT_ON_NEW] == arrived[how == PUT_ON_NEW]).all()
             assert undone <= batch
     again = [(stop, stop + SECOND // 3) for stop in range(10 * SECOND, 40 * SECOND, 5 * SECOND)]
-    taken = np.where(can_go[: len(arrived)], examined_at(arrived, 9 * SECOND, 2), NEVER)
+    taken = np.where(can_go[: len(arrived)], reallocation_times(arrived, 9 * SECOND, 2), NEVER)
     placed, how, step_2, _ = run(arrived, start, again, taken)
     in_order(placed, how)
     assert step_2 < NEVER

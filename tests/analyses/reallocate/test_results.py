@@ -5,13 +5,13 @@ import pyarrow as pa
 
 from clwl_spark.analyses.reallocate.redrive import (
     NOWHERE,
-    SAID,
+    RESULT_SCHEMA,
     NameCodes,
-    choose,
-    counts_of,
-    gathered,
-    left_alone,
-    result_of,
+    choose_routes,
+    count_results,
+    ineligible_result,
+    rerouted_result,
+    results_to_columns,
 )
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
 
@@ -24,7 +24,7 @@ def result(channel="TO.QM2", **more):
         "plan_id": 1, "reason": 0, "dest_qmgr": "QM2", "dest_object": "ORDERS", "cluster": "K",
         "channel": channel, "xmitq": "XQ",
     }  # fmt: skip
-    return result_of(answer | more, STOPPED, DECIDING)
+    return rerouted_result(answer | more, STOPPED, DECIDING)
 
 
 def told(one):
@@ -32,7 +32,9 @@ def told(one):
 
 
 def ends_of(answers, results):
-    return gathered(np.array(answers, np.int64), results, NameCodes([STOPPED]), NameCodes([]))
+    return results_to_columns(
+        np.array(answers, np.int64), results, NameCodes([STOPPED]), NameCodes([])
+    )
 
 
 def chosen(plans, history):
@@ -47,7 +49,7 @@ def chosen(plans, history):
     )
     balance = np.array(history, np.int64)
     counter = np.array([balance[:, 0].max()])
-    routes = choose(np.array(plans, np.int32), choices, counter, balance)
+    routes = choose_routes(np.array(plans, np.int32), choices, counter, balance)
     return routes.tolist(), int(counter[0]), balance.tolist()
 
 
@@ -85,7 +87,7 @@ def test_a_reason_is_a_failure_whatever_channel_the_answer_has():
 
 
 def test_only_those_that_chose_are_put_again_and_only_the_moved_have_another_way():
-    results = [left_alone("BIND_ON_OPEN"), result(), result(STOPPED), result(reason=2085)]
+    results = [ineligible_result("BIND_ON_OPEN"), result(), result(STOPPED), result(reason=2085)]
     ends = ends_of([0, 1, 2, 3], results)
     assert ends.put_again.tolist() == [False, True, True, False]
     assert ends.moved.tolist() == [False, True, False, False]
@@ -102,9 +104,9 @@ def test_only_those_that_chose_are_put_again_and_only_the_moved_have_another_way
 def test_messages_are_counted_and_not_their_answers():
     results = [
         result(), result("TO.QM3"), result(STOPPED), result(STOPPED), result(STOPPED, plan_id=2),
-        left_alone("BIND_ON_OPEN"), result(reason=2085),
+        ineligible_result("BIND_ON_OPEN"), result(reason=2085),
     ]  # fmt: skip
-    assert counts_of(ends_of([5, 0, 0, 1, 2, 3, 3, 4, 5], results)) == {
+    assert count_results(ends_of([5, 0, 0, 1, 2, 3, 3, 4, 5], results)) == {
         "waiting": 9, "moved": 3, "still_favoured": 4, "failed": 0, "not_eligible": 2,
         "reasons": {"BIND_ON_OPEN": 2}, "rules": {"3": 3},
     }  # fmt: skip
@@ -112,8 +114,8 @@ def test_messages_are_counted_and_not_their_answers():
 
 def test_an_event_that_nothing_waits_for_has_all_columns_and_counts_nothing():
     ends = ends_of([], [])
-    assert ends.answers == SAID.empty_table()
-    assert not any(counts_of(ends).values())
+    assert ends.answers == RESULT_SCHEMA.empty_table()
+    assert not any(count_results(ends).values())
 
 
 def test_names_keep_their_integers_over_columns_and_come_back_as_they_were():

@@ -6,7 +6,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.analyses.repository.model import MessageKind
-from clwl_spark.analyses.repository.refresh_cost import RefreshCase, cost_table, refresh_cost
+from clwl_spark.analyses.repository.refresh_cost import (
+    RefreshCase,
+    cost_table,
+    estimate_refresh_cost,
+)
 from clwl_spark.analyses.repository.simulation import play
 from clwl_spark.errors import UsageError
 
@@ -53,7 +57,7 @@ def test_the_formula_is_what_the_simulation_counts(sizes):
     if sizes["using"]:
         events += [event("1d", "open", x, queue=f"OWN{n}") for x in others for n in range(own)]
     users = len(others) if sizes["using"] and own else 0
-    cost = refresh_cost(
+    cost = estimate_refresh_cost(
         RefreshCase(
             qmgrs=full + partial,
             full=full,
@@ -83,7 +87,7 @@ def test_the_formula_is_what_the_simulation_counts(sizes):
 def test_a_case_by_hand():
     # Ten queue managers, two full: 11 records to two, 11 passed on, two tell of two; ten queues
     # asked of two and answered by two, seven queue managers likewise.
-    cost = refresh_cost(RefreshCase(10, 2, 10, opened=10, instances=10, hosts=7))
+    cost = estimate_refresh_cost(RefreshCase(10, 2, 10, opened=10, instances=10, hosts=7))
     assert cost.to_json() == {
         "publications": 22,
         "between_full": 11,

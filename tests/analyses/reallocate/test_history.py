@@ -2,12 +2,12 @@
 
 import pytest
 
-from clwl_spark.analyses.reallocate.plans import (
+from clwl_spark.analyses.reallocate.history import (
     PriorHistory,
-    _brings_reset,
-    _brought_by,
+    _advance_to_snapshot,
+    _applied_by_routing,
     _EventStep,
-    _last_ones,
+    _latest_per_run,
 )
 
 ORDER = ["S1", "S2", "S3"]
@@ -37,7 +37,7 @@ def test_an_earlier_events_sums_stand_for_its_choices():
     ],
 )
 def test_a_routed_message_brought_what_its_run_knew(snapshot, pinned, brought):
-    assert _brought_by(snapshot, ORDER, pinned) == brought
+    assert _applied_by_routing(snapshot, ORDER, pinned) == brought
 
 
 @pytest.mark.parametrize(
@@ -49,17 +49,17 @@ def test_a_routed_message_brought_what_its_run_knew(snapshot, pinned, brought):
     ],
 )
 def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, last):
-    assert _last_ones({*ORDER, "GONE"}, ORDER, pinned) == last
+    assert _latest_per_run({*ORDER, "GONE"}, ORDER, pinned) == last
     all_brought, by_last = (
-        {x for y in used for x in _brought_by(y, ORDER, pinned)} for used in (ORDER, last)
+        {x for y in used for x in _applied_by_routing(y, ORDER, pinned)} for used in (ORDER, last)
     )
     assert by_last == all_brought
 
 
 def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():
-    past = PriorHistory(brought={"S1"})
+    past = PriorHistory(applied_snapshots={"S1"})
     resetting = {("L", "S2")}
-    assert not _brings_reset(past, _EventStep("E1", "L", "S1"), ORDER, resetting)
-    assert _brings_reset(past, _EventStep("E2", "L", "S3"), ORDER, resetting)
-    assert not _brings_reset(past, _EventStep("E3", "L", "S3"), ORDER, resetting)
-    assert not _brings_reset(PriorHistory(), _EventStep("E4", "L", "GONE"), ORDER, resetting)
+    assert not _advance_to_snapshot(past, _EventStep("E1", "L", "S1"), ORDER, resetting)
+    assert _advance_to_snapshot(past, _EventStep("E2", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(past, _EventStep("E3", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(PriorHistory(), _EventStep("E4", "L", "GONE"), ORDER, resetting)

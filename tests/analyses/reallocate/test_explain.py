@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.analyses.reallocate.explain import EventOutcome, in_words
+from clwl_spark.analyses.reallocate.explain import EventOutcome, describe_outcome
 from clwl_spark.tables.analyses import IneligibleReason, Reallocation
 
 
@@ -12,7 +12,7 @@ def told(outcome, **more):
         "deciding_rule": None, "ineligible_reason": None, "reason": 0, "object_qmgr": "",
         "candidates": [],
     }  # fmt: skip
-    return " ".join(in_words(EventOutcome(outcome=outcome, **{**known, **more})))
+    return " ".join(describe_outcome(EventOutcome(outcome=outcome, **{**known, **more})))
 
 
 def other(tier, **more):

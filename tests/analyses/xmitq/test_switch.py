@@ -115,10 +115,10 @@ def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(la
 
 def test_nothing_waiting_begins_with_step_2(lake):
     asked = request(lake, 25)
-    figures = switch.figures_of_nothing(asked)
+    figures = switch._metrics_without_messages(asked)
     assert figures["step_2_at"] == at(25)
     stopped = request(lake, 25, interruptions=((at(20), at(30)), (at(30), None)))
-    assert switch.figures_of_nothing(stopped)["step_2_at"] is None
+    assert switch._metrics_without_messages(stopped)["step_2_at"] is None
 
 
 def test_the_command_shows_channels_and_plays_switches(capsys, lake):

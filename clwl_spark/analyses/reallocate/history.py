@@ -1,0 +1,226 @@
+"""The balancing history that a channel event starts from.
+
+It is the history after the last routed batch, plus the choices of all earlier events, which routing
+itself never sees. Only each event's totals per channel are needed.
+
+Source: SEMANTICS P29; C1, P20 and P21 for the resets.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from pyspark.sql import DataFrame, Row
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.reallocate.events import LakeEvent, done_events
+from clwl_spark.pipeline.snapshots.listing import known_snapshots
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.history_resets import Differences, neighbours, pair_rows, resets
+from clwl_spark.snapshots.views import VIEWER, read_topology
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.materialize import Materialize
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    OUTCOMES,
+    REALLOCATION_CHOICES,
+    SNAPSHOT_RESETS,
+)
+from clwl_spark.tables import analyses as w
+from clwl_spark.tables import columns as c
+
+_RemoteChannel = tuple[str, str]
+
+
+@dataclass
+class PriorHistory:
+    """A queue manager's balancing history before its first new event.
+
+    Attributes:
+        counter: the number of choices ever made.
+        balance: (dest_qmgr, channel) -> [dest_seq_number, dest_seq_factor].
+        applied_snapshots: snapshots whose history resets have been applied.
+        resetting: IDs of new events that set every factor to 0 before their first choice.
+    """
+
+    counter: int = 0
+    balance: dict[_RemoteChannel, list[int]] = field(default_factory=dict)
+    applied_snapshots: set[str] = field(default_factory=set)
+    resetting: list[str] = field(default_factory=list)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the `past` document that the worker reads."""
+        return {
+            "counter": self.counter,
+            "balance": [[*channel, *values] for channel, values in self.balance.items()],
+            "resetting": self.resetting,
+        }
+
+    def add_choices(self, chosen: Sequence[Row], total: int) -> None:
+        """Add an earlier event's rows of `reallocation_choices` and its total number of choices."""
+        for row in chosen:
+            values = self.balance.setdefault((row[c.DEST_QMGR], row[c.CHANNEL]), [0, 0])
+            values[0] = self.counter + row[w.LAST]
+            values[1] += row[w.FACTOR]
+        self.counter += total
+
+    def reset(self) -> None:
+        """Set every factor to 0, keeping the sequence numbers and the counter (C1)."""
+        for values in self.balance.values():
+            values[1] = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _EventStep:
+    """An earlier or new event, reduced to the fields that determine history resets."""
+
+    event_id: str
+    qmgr: str
+    snapshot_id: str
+
+
+def prior_histories(
+    lake: Lake, events: Sequence[LakeEvent], materialize: Materialize
+) -> dict[str, PriorHistory]:
+    """Return each queue manager's balancing history at the start of the new, sorted events."""
+    qmgrs = sorted({event.what.qmgr for event in events})
+    order = [ref.snapshot_id for ref in snapshot_catalog(lake).pins]
+    by_qmgr = _histories_after_routing(lake, qmgrs, order)
+    earlier = _only_qmgrs(done_events(lake), qmgrs).orderBy(w.EVENT_NUMBER).collect()
+    steps = [_EventStep(row[w.EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID]) for row in earlier]
+    new = [_EventStep(x.event_id, x.what.qmgr, x.snapshot_id) for x in events]
+    resetting = _pending_resets(lake, by_qmgr, [*steps, *new], order, materialize)
+    chosen = _choices_by_event(lake, [step.event_id for step in steps])
+    for step, row in zip(steps, earlier, strict=True):
+        history = by_qmgr[step.qmgr]
+        if _advance_to_snapshot(history, step, order, resetting):
+            history.reset()
+        history.add_choices(chosen[step.event_id], row[w.CHOICES_MADE])
+    for step in new:
+        if _advance_to_snapshot(by_qmgr[step.qmgr], step, order, resetting):
+            by_qmgr[step.qmgr].resetting.append(step.event_id)
+    return by_qmgr
+
+
+def _histories_after_routing(
+    lake: Lake, qmgrs: Sequence[str], order: Sequence[str]
+) -> dict[str, PriorHistory]:
+    """Read each queue manager's balancing history after the last routed batch.
+
+    The counter is the highest sequence number, because each choice is numbered by the counter.
+    """
+    by_qmgr = {qmgr: PriorHistory(applied_snapshots=set(order[:1])) for qmgr in qmgrs}
+    rows = _only_qmgrs(lake.read(BALANCE_HISTORY.name), qmgrs).collect()
+    for row in rows:
+        history = by_qmgr[row[c.QMGR]]
+        number, factor = row[c.DEST_SEQ_NUMBER], row[c.DEST_SEQ_FACTOR]
+        history.balance[row[c.DEST_QMGR], row[c.CHANNEL]] = [number, factor]
+        history.counter = max(history.counter, number)
+    used = (
+        _only_qmgrs(lake.read(OUTCOMES.name), qmgrs)
+        .select(c.QMGR, c.SNAPSHOT_ID)
+        .distinct()
+        .collect()
+    )
+    run_snapshots = [set(x.names) for x in known_snapshots(lake)]
+    used_by_qmgr: dict[str, set[str]] = defaultdict(set)
+    for qmgr, snapshot_id in used:
+        used_by_qmgr[qmgr].add(snapshot_id)
+    for qmgr, snapshot_ids in used_by_qmgr.items():
+        for snapshot_id in _latest_per_run(snapshot_ids, order, run_snapshots):
+            by_qmgr[qmgr].applied_snapshots |= _applied_by_routing(
+                snapshot_id, order, run_snapshots
+            )
+    return by_qmgr
+
+
+def _latest_per_run(
+    used: set[str], order: Sequence[str], run_snapshots: Sequence[set[str]]
+) -> set[str]:
+    """Return the latest used snapshot of each run, and the latest that is in no run.
+
+    Earlier snapshots imply no further resets.
+    """
+    groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
+    return {x for group in groups for x in [y for y in order if y in group][-1:]}
+
+
+def _applied_by_routing(
+    snapshot_id: str, order: Sequence[str], run_snapshots: Sequence[set[str]]
+) -> set[str]:
+    """Return the snapshots whose resets were applied when a message used this snapshot (P21).
+
+    They are the snapshots up to this one that a run with this snapshot knew. If a snapshot was
+    inserted between two others, and the later one was used both before and after that, the tables
+    do not show whose messages came after. This queue manager's are assumed to.
+    """
+    if snapshot_id not in order:
+        return set()
+    upto = set(order[: order.index(snapshot_id) + 1])
+    in_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
+    return upto & (in_runs or upto)
+
+
+def _choices_by_event(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
+    """Read the rows of `reallocation_choices` for each event."""
+    by_event: dict[str, list[Row]] = defaultdict(list)
+    if event_ids:
+        rows = lake.read(REALLOCATION_CHOICES.name)
+        for row in rows.where(F.col(w.EVENT_ID).isin(list(event_ids))).collect():
+            by_event[row[w.EVENT_ID]].append(row)
+    return by_event
+
+
+def _pending_resets(
+    lake: Lake,
+    by_qmgr: dict[str, PriorHistory],
+    steps: Sequence[_EventStep],
+    order: Sequence[str],
+    materialize: Materialize,
+) -> set[tuple[str, str]]:
+    """Return the (qmgr, snapshot) pairs that reset a history and that the events may reach."""
+    before = dict(neighbours(order))
+    needed = {
+        (step.qmgr, snapshot, before[snapshot])
+        for step in steps
+        for snapshot in order[
+            1 : order.index(step.snapshot_id) + 1 if step.snapshot_id in order else 1
+        ]
+        if snapshot not in by_qmgr[step.qmgr].applied_snapshots
+    }
+    if not needed:
+        return set()
+    types = f"{VIEWER} string, snapshot_id string, previous_id string"
+    pairs = frame_from_rows(lake.spark, sorted(needed), types)
+    keys = [c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID]
+    stored = lake.read_or_empty(SNAPSHOT_RESETS.name).join(
+        F.broadcast(pairs.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
+    )
+    verdicts = {
+        (row[0], row[1], row[2]): row[3] for row in stored.select(*keys, c.IS_RESET).collect()
+    }
+    missing = sorted(needed - verdicts.keys())
+    if missing:
+        topology = read_topology(lake, sorted({x for _, *two in missing for x in two}), materialize)
+        rows = pair_rows(lake.spark, {(later, earlier) for _, later, earlier in missing})
+        differences = Differences(rows, topology, materialize)
+        computed = resets(frame_from_rows(lake.spark, missing, types), differences, materialize)
+        verdicts |= {(row[0], row[1], row[2]): row[3] for row in computed.collect()}
+    return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in verdicts.items() if is_reset}
+
+
+def _advance_to_snapshot(
+    history: PriorHistory, step: _EventStep, order: Sequence[str], resetting: set[tuple[str, str]]
+) -> bool:
+    """Mark the snapshots up to the event's as applied; return whether any of them resets."""
+    if step.snapshot_id not in order:
+        return False
+    pending = set(order[: order.index(step.snapshot_id) + 1]) - history.applied_snapshots
+    history.applied_snapshots |= pending
+    return any((step.qmgr, snapshot) in resetting for snapshot in pending)
+
+
+def _only_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:
+    return frame.where(F.col(c.QMGR).isin(list(qmgrs)))
