@@ -38,7 +38,7 @@ class FixCheck:
         return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}"
 
     def to_json(self) -> dict[str, Any]:
-        """The key `fix_check`."""
+        """Return the value of the JSON key `fix_check`."""
         return {"commands": [*self.commands], **self.assessment.to_json()}
 
 
@@ -69,7 +69,7 @@ def commands_in(network: Network, fix: str) -> list[str]:
 
 
 def after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
-    """Return the paths once the commands have run."""
+    """Return a path engine for the snapshot as it would be after some MQSC commands."""
     # Most answers suggest no fix, and importing the MQSC parser would slow them down.
     from clwl_spark.paths.changes.apply import changed_by_words  # noqa: PLC0415
     from clwl_spark.paths.changes.parser import understood  # noqa: PLC0415

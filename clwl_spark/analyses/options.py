@@ -2,12 +2,9 @@
 
 from enum import StrEnum
 
-# MERGED swept:
-# The words for what a sweep takes away. Imports nothing heavy: `clwl --help` needs them.
-
 
 class Swept(StrEnum):
-    """What is taken away, one after the other."""
+    """The values of `--sweep`: the kind of component that fails, one at a time."""
 
     CHANNELS = "channels"
     QUEUE_MANAGERS = "queue-managers"
@@ -15,12 +12,8 @@ class Swept(StrEnum):
     ALL = "all"
 
 
-# MERGED method:
-# The values of `--method`. This module is separate so that `--help` does not import Spark.
-
-
 class Method(StrEnum):
-    """How a what-if is computed."""
+    """The values of `--method`: how a what-if is computed."""
 
     AUTO = "auto"
     PLANS = "plans"

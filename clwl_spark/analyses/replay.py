@@ -1,4 +1,8 @@
-"""Route a lake's messages on other snapshots, in temporary lakes."""
+"""Route a lake's messages on other snapshots, from an empty history, in temporary lakes.
+
+No formula gives the shares of real traffic. Objects share their channels' counters, so the order
+of the puts matters, and so do bindings.
+"""
 
 import tempfile
 import uuid
@@ -45,9 +49,6 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import EPOCH
 
-# MERGED replay:
-# Route a lake's messages on given snapshots, from an empty history, in temporary lakes.
-
 
 class Side(NamedTuple):
     """A snapshot's name and tables, and the queue managers whose messages are left out."""
@@ -73,12 +74,8 @@ def replayed(
     duplicates, so do the sides. The lake itself does not change.
 
     Args:
-        lake: where the messages are.
-        sides: the snapshots.
-        options: how to route.
-        puts: those of the messages, if they are known, so that all sides can be planned at once.
+        puts: the messages' distinct puts, if known, so that all sides can be planned at once.
         prefers_temp_folder: avoid the checkpoint folder where possible, as it may be read-only.
-        progress: called with (stage, done, total).
 
     Raises:
         EngineError: Spark has no folder in which it can both write and delete.
@@ -89,75 +86,73 @@ def replayed(
     with _working_folder(lake, prefers_temp_folder=prefers_temp_folder) as folder:
         progress("sides", 0, len(sides))
         common = Lake(lake.spark, f"{folder}/common")
-        _write(common, sides)
+        _write_sides(common, sides)
         if puts and not capabilities(lake.spark).runs_jobs:
-            _plan(common, sides, puts, options)
+            _plan_sides(common, sides, puts, options)
         shared = (*CONTENT, ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
         locations = {MESSAGES.name: lake, **dict.fromkeys(shared, common)}
         routed = []
         for number, side in enumerate(sides, 1):
-            own = Lake(
+            side_lake = Lake(
                 lake.spark, f"{folder}/{number}", locations=locations, left_out=side.left_out
             )
-            own.create([SNAPSHOTS])
-            own.append(SNAPSHOTS.name, common.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [side.name]))
-            summary = route(own, options)
-            routed.append((own, summary.messages - summary.rejected))
+            side_lake.create([SNAPSHOTS])
+            side_lake.append(
+                SNAPSHOTS.name, common.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [side.name])
+            )
+            summary = route(side_lake, options)
+            routed.append((side_lake, summary.messages - summary.rejected))
             progress("sides", number, len(sides))
         yield routed
 
 
 @contextmanager
 def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
+    """Yield a new folder for temporary lakes, and delete it afterwards."""
     if prefers_temp_folder and lake.backend.shares_temp_folder():
         with tempfile.TemporaryDirectory(prefix="clwl-replay-") as folder:
             yield folder
         return
-    place = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
-    refuse_lasting(lake.spark, place)
+    location = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
+    refuse_lasting(lake.spark, location)
     try:
-        lake.backend.make_folder(place)
+        lake.backend.make_folder(location)
     except OSError as error:
         raise UsageError(
-            f"what-if cannot write to its working directory {Path(place).parent} "
+            f"what-if cannot write to its working directory {Path(location).parent} "
             f"({error.strerror}). Choose a writable one with --set checkpoints=DIR"
         ) from error
     try:
-        yield place
+        yield location
     finally:
-        lake.remove_folder(place)
+        lake.remove_folder(location)
 
 
-def _write(common: Lake, sides: Sequence[Side]) -> None:
+def _write_sides(common: Lake, sides: Sequence[Side]) -> None:
     """Check and write all sides together, each as a snapshot of its name."""
-    named = [
+    snapshots = [
         {
             SNAPSHOTS.name: snapshot_row(common, Snapshot(name, EPOCH, "replay")),
             **{x: frame.withColumn(c.SNAPSHOT_ID, F.lit(name)) for x, frame in tables.items()},
         }
         for name, tables, _ in sides
     ]
-    unions = {x: reduce(lambda a, b: a.unionByName(b), (y[x] for y in named)) for x in named[0]}
+    unions = {
+        x: reduce(lambda a, b: a.unionByName(b), (y[x] for y in snapshots)) for x in snapshots[0]
+    }
     write_topology(common, unions)
 
 
-def _plan(
+def _plan_sides(
     common: Lake, sides: Sequence[Side], puts: Collection[Put], options: RouteOptions
 ) -> None:
     """Plan all sides in one pass, which costs little more than one. Routing finds these plans."""
-    ladder = RuleSet(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
+    rules = RuleSet(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
     requests = {x.request(y.name) for y in sides for x in puts if x.qmgr not in y.left_out}
     common.create([ROUTE_PLANS, ROUTE_CANDIDATES])
-    maker = PlanMaker(common, (), ladder)
+    maker = PlanMaker(common, (), rules)
     with releasing():
         maker.make_in_parts({spark_hash(x): x for x in requests})
-
-
-# MERGED replay:
-# Route a lake's messages on one snapshot in a temporary lake, to see the shares of real traffic.
-#
-# No formula gives them: objects share their channels' counters, so the order of the puts matters,
-# and so do bindings.
 
 
 EXPECTED: Final = "expected"
@@ -174,20 +169,16 @@ class Replay:
 
 
 def replay(lake: Lake, paths: Paths, options: RouteOptions, qmgr: str | None = None) -> Replay:
-    """Route the messages of all senders, or of one, from an empty history. The lake is unchanged.
-
-    Raises:
-        EngineError: Spark has no folder in which it can both write and delete.
-    """
+    """Route the messages of all senders, or of one, in a temporary lake, and count the routes."""
     lake.expect(MESSAGES.name)
     snapshot = paths.network.snapshot
     options = replace(options, wanted=paths.ladder.semantics.wanted)
     others = paths.network.defined - {qmgr} if qmgr else frozenset[str]()
-    is_wanted = F.col(c.QMGR) == qmgr if qmgr else F.lit(True)
+    is_selected = F.col(c.QMGR) == qmgr if qmgr else F.lit(True)
     tables = {x: snapshot.read_or_empty(x) for x in TOPOLOGY_TABLES}
     sides = [Side(snapshot.snapshot_id, tables, others)]
     with replayed(lake, sides, options, prefers_temp_folder=True) as ((side, messages),):
-        routes = side.read_or_empty(OUTCOMES.name).where(is_wanted).groupBy(*ROUTE)
+        routes = side.read_or_empty(OUTCOMES.name).where(is_selected).groupBy(*ROUTE)
         rows = to_arrow(routes.agg(F.count(F.lit(1)).cast("double").alias(EXPECTED))).to_pylist()
-        ends = count_dispositions(side, paths.ladder, is_wanted, lambda _: paths)
+        ends = count_dispositions(side, paths.ladder, is_selected, lambda _: paths)
     return Replay(float(messages), rows, ends)

@@ -1,4 +1,8 @@
-"""Simulate the failure of each queue manager or channel in turn."""
+"""Simulate the failure of each queue manager, channel or cluster in turn.
+
+Each case gets a verdict on whole flows, and a cost at the first hop: the messages that move, wait
+or are not put, and the load of the busiest channel.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
@@ -30,10 +34,6 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 
-# MERGED survival:
-# What each failure costs at the first hop: messages that move, wait or are not put, and load.
-
-
 SWEPT_KINDS: Final = {
     Swept.CHANNELS: (OutageKind.CHANNEL,),
     Swept.QUEUE_MANAGERS: (OutageKind.QMGR,),
@@ -58,19 +58,16 @@ Loads = dict[tuple[str, str], float]
 
 @dataclass(slots=True)
 class Survival:
-    """What one case costs, in expected messages. Each copy of a publication moves or waits.
+    """The first-hop cost of one failure, in expected messages. Each publication copy counts.
 
     Attributes:
-        case: what fails.
-        messages_moved: they take another route.
-        messages_waiting: they newly stay on a transmission queue, because every route is down.
-        messages_not_put: those of queue managers that are down, and puts that newly fail.
+        messages_moved: messages that take another route.
+        messages_waiting: messages that now stay on a transmission queue, as every route is down.
+        messages_not_put: messages of queue managers that are down, and puts that now fail.
         requests_hit: distinct requests whose messages move, wait or fail.
-        requests_stranded: those whose messages now all wait.
+        requests_stranded: requests whose messages now all wait.
         busiest_channel: the remote channel with the highest load during the failure, or blank.
-        busiest_qmgr: the queue manager that it leads to.
-        busiest_before: its load before.
-        busiest_after: its load during the failure.
+            The other `busiest_` fields are its destination, and its load before and during it.
     """
 
     case: Case
@@ -94,7 +91,7 @@ class Survival:
         return {**asdict(self), "case": [str(outage) for outage in self.case]}
 
 
-class _Choice(NamedTuple):
+class _ChoiceShares(NamedTuple):
     """The shares of one choice's messages. `sent` are those that leave, by route."""
 
     waiting: float
@@ -104,7 +101,7 @@ class _Choice(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Alike:
+class _RequestGroup:
     """Requests with the same candidates, on which a failure therefore has the same effect."""
 
     plan: PutPlan
@@ -135,22 +132,22 @@ class FirstHopCosts:
         self._shifts: dict[Case, Loads] = defaultdict(lambda: defaultdict(float))
 
     def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
-        """Count the messages of some requests."""
-        groups = self._grouped(paths, requests)
+        """Add the messages of some requests to the usual load and to each failure's cost."""
+        groups = self._group_requests(paths, requests)
         for group in groups:
-            self._add_usual(group)
+            self._add_baseline(group)
         variants = self._variants(groups, has_exit=paths.ladder.exit_function is not None)
         while batch := [*islice(variants, _VARIANTS_AT_ONCE)]:
-            asked = [(group.plan, statuses) for _, group, statuses in batch]
-            plans = with_statuses(asked, paths.network.snapshot, paths.ladder)
+            changed = [(group.plan, statuses) for _, group, statuses in batch]
+            plans = with_statuses(changed, paths.network.snapshot, paths.ladder)
             for (case, group, _), plan in zip(batch, plans, strict=True):
                 self._add_failure(case, group, first_hops(plan))
 
     def finish(self) -> None:
         """Count the queue managers that are down, and find each case's busiest channel."""
         usual: Loads = defaultdict(float)
-        for own in self._loads.values():
-            for channel, load in own.items():
+        for sender_loads in self._loads.values():
+            for channel, load in sender_loads.items():
                 usual[channel] += load
         for case, survival in self.survivals.items():
             down, loads = down_qmgrs(case), {**usual}
@@ -168,9 +165,12 @@ class FirstHopCosts:
                     setattr(survival, name, round(value, _DIGITS) + 0.0)
         self.waiting, self.failing = (round(x, _DIGITS) for x in (self.waiting, self.failing))
 
-    def _grouped(self, paths: Paths, requests: Mapping[Request, float]) -> list[_Alike]:
+    def _group_requests(
+        self, paths: Paths, requests: Mapping[Request, float]
+    ) -> list[_RequestGroup]:
+        """Group the requests that have the same candidates, so that each group is tested once."""
         is_per_sender = any(y.on for x in self._hits.values() for y in x)
-        groups: dict[Hashable, _Alike] = {}
+        groups: dict[Hashable, _RequestGroup] = {}
         for request, plan in paths.plans_of(requests).items():
             rows = (*map(_candidate, plan.candidates),)
             key: Hashable = (
@@ -182,24 +182,25 @@ class FirstHopCosts:
             # An exit can tell requests apart by more than their candidates.
             if paths.ladder.exit_function or not rows:
                 key = request
-            group = groups.get(key) or groups.setdefault(key, _Alike(plan, first_hops(plan)))
+            group = groups.get(key) or groups.setdefault(key, _RequestGroup(plan, first_hops(plan)))
             group.messages[request.qmgr] += requests[request]
             group.requests[request.qmgr] += 1
         return [*groups.values()]
 
-    def _add_usual(self, group: _Alike) -> None:
-        choices, messages = _choices(group.hops).values(), sum(group.messages.values())
+    def _add_baseline(self, group: _RequestGroup) -> None:
+        """Count a group's messages and channel loads before any failure."""
+        choices, messages = _shares_by_choice(group.hops).values(), sum(group.messages.values())
         self.copies += messages * group.plan.plan["choices"]
         self.waiting += messages * sum(x.waiting for x in choices)
         self.failing += messages * sum(x.failing for x in choices)
         self.stranded += group.requests.total() * _all_wait(choices)
         for qmgr, count in group.messages.items():
             self._put[qmgr] += count
-            _load(self._loads[qmgr], group.hops, count)
+            _add_load(self._loads[qmgr], group.hops, count)
 
     def _variants(
-        self, groups: Sequence[_Alike], *, has_exit: bool
-    ) -> Iterator[tuple[Case, _Alike, Statuses]]:
+        self, groups: Sequence[_RequestGroup], *, has_exit: bool
+    ) -> Iterator[tuple[Case, _RequestGroup, Statuses]]:
         """Yield each case with the groups whose choice it can change, and their new statuses."""
         users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
         for at, group in enumerate(groups):
@@ -216,11 +217,14 @@ class FirstHopCosts:
                         affected |= {at} if matters else set()
             yield from ((case, groups[x], statuses[x]) for x in sorted(affected))
 
-    def _add_failure(self, case: Case, group: _Alike, hops: Mapping[FirstHop, float]) -> None:
+    def _add_failure(
+        self, case: Case, group: _RequestGroup, hops: Mapping[FirstHop, float]
+    ) -> None:
+        """Add the difference between a group's usual first hops and `hops` to a case's cost."""
         senders = group.messages.keys() - down_qmgrs(case)
         messages = sum(group.messages[x] for x in senders)
         requests = sum(group.requests[x] for x in senders)
-        before, after = _choices(group.hops), _choices(hops)
+        before, after = _shares_by_choice(group.hops), _shares_by_choice(hops)
         moved = waiting = failing = 0.0
         for number, new in after.items():
             old = before[number]
@@ -235,51 +239,45 @@ class FirstHopCosts:
         survival.requests_hit += requests * (moved + waiting + failing > _TOLERANCE)
         is_stranded = _all_wait(after.values()) and not _all_wait(before.values())
         survival.requests_stranded += requests * is_stranded
-        _load(self._shifts[case], group.hops, -messages)
-        _load(self._shifts[case], hops, messages)
+        _add_load(self._shifts[case], group.hops, -messages)
+        _add_load(self._shifts[case], hops, messages)
 
 
-def _choices(hops: Mapping[FirstHop, float]) -> dict[int, _Choice]:
+def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares]:
+    """Sum the waiting, failing, local and sent shares of each choice."""
     by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
     for hop, share in hops.items():
         by_choice[hop.choice][hop] = share
     return {
-        number: _Choice(
-            sum(y for x, y in own.items() if x.waits),
-            sum(y for x, y in own.items() if x.reason),
-            sum(y for x, y in own.items() if x.is_local),
-            {x: y for x, y in own.items() if not (x.waits or x.reason or x.is_local)},
+        number: _ChoiceShares(
+            sum(y for x, y in shares.items() if x.waits),
+            sum(y for x, y in shares.items() if x.reason),
+            sum(y for x, y in shares.items() if x.is_local),
+            {x: y for x, y in shares.items() if not (x.waits or x.reason or x.is_local)},
         )
-        for number, own in by_choice.items()
+        for number, shares in by_choice.items()
     }
 
 
-def _all_wait(choices: Iterable[_Choice]) -> bool:
+def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
+    """Return whether every message of every choice waits on a transmission queue."""
     return min((x.waiting for x in choices), default=0.0) > 1 - _TOLERANCE
 
 
-def _load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
+def _add_load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
+    """Add each remote channel's share of `messages` to `loads`."""
     for hop, share in hops.items():
         if hop.dest_qmgr and hop.channel:
             loads[hop.dest_qmgr, hop.channel] += messages * share
 
 
-# MERGED end_to_end:
-# Sweep a network: each case's verdict on whole flows, and its cost at the senders.
-
-
 _PUTS_AT_ONCE: Final = 20_000
-_NAMED: Final = 5
+_MAX_EXAMPLES: Final = 5
 
 
 @dataclass(slots=True)
 class Tally:
-    """The problems of many flows, without the flows themselves.
-
-    Attributes:
-        messages: by harmful or unknown ending.
-        puts: the first few that have each ending.
-    """
+    """The messages per harmful or unknown ending, with a few example puts for each."""
 
     messages: dict[Ending, float] = field(default_factory=lambda: defaultdict(float))
     puts: dict[Ending, list[Put]] = field(default_factory=lambda: defaultdict(list))
@@ -288,11 +286,11 @@ class Tally:
         """Count a put's messages towards some of its endings."""
         for ending, share in endings.items():
             self.messages[ending] += share * messages
-            if len(self.puts[ending]) < _NAMED:
+            if len(self.puts[ending]) < _MAX_EXAMPLES:
                 self.puts[ending].append(put)
 
     def to_json(self) -> list[Row]:
-        """The endings, the worst first."""
+        """Return the endings as JSON, the worst first."""
         return [
             {**x.to_json(), "messages": round(n, 6), "puts": [y.to_json() for y in self.puts[x]]}
             for x, n in ranked(self.messages)
@@ -339,7 +337,7 @@ class SweepCase:
             self.unknowns.add(change.put, change.unknowns, messages)
 
     def to_json(self) -> Row:
-        """An element of `cases` in the document of `clwl what-if --sweep --json`."""
+        """Return an element of `cases` in `clwl what-if --sweep --json`."""
         return {
             "verdict": self.verdict.value,
             **self.survival.to_json(),
@@ -355,12 +353,9 @@ class SweepResult:
     """The cost of each single failure, in expected messages.
 
     Attributes:
-        snapshot_id: the snapshot.
-        basis: which puts were followed.
-        messages: all puts.
         copies: all puts, with a publication counted once per copy that its sender makes.
-        waiting_already: messages that wait for their sender's cluster channels, and requests that
-            are stranded, before any failure.
+        waiting_already: the messages that wait for their sender's cluster channels, and the
+            requests that are stranded, before any failure.
         failing_already: puts that fail before any failure.
         old_problems: the harmful and unknown endings before any failure, at any hop.
         assumption: as in `Assessment`.
@@ -381,9 +376,9 @@ class SweepResult:
     def assessment(self) -> Assessment:
         """The verdict on whether there are single points of failure."""
         if names := [x.name for x in self.cases if x.flows_harmed]:
-            more = f" and {len(names) - _NAMED:,} more" if names[_NAMED:] else ""
+            more = f" and {len(names) - _MAX_EXAMPLES:,} more" if names[_MAX_EXAMPLES:] else ""
             count = f"{len(names):,} single point{'s' if names[1:] else ''} of failure"
-            return Assessment(Verdict.HARM, f"{count}: {', '.join(names[:_NAMED])}{more}.")
+            return Assessment(Verdict.HARM, f"{count}: {', '.join(names[:_MAX_EXAMPLES])}{more}.")
         tallies = (self.old_problems, *(x.unknowns for x in self.cases))
         if gap := next((x for y in tallies for x in y.messages if x.is_unknown), None):
             text = f"cannot rule out single points of failure: {gap.detail}."
@@ -408,8 +403,8 @@ class SweepResult:
 
 
 def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
-    """Fail each component of some kinds in turn."""
-    network, ladder = workload.paths.network, workload.paths.ladder
+    """Fail each component of some kinds in turn, and rank the failures by their harm."""
+    network, rules = workload.paths.network, workload.paths.ladder
     components = components_of(network)
     costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
     cases = {case: SweepCase(x) for case, x in costs.survivals.items()}
@@ -419,14 +414,14 @@ def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgre
     puts = sorted(workload.messages, key=lambda x: (x.object_name, x))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         progress("flows", start, len(puts))
-        paths = Paths(network, ladder)
+        paths = Paths(network, rules)
         flows = paths.flows(puts[start : start + _PUTS_AT_ONCE])
         for put, flow in flows.items():
             old.add(put, flow.problems, workload.messages[put])
             assumed |= dict.fromkeys(flow.assumed, flow)
         requests = dict.fromkeys(x.request(network.snapshot_id) for x in flows)
         costs.add(paths, {x: uncounted.pop(x) for x in requests if x in uncounted})
-        _count(cases, paths, flows, workload)
+        _count_outage_effects(cases, paths, flows, workload)
     costs.finish()
     progress("flows", len(puts), len(puts))
     ranking = sorted(cases.values(), key=lambda x: (-round(x.messages_harmed, 6), x.survival.cost))
@@ -443,21 +438,21 @@ def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgre
     )
 
 
-def _count(
+def _count_outage_effects(
     cases: Mapping[Case, SweepCase], paths: Paths, flows: Mapping[Put, Flow], workload: Workload
 ) -> None:
-    """Add the effect of every case on some flows."""
+    """Add the effect of every failure on a batch of flows to `cases`."""
     messages = workload.messages
     for case, changes in changes_during(paths, flows, [*cases]):
         for change in changes:
             cases[case].add(change, messages[change.put])
         # The first-hop figures come from cluster choices, so they lack the sender channels.
-        held = [x.put for x in changes if waits_for_sender(x.after) > waits_for_sender(x.before)]
-        survival, requests = cases[case].survival, len({x.request("") for x in held})
-        survival.messages_waiting += sum(messages[x] for x in held)
+        delayed = [x.put for x in changes if waits_for_sender(x.after) > waits_for_sender(x.before)]
+        survival, requests = cases[case].survival, len({x.request("") for x in delayed})
+        survival.messages_waiting += sum(messages[x] for x in delayed)
         survival.requests_hit += requests
         survival.requests_stranded += requests
     ended = {x: y for case, y in cases.items() for x in down_qmgrs(case)}
     for put, flow in flows.items() if workload.basis.is_traffic else ():
-        if own := ended.get(put.qmgr):
-            own.new_harm.add(put, FlowChange(flow, not_put(put)).new_harm, messages[put])
+        if sender_case := ended.get(put.qmgr):
+            sender_case.new_harm.add(put, FlowChange(flow, not_put(put)).new_harm, messages[put])

@@ -1,4 +1,8 @@
-"""Follow one put across queue managers: hops, loops and final queues."""
+"""Follow one put across queue managers: hops, loops and the share of each final queue.
+
+Source: CONTRACT, `clwl trace`; Hughson's deck, "Routing Into and Out of clusters", "Rank and
+Overlapping Clusters".
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
@@ -34,20 +38,10 @@ from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import End
 
-# MERGED findings:
-# The causes and caveats of every hop of a trace.
-
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What a trace reports besides its paths.
-
-    Attributes:
-        causes: of the endings at which a put fails.
-        notes: as in `clwl explain`, for all hops.
-        warnings: as in `clwl explain`, for all hops.
-        readers: the final queues, and whether anything reads them.
-    """
+    """The causes of failure, notes, warnings and queue readers for all hops of a trace."""
 
     causes: Mapping[WayEnd, Sequence[Cause]] = field(default_factory=dict)
     notes: Sequence[str] = ()
@@ -56,33 +50,34 @@ class Findings:
 
 
 def findings_of(
-    index: Snapshot,
+    snapshot: Snapshot,
     hops: Sequence[Hop],
     subscriptions: Sequence[Subscription],
     ends: Mapping[WayEnd, float],
 ) -> Findings:
-    """Examine the hops of a trace, of which the first is the put that was asked about."""
+    """Collect the causes, caveats and readers of a trace. The first hop is the original put."""
     # One query for all hops, where the snapshot is too large to hold.
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
-        index.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
-    puts = _puts(index, hops)
+        snapshot.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
+    puts = _planned_puts(snapshot, hops)
     causes: dict[WayEnd, list[Cause]] = {}
     for hop, put in zip(hops, puts, strict=True):
         for ending in (x for x, _ in hop.endings if x.reason):
             causes.setdefault(ending, [x for x in causes_of(put) if x.reason == ending.reason])
     notes, warnings = caveats_of(puts)
     for x in subscriptions:
-        own = index.caveats.get(x.qmgr, ())
-        texts = caveats_for(own, [(x.qmgr, "SUB", x.sub_name)], ObjectType.TOPIC)
+        caveats = snapshot.caveats.get(x.qmgr, ())
+        texts = caveats_for(caveats, [(x.qmgr, "SUB", x.sub_name)], ObjectType.TOPIC)
         warnings += [text.removesuffix(".") for text in texts]
     queues = ((x.qmgr, x.object_name, share) for x, share in ends.items() if x.end == End.QUEUE)
-    readers = readers_at(index, queues)
-    notes += reader_notes(index, readers)
+    readers = readers_at(snapshot, queues)
+    notes += reader_notes(snapshot, readers)
     return Findings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
 
 
-def _puts(index: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
-    puts = [PlannedPut(index, hop.plan, hop.candidates, hop.routes) for hop in hops]
+def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
+    """Convert hops to `PlannedPut`s, each with the channels over which its messages arrive."""
+    puts = [PlannedPut(snapshot, hop.plan, hop.candidates, hop.routes) for hop in hops]
     channels: dict[Put, list[str]] = defaultdict(list)
     for hop, put in zip(hops, puts, strict=True):
         for to, _ in hop.onward:
@@ -101,26 +96,16 @@ def _puts(index: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
     ]
 
 
-# MERGED trace:
-# One put followed over all queue managers: hops, loops, and the share of each final queue.
-#
-# Source: CONTRACT, `clwl trace`; Hughson's deck, "Routing Into and Out of clusters", "Rank and
-# Overlapping Clusters".
-
-
 @dataclass(frozen=True, slots=True)
 class TraceRequest:
-    """What to trace.
+    """The put to trace, and the snapshot and rules to use.
 
     Attributes:
-        place: the first put.
-        snapshot_id: default the last valid one.
-        ladder: which rules.
-        links: (queue manager, transmission queue) -> queue manager at the other end, beside
-            those of the table `xmitq_links`.
-        most_hops: the way is not followed beyond so many hops.
-        reply_to: the request's ReplyToQ; blank = replies are not followed.
-        reply_to_qmgr: its ReplyToQMgr; blank = MQ fills it in.
+        snapshot_id: None for the latest valid snapshot.
+        links: (queue manager, transmission queue) -> the queue manager at the other end, in
+            addition to the table `xmitq_links`.
+        reply_to: the request's ReplyToQ; blank if replies are not followed.
+        reply_to_qmgr: its ReplyToQMgr; blank if MQ fills it in.
     """
 
     place: Put
@@ -134,20 +119,16 @@ class TraceRequest:
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """The answer.
+    """The hops of a put, and where its messages, copies and replies end.
 
     Attributes:
-        request: what was asked.
-        snapshot_id: the snapshot that was looked at.
-        hops: every put on the way once, in the order in which it is first come to.
-        levels: (hops,) how many hops it takes at least to come there, from 1.
-        chances: of `hops`, by position.
-        ends: where the routes lead, by share; those in closed loops are missing to 1.
+        hops: each put on the path once, in the order in which it is first reached.
+        levels: for each hop, the length of the shortest path to it, from 1.
+        chances: the expected visits and the loops, by position in `hops`.
+        ends: the share of each ending. Messages in closed loops have no ending.
         flow: whether the messages get there.
-        subscriptions: of a publication: those that get it where it was published, at topic hosts
-            on its way, and where it ends.
-        findings: causes of failures, notes and warnings.
-        copies: what streaming queues among the final queues send on.
+        subscriptions: those that receive a publication at its origin, topic hosts and ends.
+        copies: the messages that final queues send to their STREAMQ.
         replies: the reply from each final queue manager, with its share of the requests.
         fix_check: the simulated result of the suggested MQSC, if there is any.
     """
@@ -171,7 +152,7 @@ class Trace:
         return assess(self.flow, [(x.flow, share) for x, share in self.replies])
 
     def to_json(self) -> Row:
-        """The document of `clwl trace --json`."""
+        """Return the document of `clwl trace --json`."""
         queues = Counter[tuple[str, str]]()
         for ending, share in self.ends.items():
             if ending.end in (End.QUEUE, End.TOPIC):
@@ -181,16 +162,16 @@ class Trace:
             **self.assessment.to_json(),
             **self.flow.to_json(),
             "snapshot_id": self.snapshot_id,
-            "hops": [self._hop(at) for at in range(len(self.hops))],
+            "hops": [self._hop_json(at) for at in range(len(self.hops))],
             "loop": bool(self.chances.loops),
             "ends": [{"qmgr": x, "queue": y, "share": share} for (x, y), share in final],
             "dead_ends": [
-                _dead_end(x, share, self.findings.causes.get(x, ()))
+                _dead_end_json(x, share, self.findings.causes.get(x, ()))
                 for x, share in self.dead_ends()
             ],
             "loops": [
                 {
-                    "places": [_put(self.hops[at].place) for at in loop.places],
+                    "places": [_put_json(self.hops[at].place) for at in loop.places],
                     "share": loop.share,
                     "is_closed": loop.is_closed,
                 }
@@ -199,7 +180,7 @@ class Trace:
             "subscriptions": [asdict(x) for x in self.subscriptions],
             "copies": [x.to_json() for x in self.copies],
             "replies": [
-                {**_put(x.request.place), "share": share, **x.to_json()}
+                {**_put_json(x.request.place), "share": share, **x.to_json()}
                 for x, share in self.replies
             ],
             "fix_check": self.fix_check.to_json() if self.fix_check else None,
@@ -209,15 +190,15 @@ class Trace:
         }
 
     def dead_ends(self) -> list[tuple[WayEnd, float]]:
-        """Endings that are no queue, the most frequent first."""
+        """Return the endings that are not a queue or topic, the largest share first."""
         dead = [x for x in self.ends.items() if x[0].end not in (End.QUEUE, End.TOPIC)]
         return sorted(dead, key=lambda item: (-item[1], item[0].qmgr, item[0].object_name))
 
-    def _hop(self, at: int) -> Row:
+    def _hop_json(self, at: int) -> Row:
         hop, visits = self.hops[at], self.chances.visits[at]
         return {
             "hop": self.levels[at],
-            **_put(hop.place),
+            **_put_json(hop.place),
             "via": hop.place.via,
             "object_type": hop.place.object_type,
             "kind": hop.plan[c.KIND],
@@ -227,7 +208,7 @@ class Trace:
             "resolved_qmgr": hop.plan[c.RESOLVED_QMGR],
             "resolution_path": list(hop.plan[c.RESOLUTION_PATH] or ()),
             "xmitq": hop.plan[c.XMITQ],
-            "next": [{**_put(place), "via": place.via, "share": x} for place, x in hop.onward],
+            "next": [{**_put_json(put), "via": put.via, "share": x} for put, x in hop.onward],
             "visits": visits if isfinite(visits) else None,
         }
 
@@ -236,11 +217,8 @@ class Trace:
 class StreamCopy:
     """The copies that a streaming queue puts to its STREAMQ.
 
-    Attributes:
-        queue: the streaming queue.
-        strmqos: BESTEF or MUSTDUP.
-        share: of the traced messages that reach the queue.
-        trace: the path of the copies; its shares are fractions of the copies.
+    `share` is the fraction of the traced messages that reach `queue`. The shares in `trace` are
+    fractions of the copies.
     """
 
     queue: str
@@ -249,24 +227,21 @@ class StreamCopy:
     trace: Trace
 
     def to_json(self) -> Row:
-        """An element of `copies`: the streaming queue, and the keys of the copies' own trace."""
-        place = self.trace.request.place
-        own = {"qmgr": place.qmgr, "queue": self.queue, "streamq": place.object_name}
-        return {**own, "strmqos": self.strmqos, "share": self.share, **self.trace.to_json()}
+        """Return an element of `copies`: the streaming queue, and the trace of its copies."""
+        put = self.trace.request.place
+        names = {"qmgr": put.qmgr, "queue": self.queue, "streamq": put.object_name}
+        return {**names, "strmqos": self.strmqos, "share": self.share, **self.trace.to_json()}
 
 
 def trace(lake: TableSource, request: TraceRequest) -> Trace:
-    """Follow a put to its final queues.
+    """Follow a put to its final queues. The lake need not have been routed.
 
-    Args:
-        lake: with topology; routing need not have run. A `Snapshot` keeps the planned hops
-            for later traces.
-        request: the put.
+    If `lake` is a `Snapshot`, it caches the planned hops for later traces.
 
     Raises:
-        UnknownQueueManagerError: the snapshot has no such queue manager.
-        UsageError: less than one hop.
-        MissingSnapshotError: no such snapshot, or no valid one.
+        UnknownQueueManagerError: the putting queue manager is not in the snapshot.
+        UsageError: the hop limit is less than 1.
+        MissingSnapshotError: the snapshot does not exist, or none is valid.
     """
     if request.most_hops < 1:
         raise UsageError(f"--hops must be at least 1, not {request.most_hops}")
@@ -278,29 +253,39 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
     else:
         paths = kept_paths(lake, request.ladder.semantics, request.links)
     check_qmgr(request.place.qmgr, paths.network.defined, paths.network.snapshot_id)
-    found = _traced(paths, request, paths.flow(request.place, request.most_hops))
+    found = _build_trace(paths, request, paths.flow(request.place, request.most_hops))
     reply_to = (request.reply_to, request.reply_to_qmgr, request.most_hops)
     replies = paths.replies(found.flow, *reply_to) if request.reply_to else []
     return replace(
         found,
         copies=_stream_copies(found, paths),
-        replies=[(_traced(paths, request, flow), share) for flow, share in replies],
+        replies=[(_build_trace(paths, request, flow), share) for flow, share in replies],
         fix_check=simulate_fixes(paths, [found.flow, *(x for x, _ in replies)]),
     )
 
 
-def _traced(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
-    """Lay out the routes of a flow, including those that messages do not get to."""
-    levels, odds = walk(flow.put, lambda x: paths.steps[x].hop.onward, request.most_hops)
-    hops, name = [paths.steps[x].hop for x in levels], paths.network.snapshot_id
-    ends = _ends(hops, levels, odds)
-    arrivals = [arrivals_of(x, name) for x in (*hops, *flow.hops)]
+def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
+    """Build the trace of a flow, including the hops that its messages do not reach."""
+    levels, visits = walk(flow.put, lambda x: paths.steps[x].hop.onward, request.most_hops)
+    hops, snapshot_id = [paths.steps[x].hop for x in levels], paths.network.snapshot_id
+    ends = _ending_shares(hops, levels, visits)
+    arrivals = [arrivals_of(x, snapshot_id) for x in (*hops, *flow.hops)]
     last = sorted((x for y in arrivals for x in y[1:]), key=lambda x: x.qmgr)
     in_order = [*(x[0] for x in arrivals if x), *last]
     subscriptions = [*dict.fromkeys(x for at in in_order for x in paths.subscribers[at])]
     findings = findings_of(paths.network.snapshot, hops, subscriptions, ends)
-    own = replace(request, place=flow.put)
-    return Trace(own, name, hops, [*levels.values()], odds, ends, flow, subscriptions, findings)
+    flow_request = replace(request, place=flow.put)
+    return Trace(
+        flow_request,
+        snapshot_id,
+        hops,
+        [*levels.values()],
+        visits,
+        ends,
+        flow,
+        subscriptions,
+        findings,
+    )
 
 
 def _stream_copies(found: Trace, paths: Paths) -> list[StreamCopy]:
@@ -316,14 +301,16 @@ def _stream_copies(found: Trace, paths: Paths) -> list[StreamCopy]:
             queue[c.QUEUE],
             queue[c.STRMQOS] or StreamQuality.BESTEF.value,
             share,
-            _traced(paths, request, flows[x]),
+            _build_trace(paths, request, flows[x]),
         )
         for queue, share, x in streams
     ]
 
 
-def _ends(hops: Sequence[Hop], position: Mapping[Put, int], odds: Chances) -> dict[WayEnd, float]:
-    """The share of messages that each ending gets."""
+def _ending_shares(
+    hops: Sequence[Hop], position: Mapping[Put, int], odds: Chances
+) -> dict[WayEnd, float]:
+    """Return the share of the messages that reach each ending."""
     ends: dict[WayEnd, float] = {}
     for hop, visits in zip(hops, odds.visits, strict=True):
         if not isfinite(visits):
@@ -338,15 +325,15 @@ def _ends(hops: Sequence[Hop], position: Mapping[Put, int], odds: Chances) -> di
     return {ending: round(share, ROUNDED) for ending, share in ends.items()}
 
 
-def _put(place: Put) -> Row:
+def _put_json(put: Put) -> Row:
     return {
-        "qmgr": place.qmgr,
-        "object_name": place.object_name,
-        "object_qmgr": place.object_qmgr,
+        "qmgr": put.qmgr,
+        "object_name": put.object_name,
+        "object_qmgr": put.object_qmgr,
     }
 
 
-def _dead_end(ending: WayEnd, share: float, causes: Sequence[Cause]) -> Row:
+def _dead_end_json(ending: WayEnd, share: float, causes: Sequence[Cause]) -> Row:
     return {
         "qmgr": ending.qmgr,
         "object_name": ending.object_name,

@@ -44,13 +44,12 @@ class SnapshotAnswers:
     """Answers questions of assertions about one snapshot."""
 
     def __init__(self, network: Network, ladder: RuleSet) -> None:
-        """Answer about a snapshot, by these rules."""
         self._network = network
-        self._ladder = ladder
+        self._rules = ladder
         self._channels: Channels = components_of(network)
 
     def network(self) -> Inventory:
-        """What there is."""
+        """Return the snapshot's queue managers, queues and channels."""
         topology = self._network.topology
         objects = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
         xmitqs = {x[c.QUEUE] for x in objects if x[c.USAGE] == Usage.XMITQ}
@@ -72,10 +71,10 @@ class SnapshotAnswers:
         )
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
-        """Answer each question; puts are planned together, in all cases."""
-        base = Paths(self._network, self._ladder)
-        puts = {x: _place(x.request) for x in questions}
-        paths = _planned(base, {x: [put] for x, put in puts.items()})
+        """Answer all questions, planning the puts of all cases together."""
+        base = Paths(self._network, self._rules)
+        puts = {x: _to_put(x.request) for x in questions}
+        paths = _paths_by_question(base, {x: [put] for x, put in puts.items()})
         flows = {x: paths[x].flow(put) for x, put in puts.items()}
         reply_puts = {
             x: base.reply_puts(replace(flow, eventual=flow.endings), *x.request.reply_to)
@@ -84,34 +83,39 @@ class SnapshotAnswers:
         }
         replies = {
             x: [(back.flow(put), share) for put, share in reply_puts[x].items()]
-            for x, back in _planned(base, reply_puts).items()
+            for x, back in _paths_by_question(base, reply_puts).items()
         }
-        legs = legs_of([puts[x] for x in questions if x.is_lines], self._network, self._ladder)
+        legs = legs_of([puts[x] for x in questions if x.is_lines], self._network, self._rules)
         return {
-            x: _answer(
+            x: _build_answer(
                 flow,
-                _way(flow, replies.get(x), self._network.snapshot) if x.is_whole_way else None,
+                _summarize_path(flow, replies.get(x), self._network.snapshot)
+                if x.is_whole_way
+                else None,
                 legs[flow.put] if x.is_lines else None,
             )
             for x, flow in flows.items()
         }
 
 
-def _planned(base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]) -> dict[PutQuestion, Paths]:
+def _paths_by_question(
+    base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]
+) -> dict[PutQuestion, Paths]:
     """Return the paths of each question's case, with these puts planned."""
     by_case: dict[Case, list[Put]] = defaultdict(list)
-    for question, own in puts.items():
-        by_case[_case(question)] += own
+    for question, question_puts in puts.items():
+        by_case[_outages(question)] += question_puts
     paths = paths_during(base, by_case)
-    return {x: paths[_case(x)] for x in puts}
+    return {x: paths[_outages(x)] for x in puts}
 
 
-def _case(question: PutQuestion) -> Case:
-    return tuple(sorted(_outage(hit) for hit in question.case))
+def _outages(question: PutQuestion) -> Case:
+    """Return a question's conditions as sorted outages for the path engine."""
+    return tuple(sorted(_to_outage(hit) for hit in question.case))
 
 
-def _outage(hit: Hit) -> Outage:
-    """What is down, as the sweep has it."""
+def _to_outage(hit: Hit) -> Outage:
+    """Convert an assertion's condition to the path engine's `Outage`."""
     if isinstance(hit, DownClause):
         return Outage(OutageKind.QMGR, hit.qmgr)
     if isinstance(hit, ChannelStopped):
@@ -119,18 +123,20 @@ def _outage(hit: Hit) -> Outage:
     return Outage(OutageKind.CLUSTER, hit.cluster)
 
 
-def _place(request: PutClause) -> Put:
+def _to_put(request: PutClause) -> Put:
+    """Convert an assertion's put clause to the path engine's `Put`."""
     of_type = ObjectType.TOPIC if request.is_topic else ObjectType.QUEUE
     return Put(
         request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, of_type.value
     )
 
 
-def _answer(flow: Flow, way: WholeWay | None, legs: Iterable[Leg] | None) -> Answer:
+def _build_answer(flow: Flow, path: WholeWay | None, legs: Iterable[Leg] | None) -> Answer:
+    """Build the answer from a flow's first hop: its route shares, or its reason code."""
     hop = flow.steps[0].hop
     is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)
     if reason := hop.plan[c.REASON] or (is_refused and min(x.reason for x in flow.endings)):
-        return Answer(reason=reason, way=way)
+        return Answer(reason=reason, way=path)
     routes = [
         RouteShare(
             dest_qmgr=row[c.DEST_QMGR],
@@ -145,22 +151,26 @@ def _answer(flow: Flow, way: WholeWay | None, legs: Iterable[Leg] | None) -> Ans
         dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
         routes = [RouteShare(dest_qmgr=dest or "", share=1.0)]
     lines = None if legs is None else frozenset(XmitqLine(**x._asdict()) for x in legs)
-    return Answer(routes=tuple(routes), way=way, lines=lines)
+    return Answer(routes=tuple(routes), way=path, lines=lines)
 
 
-def _way(flow: Flow, replies: Sequence[tuple[Flow, float]] | None, index: Snapshot) -> WholeWay:
-    """Describe a flow. With `replies`, a message that arrives ends as its reply does."""
-    ends = [*_ends(flow, 1.0)]
+def _summarize_path(
+    flow: Flow, replies: Sequence[tuple[Flow, float]] | None, snapshot: Snapshot
+) -> WholeWay:
+    """Summarize a flow's whole path. With `replies`, an arriving message ends as its reply does."""
+    ends = [*_destinations(flow, 1.0)]
     total = sum(flow.endings.values())
     if replies is not None:
         ends = [x for x in ends if x.missed]
-        ends += (x for reply, share in replies for x in _ends(reply, share / total, "reply "))
+        ends += (
+            x for reply, share in replies for x in _destinations(reply, share / total, "reply ")
+        )
     flows = [flow, *(x for x, _ in replies or ())]
     gaps = (x for y in flows for x in y.problems if x.is_unknown)
     # Messages that fail anyway do so whether or not the name is cached.
     may_arrive = not all(x.missed for x in ends)
     gap = next((x for x in gaps if may_arrive or x.cause != "REPOSITORIES"), None)
-    onward = {x.hop.place: [*_onward(x)] for x in flow.steps}
+    onward = {x.hop.place: [*_next_puts(x)] for x in flow.steps}
     routes = (x.branch.route for step in flow.steps for x in step.transfers if x.branch)
     reached = {x.qmgr for x in flow.endings if x.disposition != Disposition.WAITING}
     arrived = (
@@ -170,24 +180,24 @@ def _way(flow: Flow, replies: Sequence[tuple[Flow, float]] | None, index: Snapsh
     loop = next((x.places for x in odds.loops if x.share > 0), ())
     return WholeWay(
         ends=tuple(ends),
-        hops=_most_hops(flow.put, onward),
+        hops=_longest_path(flow.put, onward),
         clusters=frozenset(
             x[c.CLUSTER] for x in routes if x and not (x[c.IS_LOCAL] or x[c.PUT_REASON])
         ),
-        qmgrs=frozenset(reached | {x.qmgr for own in onward.values() for x, _ in own}),
+        qmgrs=frozenset(reached | {x.qmgr for targets in onward.values() for x, _ in targets}),
         loop=tuple([*levels][at].qmgr for at in loop),
-        readers=tuple(_with_get_disabled(readers_at(index, arrived), flow)),
+        readers=tuple(_with_get_disabled(readers_at(snapshot, arrived), flow)),
         unknown=f"{gap.detail}; {gap.fix}" if gap else "",
     )
 
 
-def _ends(flow: Flow, whole: float, prefix: str = "") -> Iterator[Destination]:
-    """Yield a flow's endings, with shares that add up to `whole` even in a publication."""
+def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destination]:
+    """Yield a flow's endings, with shares that add up to `scale` even in a publication."""
     total = sum(flow.endings.values())
     for ending, share in flow.ranked():
         missed = f"{prefix}{ending.phrase}" if ending.is_harm or ending.is_unknown else ""
         missed += f" ({ending.detail})" if ending.is_harm and ending.detail else ""
-        yield Destination(qmgr=ending.qmgr, share=min(whole * share / total, 1.0), missed=missed)
+        yield Destination(qmgr=ending.qmgr, share=min(scale * share / total, 1.0), missed=missed)
 
 
 def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
@@ -199,7 +209,7 @@ def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[I
     ]
 
 
-def _onward(step: Step) -> Iterator[tuple[Put, float]]:
+def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
     """Yield the next puts. A nameless one stands for a queue manager on which a route ends."""
     for transfer in (x for x in step.transfers if not x.wait):
         crossing = transfer.crossing
@@ -209,15 +219,15 @@ def _onward(step: Step) -> Iterator[tuple[Put, float]]:
             yield Put(crossing.link.dest, ""), transfer.share
 
 
-def _most_hops(start: Put, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> int:
+def _longest_path(start: Put, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> int:
     """Count the channels on the longest path. Returning to a put ends the count."""
-    known: dict[Put, int] = {}
+    lengths: dict[Put, int] = {}
 
-    def longest(place: Put) -> int:
-        if place not in known:
-            known[place] = 0
-            counts = ((to.qmgr != place.qmgr) + longest(to) for to, _ in onward.get(place, ()))
-            known[place] = max(counts, default=0)
-        return known[place]
+    def longest(put: Put) -> int:
+        if put not in lengths:
+            lengths[put] = 0
+            counts = ((to.qmgr != put.qmgr) + longest(to) for to, _ in onward.get(put, ()))
+            lengths[put] = max(counts, default=0)
+        return lengths[put]
 
     return longest(start)

@@ -1,4 +1,8 @@
-"""Evaluate assertions on the answers to their questions."""
+"""Evaluate assertions: check their names, expand their cases, and measure the answers.
+
+An unknown name is an error, because the assertion could otherwise pass without meaning anything.
+For example, the share of a renamed queue manager is 0, which is below every limit.
+"""
 
 import operator
 import time
@@ -54,27 +58,20 @@ from clwl_spark.errors import ClwlError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import Reason, reason_text
 from clwl_spark.paths.queues import ReaderState, instances_text, share_with
 
-# MERGED separation:
-# What messages of two puts share, in words, and what would keep them apart.
-
-
 Lines = Collection[XmitqLine]
 
 
 def shared_words(one: Lines, other: Lines) -> str:
-    """What two puts share on each queue manager, and the remedy; blank = nothing.
-
-    Args:
-        one: what messages of one put can take.
-        other: of the other put.
-    """
+    """Describe the channels and transmission queues that two puts share, and the fix; or ""."""
     qmgrs = sorted({x.qmgr for x in one} & {x.qmgr for x in other})
-    clauses = (_on_qmgr(name, _lines_on(name, one), _lines_on(name, other)) for name in qmgrs)
+    clauses = (
+        _shared_on_qmgr_text(name, _lines_on(name, one), _lines_on(name, other)) for name in qmgrs
+    )
     return "; ".join(filter(None, clauses))
 
 
 def apart_words(fact: SeparateFact, one: Lines, other: Lines) -> str:
-    """Where messages of two puts go that share nothing."""
+    """Describe the transmission queues of two puts that share nothing."""
     parts = (
         f"{put.object_name} on {first_names(sorted({x.xmitq for x in lines})) or 'none'}"
         for put, lines in ((fact.request, one), (fact.other, other))
@@ -83,30 +80,32 @@ def apart_words(fact: SeparateFact, one: Lines, other: Lines) -> str:
 
 
 def _lines_on(qmgr: str, lines: Lines) -> Lines:
+    """Return the transmission queues and channels that belong to one queue manager."""
     return [x for x in lines if x.qmgr == qmgr]
 
 
-def _on_qmgr(qmgr: str, one: Lines, other: Lines) -> str:
-    """What is shared on one queue manager; a shared channel has a transmission queue, too."""
+def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
+    """Describe what two puts share on one queue manager. A shared channel implies an XMITQ."""
     xmitqs = {x.xmitq for x in one} & {x.xmitq for x in other}
     if not xmitqs:
         return ""
-    channels = _channels__from_separation(one) & _channels__from_separation(other)
+    channels = _line_channels(one) & _line_channels(other)
     names = f"transmission queue {first_names(sorted(xmitqs))}"
     if channels:
-        words = [f"channel {name} to {dest}" for name, dest in sorted(channels)]
-        remedy = _own_cluster(qmgr, channels)
-        return f"on {qmgr} they share {first_names(words)} and {names}: {remedy}"
+        labels = [f"channel {name} to {dest}" for name, dest in sorted(channels)]
+        remedy = _separate_channels_advice(qmgr, channels)
+        return f"on {qmgr} they share {first_names(labels)} and {names}: {remedy}"
     shared = ([x for x in lines if x.xmitq in xmitqs] for lines in (one, other))
-    return f"on {qmgr} they share {names}: {_own_queue(qmgr, *shared)}"
+    return f"on {qmgr} they share {names}: {_separate_xmitqs_advice(qmgr, *shared)}"
 
 
-def _channels__from_separation(lines: Lines) -> set[tuple[str, str]]:
+def _line_channels(lines: Lines) -> set[tuple[str, str]]:
+    """Return the distinct (channel, destination) pairs of some lines."""
     return {(x.channel, x.dest_qmgr) for x in lines if x.channel is not None}
 
 
-def _own_cluster(qmgr: str, channels: Collection[tuple[str, str]]) -> str:
-    """How queues come to have different channels."""
+def _separate_channels_advice(qmgr: str, channels: Collection[tuple[str, str]]) -> str:
+    """Explain how to give two queues different channels."""
     hosts = first_names(sorted({dest for _, dest in channels}))
     return (
         f"give one queue its own cluster and CLUSRCVR on {hosts}, then define a "
@@ -114,8 +113,8 @@ def _own_cluster(qmgr: str, channels: Collection[tuple[str, str]]) -> str:
     )
 
 
-def _own_queue(qmgr: str, one: Lines, other: Lines) -> str:
-    """How different channels come to have different transmission queues."""
+def _separate_xmitqs_advice(qmgr: str, one: Lines, other: Lines) -> str:
+    """Explain how to give two puts with different channels different transmission queues."""
     lasting = {x.xmitq for x in one if x.is_lasting} & {x.xmitq for x in other if x.is_lasting}
     if not lasting:
         pending = {x.channel for x in chain(one, other) if x.channel and not x.is_lasting}
@@ -125,15 +124,11 @@ def _own_queue(qmgr: str, one: Lines, other: Lines) -> str:
     return f"define a transmission queue on {qmgr} whose CLCHNAME matches only one queue's channels"
 
 
-# MERGED measure:
-# What an answer says about a fact, as a number with words, and whether it is what was wanted.
-
-
 NOISE: Final = 1e-9
 """Shares that differ by less are equal: they are sums of floating-point numbers."""
 
-_LISTED: Final = 8
-_HOLDS: Final[dict[Comparison, Callable[[float, float], bool]]] = {
+_MAX_LISTED: Final = 8
+_OPERATORS: Final[dict[Comparison, Callable[[float, float], bool]]] = {
     Comparison.EQUAL: operator.eq,
     Comparison.UNEQUAL: operator.ne,
     Comparison.LESS: operator.lt,
@@ -144,59 +139,60 @@ _HOLDS: Final[dict[Comparison, Callable[[float, float], bool]]] = {
 
 
 class Demand(NamedTuple):
-    """What a figure has to be."""
+    """The comparison that a measured value must satisfy."""
 
     comparison: Comparison
-    wanted: Fraction
+    target: Fraction
 
 
 class Measurement(NamedTuple):
-    """What was found: a number, None where there is none to compare; and words."""
+    """A measured value and its description. The value is None if there is nothing to compare."""
 
     value: float | None
-    said: str
+    text: str
 
 
 class UnansweredError(ClwlError):
-    """An engine left out what it was asked for."""
+    """The engine omitted a result that was requested."""
 
     def __init__(self, what: str) -> None:
-        """Name it."""
         super().__init__(
             f"internal error: no result was calculated for {what}. Please report this as a bug"
         )
 
 
 def demand_of(statement: Statement) -> Demand:
-    """What the figure of a fact has to be; the negation is in it.
+    """Return the comparison that a statement requires, with its negation applied.
 
-    `reachable` wants all messages to arrive and `not reachable` none, so that neither holds where
-    some of them do.
+    `reachable` requires all messages to arrive and `not reachable` none, so neither holds if only
+    some arrive.
     """
     fact = statement.fact
-    comparison, wanted = Comparison.EQUAL, Fraction(1)
+    comparison, target = Comparison.EQUAL, Fraction(1)
     match fact:
         case ShareFact():
-            comparison, wanted = fact.comparison, fraction_of(fact.figure)
+            comparison, target = fact.comparison, fraction_of(fact.figure)
         case CountFact():
-            comparison, wanted = fact.comparison, Fraction(fact.count)
+            comparison, target = fact.comparison, Fraction(fact.count)
         case ReasonIs():
-            comparison, wanted = fact.comparison, Fraction(fact.reason)
+            comparison, target = fact.comparison, Fraction(fact.reason)
         case _:
-            return Demand(comparison, Fraction(0) if statement.is_negated else wanted)
-    return Demand(comparison.negated if statement.is_negated else comparison, wanted)
+            return Demand(comparison, Fraction(0) if statement.is_negated else target)
+    return Demand(comparison.negated if statement.is_negated else comparison, target)
 
 
 def is_met(figure: Measurement, demand: Demand) -> bool:
-    """Whether the figure is what is wanted; what has no number never is."""
-    return figure.value is not None and _HOLDS[demand.comparison](_above(figure.value, demand), 0.0)
+    """Return whether a measurement satisfies a requirement. One without a value never does."""
+    return figure.value is not None and _OPERATORS[demand.comparison](
+        _difference_from_target(figure.value, demand), 0.0
+    )
 
 
 def excess(figure: Measurement, demand: Demand) -> float:
-    """How far a figure is on the wrong side of what is wanted; the worst case has the most."""
+    """Return how far a measurement is on the wrong side of a requirement, to rank the cases."""
     if figure.value is None:
         return float("inf")
-    above = _above(figure.value, demand)
+    above = _difference_from_target(figure.value, demand)
     match demand.comparison:
         case Comparison.EQUAL:
             return abs(above)
@@ -208,60 +204,61 @@ def excess(figure: Measurement, demand: Demand) -> float:
             return -above
 
 
-def _above(value: float, demand: Demand) -> float:
-    """How much greater a value is than the wanted one; 0 if that is but noise."""
-    above = value - float(demand.wanted)
+def _difference_from_target(value: float, demand: Demand) -> float:
+    """Return the value minus the required one, or 0 if that is only rounding error."""
+    above = value - float(demand.target)
     return 0.0 if abs(above) <= NOISE else above
 
 
 def needs_whole_way(fact: Fact) -> bool:
-    """Whether a fact is about more than what the sender chooses."""
+    """Return whether a fact depends on hops after the first."""
     return fact.kind in ("hops", "reachable", "consumed", "crosses", "goes to")
 
 
 def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Measurement:
-    """What an answer says about a fact.
-
-    Args:
-        fact: it.
-        answer: of its put.
-        other: of the second put, where there are two.
+    """Measure the value that a fact is about. `other` answers the second put of `separate`.
 
     Raises:
-        UnansweredError: the whole way is needed and is not there.
+        UnansweredError: the fact needs a part of the answer that is missing.
     """
     if isinstance(fact, SeparateFact):
-        return _separation(fact, answer, other)
+        return _measure_separation(fact, answer, other)
     if isinstance(fact, ReasonIs):
         return Measurement(answer.reason, f"the put returns {reason_text(answer.reason)}")
     if answer.way and answer.way.unknown and needs_whole_way(fact):
-        return _of_unknown_way(fact, answer.way, is_refused=bool(answer.reason))
+        return _measure_unknown_path(fact, answer.way, is_refused=bool(answer.reason))
     if answer.reason:
-        return _of_failed_put(fact, answer.reason)
+        return _measure_failed_put(fact, answer.reason)
     if not needs_whole_way(fact):
-        return _share(fact, answer) if isinstance(fact, ShareFact) else _destinations(answer)
+        return (
+            _measure_share(fact, answer)
+            if isinstance(fact, ShareFact)
+            else _measure_destinations(answer)
+        )
     if answer.way is None:
         raise UnansweredError(f"the full path of {fact.request}")
-    return _of_way(fact, answer.way)
+    return _measure_path(fact, answer.way)
 
 
-def _of_failed_put(fact: Fact, reason: int) -> Measurement:
-    """A put that fails sends nothing anywhere: some figures are 0, a share is one of nothing."""
+def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
+    """Measure a fact about a put that fails: 0, or no value for a share or a hop count."""
     explanation = f"the put fails with {reason_text(reason)}"
     has_figure = not isinstance(fact, ShareFact) and fact.kind != "hops"
     return Measurement(0.0 if has_figure else None, explanation)
 
 
-def _of_unknown_way(fact: Fact, way: WholeWay, *, is_refused: bool) -> Measurement:
-    """An unknown path proves neither that messages arrive nor that they do not."""
-    found = _of_way(fact, way)
+def _measure_unknown_path(fact: Fact, path: WholeWay, *, is_refused: bool) -> Measurement:
+    """Measure a fact on a partly unknown path, which cannot show whether messages arrive."""
+    found = _measure_path(fact, path)
     if is_refused or isinstance(fact, ReachableFact | ConsumedFact):
-        return Measurement(None, "; ".join([f"the path is unknown: {way.unknown}", *_missed(way)]))
-    return found._replace(said=f"{found.said}, as far as the path is known")
+        return Measurement(
+            None, "; ".join([f"the path is unknown: {path.unknown}", *_undelivered_texts(path)])
+        )
+    return found._replace(text=f"{found.text}, as far as the path is known")
 
 
-def _separation(fact: SeparateFact, one: Answer, other: Answer | None) -> Measurement:
-    """Whether two puts are apart; one that fails sends nothing that could be."""
+def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -> Measurement:
+    """Measure 1 if two puts share nothing and 0 if they do. A failing put gives no value."""
     if other is None:
         raise UnansweredError(f"the routes of {fact.other}")
     for put, answer in ((fact.request, one), (fact.other, other)):
@@ -275,7 +272,8 @@ def _separation(fact: SeparateFact, one: Answer, other: Answer | None) -> Measur
     return Measurement(float(not shared), shared or apart_words(fact, one.lines, other.lines))
 
 
-def _share(fact: ShareFact, answer: Answer) -> Measurement:
+def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
+    """Measure the share of the routes to the fact's queue manager or over its channel."""
     share = sum(
         x.share
         for x in answer.routes
@@ -288,97 +286,99 @@ def _share(fact: ShareFact, answer: Answer) -> Measurement:
     return Measurement(share, f"the share is {percent(share)} ({breakdown})")
 
 
-def _destinations(answer: Answer) -> Measurement:
+def _measure_destinations(answer: Answer) -> Measurement:
+    """Count the queue managers that get a share of the messages at the first hop."""
     names = sorted({x.dest_qmgr for x in answer.routes if x.share > 0})
-    return Measurement(len(names), f"{_counted(len(names), 'destination')}: {first_names(names)}")
+    return Measurement(
+        len(names), f"{_count_text(len(names), 'destination')}: {first_names(names)}"
+    )
 
 
-def _of_way(fact: Fact, way: WholeWay) -> Measurement:
+def _measure_path(fact: Fact, path: WholeWay) -> Measurement:
+    """Measure a fact that depends on the whole path of a put."""
     match fact:
         case ReachableFact():
-            return _arriving(way, fact.request)
+            return _measure_reachable(path, fact.request)
         case ConsumedFact():
-            return _consumed(way)
+            return _measure_consumed(path)
         case CrossesFact():
-            crossed = first_names(sorted(way.clusters)) or "no cluster"
-            return Measurement(fact.cluster in way.clusters, f"messages cross {crossed}")
+            crossed = first_names(sorted(path.clusters)) or "no cluster"
+            return Measurement(fact.cluster in path.clusters, f"messages cross {crossed}")
         case GoesToFact():
-            come = first_names(sorted(way.qmgrs)) or "no other queue manager"
-            return Measurement(fact.qmgr in way.qmgrs, f"messages reach {come}")
+            come = first_names(sorted(path.qmgrs)) or "no other queue manager"
+            return Measurement(fact.qmgr in path.qmgrs, f"messages reach {come}")
         case _:
-            return _hops(way)
+            return _measure_hops(path)
 
 
-def _hops(way: WholeWay) -> Measurement:
-    if way.loop:
-        return Measurement(None, f"messages loop: {_round(way)}")
-    return Measurement(way.hops, _counted(way.hops, "hop"))
+def _measure_hops(path: WholeWay) -> Measurement:
+    """Measure the hops on the longest path. There is no value if messages loop."""
+    if path.loop:
+        return Measurement(None, f"messages loop: {_loop_text(path)}")
+    return Measurement(path.hops, _count_text(path.hops, "hop"))
 
 
-def _arriving(way: WholeWay, put: PutClause) -> Measurement:
-    arriving = sum(x.share for x in way.ends if not x.missed)
+def _measure_reachable(path: WholeWay, put: PutClause) -> Measurement:
+    """Measure the share of the messages that arrive."""
+    arriving = sum(x.share for x in path.ends if not x.missed)
     goal = "the end of their path (with or without subscribers)" if put.is_topic else "a queue"
     goal = "a queue and get their reply back" if put.reply_to else goal
     clauses = [f"{percent(arriving)} of the messages reach {goal}"]
-    return Measurement(arriving, "; ".join([*clauses, *_missed(way)]))
+    return Measurement(arriving, "; ".join([*clauses, *_undelivered_texts(path)]))
 
 
-def _missed(way: WholeWay) -> list[str]:
-    return [f"{percent(x.share)} {x.missed}" for x in way.ends if x.missed][:_LISTED]
+def _undelivered_texts(path: WholeWay) -> list[str]:
+    """Describe the first few endings at which messages do not arrive, with their shares."""
+    return [f"{percent(x.share)} {x.missed}" for x in path.ends if x.missed][:_MAX_LISTED]
 
 
-def _consumed(way: WholeWay) -> Measurement:
-    """Measure the share that is read; there is no figure if some readers are unknown."""
-    if not way.readers and any(not x.missed for x in way.ends):
+def _measure_consumed(path: WholeWay) -> Measurement:
+    """Measure the share that is read. There is no value if some readers are unknown."""
+    if not path.readers and any(not x.missed for x in path.ends):
         return Measurement(None, "the messages do not end on an application queue")
-    read = sum(share_with(x, way.readers) for x in (ReaderState.READ, ReaderState.TRIGGERED))
+    read = sum(share_with(x, path.readers) for x in (ReaderState.READ, ReaderState.TRIGGERED))
     clauses = [f"{percent(read)} of the messages are known to reach a queue with a reader"]
-    if unread := share_with(ReaderState.NO_READER, way.readers):
-        instances = instances_text(ReaderState.NO_READER, way.readers)
+    if unread := share_with(ReaderState.NO_READER, path.readers):
+        instances = instances_text(ReaderState.NO_READER, path.readers)
         clauses.append(f"{percent(unread)} go to an instance without a reader: {instances}")
-    if unknown := instances_text(ReaderState.UNKNOWN, way.readers):
+    if unknown := instances_text(ReaderState.UNKNOWN, path.readers):
         clauses.append(f"the readers of {unknown} are unknown, so ingest DISPLAY QSTATUS")
-    clauses += _missed(way)
+    clauses += _undelivered_texts(path)
     return Measurement(None if unknown else read, "; ".join(clauses))
 
 
 def percent(share: float) -> str:
-    """A share with six digits at most."""
+    """Format a share as a percentage with at most six significant digits."""
     return f"{100 * share:.6g}%"
 
 
-def _round(way: WholeWay) -> str:
-    return " > ".join((*way.loop, way.loop[0]))
+def _loop_text(path: WholeWay) -> str:
+    """Format one round of a path's loop, such as `QM1 > QM2 > QM1`."""
+    return " > ".join((*path.loop, path.loop[0]))
 
 
-def _counted(count: int, what: str) -> str:
-    return f"{count} {what}{'' if count == 1 else 's'}"
-
-
-# MERGED cases:
-# Which cases an assertion is about, and whether the names in it are names of anything.
-#
-# A fact about names that nobody has would hold without meaning anything, so it is an error: a share
-# to a queue manager that was renamed is 0, and 0 is less than every limit.
+def _count_text(count: int, noun: str) -> str:
+    """Format a count and its noun, which is plural unless the count is 1."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 MOST_CASES: Final = 10_000
-"""Cases of one assertion: 100 channels in pairs."""
+"""The limit for one assertion. It allows all pairs of 100 channels."""
 
 
 def cases_of(statement: Statement, network: Inventory) -> tuple[list[Case], list[str]]:
-    """The cases in which a statement must hold, or what is wrong with its names.
+    """Return the distinct outage cases in which a statement must hold, and its naming errors.
 
-    Returns:
-        Cases without repetition, sorted by their words, one where there is no sweep; and the
-        problems. One of the two is empty.
+    The cases are sorted by their text. One of the two lists is empty.
     """
     problems = list(
-        dict.fromkeys((*_unknown(statement, network), *_missed__from_cases(statement, network)))
+        dict.fromkeys(
+            (*_unknown_name_errors(statement, network), *_inconsistency_errors(statement, network))
+        )
     )
     if problems:
         return [], problems
-    choices = [_alternatives(x, statement, network) for x in statement.conditions]
+    choices = [_expand_condition(x, statement, network) for x in statement.conditions]
     count = prod(map(len, choices))
     if count > MOST_CASES:
         problem = (
@@ -391,10 +391,10 @@ def cases_of(statement: Statement, network: Inventory) -> tuple[list[Case], list
     return sorted(cases, key=lambda case: [condition_words(hit) for hit in case]), []
 
 
-def _alternatives(
+def _expand_condition(
     condition: Condition, statement: Statement, network: Inventory
 ) -> list[tuple[Hit, ...]]:
-    """What a condition may mean: a sweep one of several, anything else all that it names."""
+    """List the sets of outages that a condition stands for. Only `any` has more than one."""
     match condition:
         case AnyDown(kind="channel"):
             ends = {(x.channel, x.qmgr) for x in network.channels}
@@ -407,15 +407,15 @@ def _alternatives(
             others = network.qmgrs - {statement.fact.request.sender}
             return [(DownClause(qmgr=x),) for x in others]
         case ChannelStopped():
-            to = {x.qmgr for x in _meant(condition, network)}
+            to = {x.qmgr for x in _matching_cluster_channels(condition, network)}
             clustered = (condition.model_copy(update={"to": x}) for x in sorted(to))
-            return [(*clustered, *_senders(condition, network))]
+            return [(*clustered, *_matching_senders(condition, network))]
         case _:
             return [(condition,)]
 
 
-def _meant(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
-    """The channels that a condition stops."""
+def _matching_cluster_channels(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
+    """Return the cluster channels that a condition stops."""
     seen_from = network.clusters_of(condition.on) if condition.on else network.clusters
     return [
         x
@@ -427,31 +427,33 @@ def _meant(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
     ]
 
 
-def _senders(condition: ChannelStopped, network: Inventory) -> list[ChannelStopped]:
+def _matching_senders(condition: ChannelStopped, network: Inventory) -> list[ChannelStopped]:
     """Return the sender channels that a condition stops, at either end."""
-    named = (x for x in network.senders if x.channel == condition.channel)
-    return [x for x in named if condition.to in (None, x.to) and condition.on in (None, x.on, x.to)]
+    same_name = (x for x in network.senders if x.channel == condition.channel)
+    return [
+        x for x in same_name if condition.to in (None, x.to) and condition.on in (None, x.on, x.to)
+    ]
 
 
-def _unknown(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Names that nobody has."""
-    for qmgr in _qmgrs(statement, network):
+def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[str]:
+    """Yield an error for each name in a statement that is not in the snapshot."""
+    for qmgr in _mentioned_qmgrs(statement, network):
         if qmgr not in network.qmgrs:
             yield f"unknown queue manager {qmgr}: {did_you_mean(qmgr, network.qmgrs)}"
-    for channel in _channels(statement, network):
-        known = {x.channel for x in network.channels}
-        if channel not in known:
-            yield f"unknown cluster channel {channel}: {did_you_mean(channel, known)}"
-    for cluster in _clusters(statement):
+    for channel in _mentioned_channels(statement, network):
+        names = {x.channel for x in network.channels}
+        if channel not in names:
+            yield f"unknown cluster channel {channel}: {did_you_mean(channel, names)}"
+    for cluster in _mentioned_clusters(statement):
         if cluster not in network.clusters:
             yield f"unknown cluster {cluster}: {did_you_mean(cluster, network.clusters)}"
-    if not _may_be_nobodys(statement):
+    if not _allows_unknown_name(statement):
         for request in requests_of(statement.fact):
-            yield from _unknown_object(request, network)
+            yield from _unknown_object_errors(request, network)
 
 
-def _may_be_nobodys(statement: Statement) -> bool:
-    """Whether a reason is asked for that tells a name which nobody has from one that works."""
+def _allows_unknown_name(statement: Statement) -> bool:
+    """Return whether a `reason(...)` fact is meaningful for a name that does not exist."""
     fact = statement.fact
     if not isinstance(fact, ReasonIs):
         return False
@@ -461,11 +463,11 @@ def _may_be_nobodys(statement: Statement) -> bool:
     return demand_of(statement).comparison is Comparison.EQUAL or fact.reason in (0, unknown)
 
 
-def _unknown_object(request: PutClause, network: Inventory) -> Iterator[str]:
-    """A queue that nobody has, or an object queue manager.
+def _unknown_object_errors(request: PutClause, network: Inventory) -> Iterator[str]:
+    """Yield an error if a put's queue or object queue manager is not in the snapshot.
 
-    Any topic string has a topic object, if only SYSTEM.BASE.TOPIC; what is put to a named queue
-    manager is looked for there, perhaps beyond what the snapshot knows.
+    Every topic string has a topic object, if only SYSTEM.BASE.TOPIC. A queue at a specified queue
+    manager is not checked, because that may be outside the snapshot.
     """
     if request.is_topic:
         return
@@ -482,13 +484,13 @@ def _unknown_object(request: PutClause, network: Inventory) -> Iterator[str]:
         )
 
 
-def _missed__from_cases(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Names that somebody has, but that do not go together."""
+def _inconsistency_errors(statement: Statement, network: Inventory) -> Iterator[str]:
+    """Yield an error for each combination of existing names that makes no sense."""
     fact = statement.fact
     if isinstance(fact, SeparateFact):
-        yield from _not_two(fact, statement)
+        yield from _separate_errors(fact, statement)
     if isinstance(fact, ShareFact) and fact.to and fact.over:
-        yield from _not_led(fact.over, fact.to, network)
+        yield from _wrong_destination_errors(fact.over, fact.to, network)
     for condition in statement.conditions:
         match condition:
             case DownClause(qmgr=fact.request.sender):
@@ -497,8 +499,8 @@ def _missed__from_cases(statement: Statement, network: Inventory) -> Iterator[st
                     "assertion cannot assume that it is down. Remove that condition"
                 )
             case ChannelStopped():
-                yield from _not_stopped(condition, network)
-            case AnyDown() if not _alternatives(condition, statement, network):
+                yield from _stopped_channel_errors(condition, network)
+            case AnyDown() if not _expand_condition(condition, statement, network):
                 yield (
                     f"the condition 'any {condition.kind} down' matches nothing in this "
                     "configuration. Remove it from the assertion"
@@ -507,31 +509,36 @@ def _missed__from_cases(statement: Statement, network: Inventory) -> Iterator[st
                 pass
 
 
-def _not_two(fact: SeparateFact, statement: Statement) -> Iterator[str]:
-    """That there are no two puts to be apart, or a condition that changes nothing."""
+def _separate_errors(fact: SeparateFact, statement: Statement) -> Iterator[str]:
+    """Yield errors for a `separate(...)` that repeats a put or has a condition."""
     if fact.request == fact.other:
         yield "separate(...) names the same put twice. Specify two different puts"
     if statement.conditions:
         yield "separate(...) already covers every channel state. Remove the 'when' condition"
 
 
-def _not_led(channel: str, qmgr: str, network: Inventory) -> Iterator[str]:
-    """That a channel leads to other queue managers than the one that is named."""
+def _wrong_destination_errors(channel: str, qmgr: str, network: Inventory) -> Iterator[str]:
+    """Yield an error if a channel leads only to other queue managers than `qmgr`."""
     led = sorted({x.qmgr for x in network.channels if x.channel == channel})
     if led and qmgr not in led:
         yield f"channel {channel} goes to {', '.join(led)}, not {qmgr}. Correct one of the names"
 
 
-def _not_stopped(condition: ChannelStopped, network: Inventory) -> Iterator[str]:
-    if _senders(condition, network):
+def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> Iterator[str]:
+    """Yield errors for a `channel ... stopped` condition that matches no channel."""
+    if _matching_senders(condition, network):
         return
-    named = sorted(condition_words(x) for x in network.senders if x.channel == condition.channel)
-    if named and not _meant(condition, network):
-        yield f"'{condition_words(condition)}' matches no channel. Did you mean '{named[0]}'?"
+    similar = sorted(condition_words(x) for x in network.senders if x.channel == condition.channel)
+    if similar and not _matching_cluster_channels(condition, network):
+        yield f"'{condition_words(condition)}' matches no channel. Did you mean '{similar[0]}'?"
     if condition.to:
-        yield from _not_led(condition.channel, condition.to, network)
+        yield from _wrong_destination_errors(condition.channel, condition.to, network)
     clusters = {x.cluster for x in network.channels if x.channel == condition.channel}
-    if clusters and condition.on in network.qmgrs and not _meant(condition, network):
+    if (
+        clusters
+        and condition.on in network.qmgrs
+        and not _matching_cluster_channels(condition, network)
+    ):
         yield (
             f"{condition.on} has no CLUSSDR for channel {condition.channel}, because that channel "
             f"is in cluster {', '.join(sorted(clusters))}. Specify another queue manager in that "
@@ -539,8 +546,8 @@ def _not_stopped(condition: ChannelStopped, network: Inventory) -> Iterator[str]
         )
 
 
-def _qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Queue managers that a statement names, but for those that may be beyond the snapshot."""
+def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
+    """Yield the queue managers in a statement that must exist in the snapshot."""
     fact = statement.fact
     yield from dict.fromkeys(x.sender for x in requests_of(fact))
     if isinstance(fact, ShareFact) and fact.to and fact.to not in network.beyond:
@@ -554,28 +561,26 @@ def _qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
             yield from filter(None, (condition.to, condition.on))
 
 
-def _channels(statement: Statement, network: Inventory) -> Iterator[str]:
+def _mentioned_channels(statement: Statement, network: Inventory) -> Iterator[str]:
+    """Yield the channels in a statement that must be cluster channels."""
     if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over
     stopped = (x.channel for x in statement.conditions if isinstance(x, ChannelStopped))
     yield from (x for x in stopped if all(x != y.channel for y in network.senders))
 
 
-def _clusters(statement: Statement) -> Iterable[str]:
+def _mentioned_clusters(statement: Statement) -> Iterable[str]:
+    """Return the clusters that a statement's fact and conditions name."""
     crossed = [statement.fact.cluster] if isinstance(statement.fact, CrossesFact) else []
     return crossed + [x.cluster for x in statement.conditions if isinstance(x, ClusterDown)]
 
 
-# MERGED judge:
-# Ask once, then judge each assertion by what was answered.
-
-
-_Asked = Mapping[tuple[Case, PutClause], PutQuestion]
+_Questions = Mapping[tuple[Case, PutClause], PutQuestion]
 
 
 @dataclass(frozen=True, slots=True)
 class _AssertionCases:
-    """An assertion with its cases, or with what is wrong with it."""
+    """An assertion with either its outage cases or its naming errors."""
 
     assertion: Assertion
     cases: Sequence[Case]
@@ -583,29 +588,22 @@ class _AssertionCases:
 
 
 def judge(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport:
-    """Judge assertions; the engine is asked once, and not at all where there is nothing to ask.
-
-    Args:
-        assertions: any number.
-        answers: the engine.
-
-    Returns:
-        One result per assertion, in their order.
+    """Evaluate assertions in order, with at most one call to the engine for all their questions.
 
     Raises:
-        UnansweredError: the engine left out a question, or the whole way of one.
+        UnansweredError: the engine omitted an answer, or a part of one.
     """
     started = time.monotonic()
     network = answers.network()
     prepared = [_AssertionCases(x, *cases_of(x.statement, network)) for x in assertions]
-    questions = _questions(prepared)
+    questions = _distinct_questions(prepared)
     answered = answers.answer(list(questions.values())) if questions else {}
-    results = tuple(_result(x, questions, answered) for x in prepared)
+    results = tuple(_evaluate_assertion(x, questions, answered) for x in prepared)
     return AssertionReport(results, datetime.now(UTC), round(time.monotonic() - started, 3))
 
 
-def _questions(prepared: Iterable[_AssertionCases]) -> _Asked:
-    """The distinct questions: of those about one put in one case, one, for all who ask it."""
+def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
+    """Build one question per put and case, covering what all the assertions need from it."""
     questions: dict[tuple[Case, PutClause], PutQuestion] = {}
     for one in prepared:
         fact = one.assertion.statement.fact
@@ -620,30 +618,32 @@ def _questions(prepared: Iterable[_AssertionCases]) -> _Asked:
     return questions
 
 
-def _result(
-    one: _AssertionCases, questions: _Asked, answered: Mapping[PutQuestion, Answer]
+def _evaluate_assertion(
+    one: _AssertionCases, questions: _Questions, answered: Mapping[PutQuestion, Answer]
 ) -> Result:
+    """Measure an assertion in each of its cases, and return its verdict and its worst case."""
     if one.problems:
         return Result(one.assertion, AssertionVerdict.ERROR, error="; ".join(one.problems))
     statement = one.assertion.statement
     demand = demand_of(statement)
-    judged: list[tuple[bool, float, CaseResult]] = []
+    outcomes: list[tuple[bool, float, CaseResult]] = []
     for case in one.cases:
-        words = case_words(case)
-        answers = [_answer(questions[case, x], answered) for x in requests_of(statement.fact)]
+        outages = case_words(case)
+        answers = [_answer_to(questions[case, x], answered) for x in requests_of(statement.fact)]
         error = next((x.error for x in answers if x.error), "")
         if error:
-            return Result(one.assertion, AssertionVerdict.ERROR, error=f"{error} (when {words})")
+            return Result(one.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})")
         figure = figure_of(statement.fact, *answers)
         holds = is_met(figure, demand)
-        judged.append((holds, excess(figure, demand), CaseResult(words, figure.said)))
-    judged.sort(key=lambda x: (x[0], -x[1]))
-    failing = tuple(x for holds, _, x in judged if not holds)
+        outcomes.append((holds, excess(figure, demand), CaseResult(outages, figure.text)))
+    outcomes.sort(key=lambda x: (x[0], -x[1]))
+    failing = tuple(x for holds, _, x in outcomes if not holds)
     verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
-    return Result(one.assertion, verdict, len(judged), judged[0][2], failing)
+    return Result(one.assertion, verdict, len(outcomes), outcomes[0][2], failing)
 
 
-def _answer(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
+def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
+    """Return the answer to a question, or raise UnansweredError."""
     if question not in answered:
         raise UnansweredError(f"{question.request} when {case_words(question.case)}")
     return answered[question]

@@ -1,4 +1,7 @@
-"""Read files of assertions, and report all their errors at once."""
+"""Read YAML files of assertions, and report all their errors at once, by line and column.
+
+All scalars are read as strings, so a name such as `2085` or `off` keeps its spelling.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,17 +19,11 @@ from clwl_spark.small_files import read_small_text
 from clwl_spark.text.cleaning import straighten_names
 from clwl_spark.text.parsers import YamlError, load_yaml
 
-# MERGED source:
-# YAML whose values remember where they are written, to the column.
-#
-# All scalars are texts: a name like `2085` or `off` means itself.
-
-
 YamlPath = tuple[str | int, ...]
-"""The way to a value: keys and positions, from the top."""
+"""The keys and list positions that lead from the root to a value."""
 
-_DEPTH = 3
-"""Files of facts have no values further down; aliases there may be of any number of values."""
+_MAX_DEPTH = 3
+"""Assertion files have no deeper values, and YAML aliases could expand to any number of them."""
 
 
 class Spot(NamedTuple):
@@ -37,26 +34,24 @@ class Spot(NamedTuple):
 
 
 class Problem(NamedTuple):
-    """What is wrong, and where; `str` is `file:line:column: what`."""
+    """An error in a file, which prints as `file:line:column: message`."""
 
     file: str
     spot: Spot
-    said: str
+    message: str
 
     def __str__(self) -> str:
-        return f"{self.file}:{self.spot.line}:{self.spot.column}: {self.said}"
+        return f"{self.file}:{self.spot.line}:{self.spot.column}: {self.message}"
 
 
 @dataclass(frozen=True, slots=True)
 class YamlFile:
-    """A YAML file.
+    """A parsed YAML file that keeps the position of each value.
 
     Attributes:
-        name: of the file.
-        text: its text.
-        content: its values: mappings, lists and texts; None where nothing can be read.
-        nodes: of the values, by their way from the top; a key's is `(..., key, "")`.
-        problems: why it is no YAML, and keys that are there twice.
+        content: mappings, lists and strings; None if the file is empty or invalid.
+        nodes: by path. The path of a key itself is `(..., key, "")`.
+        problems: syntax errors and duplicate keys.
     """
 
     name: str
@@ -65,29 +60,24 @@ class YamlFile:
     nodes: dict[YamlPath, yaml.Node] = field(default_factory=dict)
     problems: tuple[Problem, ...] = ()
 
-    def spot(self, place: YamlPath) -> Spot:
-        """Where a value begins, or the nearest one around it."""
-        while place and place not in self.nodes:
-            place = place[:-1]
-        node = self.nodes.get(place)
-        return _spot(node.start_mark) if node else Spot(1, 1)
+    def spot(self, path: YamlPath) -> Spot:
+        """Return the position of a value, or of its nearest existing parent."""
+        while path and path not in self.nodes:
+            path = path[:-1]
+        node = self.nodes.get(path)
+        return _mark_position(node.start_mark) if node else Spot(1, 1)
 
-    def spot_within(self, place: YamlPath, offset: int) -> Spot:
-        """Where a character of a text is written.
-
-        Args:
-            place: of the text.
-            offset: of the character, from 0; the text's length means its end.
-        """
-        node = self.nodes[place]
+    def spot_within(self, path: YamlPath, offset: int) -> Spot:
+        """Return the position in the file of the character at `offset` in a string value."""
+        node = self.nodes[path]
         if not isinstance(node, yaml.ScalarNode):
-            return self.spot(place)
-        at = _index_of(self.text, node, offset)
-        return _spot_at(self.text, at)
+            return self.spot(path)
+        at = _source_index(self.text, node, offset)
+        return _index_position(self.text, at)
 
 
 def read_written(text: str, name: str) -> YamlFile:
-    """Read one YAML document; what is wrong with it is in `problems`."""
+    """Parse one YAML document. Errors go into the result's `problems` and are not raised."""
     try:
         node, content = load_yaml(text, as_text=True)
     except YamlError as error:
@@ -97,43 +87,44 @@ def read_written(text: str, name: str) -> YamlFile:
         return YamlFile(name, text)
     nodes: dict[YamlPath, yaml.Node] = {}
     problems = []
-    for place, child in _nodes(node, ()):
-        if place in nodes and place[-1] == "":
-            message = f"duplicate key {place[-2]!r}. Remove one"
-            problems.append(Problem(name, _spot(child.start_mark), message))
-        nodes[place] = child
+    for path, child in _walk_nodes(node, ()):
+        if path in nodes and path[-1] == "":
+            message = f"duplicate key {path[-2]!r}. Remove one"
+            problems.append(Problem(name, _mark_position(child.start_mark), message))
+        nodes[path] = child
     return YamlFile(name, text, content, nodes, tuple(problems))
 
 
-def _nodes(node: yaml.Node, place: YamlPath) -> Iterator[tuple[YamlPath, yaml.Node]]:
-    """Each value under a node, and each key."""
-    yield place, node
-    if len(place) == _DEPTH:
+def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yaml.Node]]:
+    """Yield the path and node of each value and key under a node."""
+    yield path, node
+    if len(path) == _MAX_DEPTH:
         return
     if isinstance(node, yaml.SequenceNode):
         for at, part in enumerate(node.value):
-            yield from _nodes(part, (*place, at))
+            yield from _walk_nodes(part, (*path, at))
     elif isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            yield (*place, str(key.value), ""), key
-            yield from _nodes(value, (*place, str(key.value)))
+            yield (*path, str(key.value), ""), key
+            yield from _walk_nodes(value, (*path, str(key.value)))
 
 
-def _spot(mark: yaml.Mark) -> Spot:
+def _mark_position(mark: yaml.Mark) -> Spot:
+    """Convert a YAML mark to a line and column that count from 1."""
     return Spot(mark.line + 1, mark.column + 1)
 
 
-def _spot_at(text: str, at: int) -> Spot:
+def _index_position(text: str, at: int) -> Spot:
+    """Convert an index into a text to a line and column."""
     line_start = text.rfind("\n", 0, at) + 1
     return Spot(text.count("\n", 0, at) + 1, at - line_start + 1)
 
 
-def _index_of(text: str, node: yaml.ScalarNode, offset: int) -> int:
-    """The index in the file of a scalar's character.
+def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
+    """Return the index in the file of a scalar's character at `offset`.
 
-    A scalar may be folded, indented and quoted, but its characters other than blanks are written
-    in their order; what stands between them is passed over. Of a text with escapes, in double
-    quotes, the begin is told.
+    A scalar may be folded, indented or quoted, but its non-blank characters stay in order. For a
+    double-quoted scalar with escapes, the result is its start.
     """
     at, end = node.start_mark.index, node.end_mark.index
     if "\\" in text[at:end] and node.style == '"':
@@ -146,23 +137,23 @@ def _index_of(text: str, node: yaml.ScalarNode, offset: int) -> int:
     for character in filter(lambda x: not x.isspace(), value):
         is_doubled = node.style == "'" and character == "'"
         at = text.index(character, at) + (2 if is_doubled else 1)
-    return _skipped(text, at, end) if offset < len(node.value) and _is_apart(value) else at
+    return (
+        _skip_whitespace(text, at, end)
+        if offset < len(node.value) and _follows_whitespace(value)
+        else at
+    )
 
 
-def _is_apart(before: str) -> bool:
-    """Whether blanks come before a character, which may be line ends and indentation."""
+def _follows_whitespace(before: str) -> bool:
+    """Return whether the text before a character is empty or ends in whitespace."""
     return not before or before[-1].isspace()
 
 
-def _skipped(text: str, at: int, end: int) -> int:
-    """The next index that has no blank."""
+def _skip_whitespace(text: str, at: int, end: int) -> int:
+    """Return the next index before `end` that is not whitespace, or `end`."""
     while at < end and text[at].isspace():
         at += 1
     return at
-
-
-# MERGED files:
-# Files of assertions. Everything that is wrong in any of them is told at once.
 
 
 _SUFFIXES: Final = (".yml", ".yaml")
@@ -173,21 +164,16 @@ _Text = Annotated[str, StringConstraints(strip_whitespace=True, min_length=1)]
 
 
 class AssertionFilesError(InputError):
-    """Files that are no files of assertions.
-
-    Attributes:
-        problems: everything that is wrong, in the order of the files.
-    """
+    """Invalid assertion files. `problems` has every error, in the order of the files."""
 
     def __init__(self, problems: Sequence[Problem]) -> None:
-        """Tell all problems, a line each."""
         self.problems = tuple(problems)
         head = f"{len(problems)} errors in assertions:\n" if len(problems) > 1 else ""
         super().__init__(head + "\n".join(map(str, problems)))
 
 
-class _ItemWords(BaseModel):
-    """An item of the list; one that is a text is a fact."""
+class _ItemFields(BaseModel):
+    """The keys of one list item. A plain string is short for its `fact`."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -197,145 +183,138 @@ class _ItemWords(BaseModel):
 
 
 def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
-    """Read files of assertions.
-
-    Args:
-        paths: files, or folders of files `*.yml` and `*.yaml`.
-
-    Returns:
-        One per item, in the order of the files; files of a folder by name.
+    """Read the assertions in files, or in folders of `*.yml` and `*.yaml` files, in order.
 
     Raises:
-        AssertionFilesError: a file is missing, is no YAML, has no assertions, an unknown key, a
-            text that is no fact, or two assertions of one name.
+        AssertionFilesError: a file is unreadable, empty or invalid, or repeats a name.
     """
     problems: list[Problem] = []
     assertions: list[Assertion] = []
-    for path in _files(paths):
+    for path in _expand_folders(paths):
         try:
             text = read_small_text(path)
         except OSError as error:
             problem = f"cannot be read: {error.strerror}. Specify a YAML file or a folder of them"
             problems.append(Problem(str(path), Spot(1, 1), problem))
         else:
-            assertions += _assertions(read_written(text, str(path)), problems)
+            assertions += _read_assertions(read_written(text, str(path)), problems)
     if problems:
         raise AssertionFilesError(problems)
     return tuple(assertions)
 
 
-def _files(paths: Iterable[Path]) -> dict[Path, None]:
-    """The files that paths name, each once; a folder without any is one that cannot be read."""
+def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
+    """List each file once. A folder without YAML files is kept, so that reading it fails."""
     files: dict[Path, None] = {}
     for path in paths:
         inside = path.iterdir() if path.is_dir() else ()
-        named = sorted(x for x in inside if x.suffix.lower() in _SUFFIXES) or [path]
-        files |= dict.fromkeys(named)
+        found = sorted(x for x in inside if x.suffix.lower() in _SUFFIXES) or [path]
+        files |= dict.fromkeys(found)
     return files
 
 
-def _assertions(written: YamlFile, problems: list[Problem]) -> list[Assertion]:
-    """The assertions of a file; what is wrong is added to the problems."""
-    problems += written.problems
-    if written.content is None:
-        if not written.problems:
-            problems.append(Problem(written.name, Spot(1, 1), f"the file is empty. Add {_HINT}"))
+def _read_assertions(file: YamlFile, problems: list[Problem]) -> list[Assertion]:
+    """Return a file's valid assertions, and append its errors to `problems`."""
+    problems += file.problems
+    if file.content is None:
+        if not file.problems:
+            problems.append(Problem(file.name, Spot(1, 1), f"the file is empty. Add {_HINT}"))
         return []
-    items = _items(written, problems)
+    items = _read_items(file, problems)
     by_index = {
         at: assertion
         for at, item in enumerate(items)
-        if (assertion := _assertion(written, at, item, problems)) is not None
+        if (assertion := _read_assertion(file, at, item, problems)) is not None
     }
-    _refuse_doubles(written, by_index, problems)
+    _check_unique_names(file, by_index, problems)
     return list(by_index.values())
 
 
-def _items(written: YamlFile, problems: list[Problem]) -> list[Any]:
-    """The list of a file."""
-    content = written.content
+def _read_items(file: YamlFile, problems: list[Problem]) -> list[Any]:
+    """Return the list under the key `assertions`, and append any errors to `problems`."""
+    content = file.content
     if not isinstance(content, dict):
-        problems.append(Problem(written.name, written.spot(()), f"expected {_HINT}"))
+        problems.append(Problem(file.name, file.spot(()), f"expected {_HINT}"))
         return []
     for key in content:
         if key != _LIST:
             message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
-            problems.append(Problem(written.name, written.spot((str(key), "")), message))
+            problems.append(Problem(file.name, file.spot((str(key), "")), message))
     items = content.get(_LIST, [])
     if isinstance(items, list) and items:
         return items
     if _LIST in content or len(content) == 0:
-        problems.append(Problem(written.name, written.spot((_LIST,)), f"expected {_HINT}"))
+        problems.append(Problem(file.name, file.spot((_LIST,)), f"expected {_HINT}"))
     return []
 
 
-def _assertion(
-    written: YamlFile, at: int, item: object, problems: list[Problem]
+def _read_assertion(
+    file: YamlFile, at: int, item: object, problems: list[Problem]
 ) -> Assertion | None:
-    """One item; None where something is wrong with it."""
-    place: YamlPath = (_LIST, at)
-    words = None
+    """Convert a list item to an assertion, or append its errors to `problems` and return None."""
+    path: YamlPath = (_LIST, at)
+    fields = None
     try:
-        words = _ItemWords.model_validate({"fact": item} if isinstance(item, str) else item)
+        fields = _ItemFields.model_validate({"fact": item} if isinstance(item, str) else item)
     except ValidationError as error:
-        problems += [_unusable(written, place, x) for x in error.errors()]
+        problems += [_validation_problem(file, path, x) for x in error.errors()]
     if isinstance(item, dict):
-        statement = _statement(written, (*place, "fact"), item.get("fact"), problems)
+        statement = _read_statement(file, (*path, "fact"), item.get("fact"), problems)
     else:
-        statement = _statement(written, place, item, problems)
-    if words is None or statement is None:
+        statement = _read_statement(file, path, item, problems)
+    if fields is None or statement is None:
         return None
     return Assertion(
-        name=words.name or statement_words(statement),
+        name=fields.name or statement_words(statement),
         statement=statement,
-        why=words.why,
-        file=written.name,
-        line=written.spot(place).line,
+        why=fields.why,
+        file=file.name,
+        line=file.spot(path).line,
     )
 
 
-def _statement(
-    written: YamlFile, place: YamlPath, text: object, problems: list[Problem]
+def _read_statement(
+    file: YamlFile, path: YamlPath, text: object, problems: list[Problem]
 ) -> Statement | None:
-    """What a fact says; None where it is no text, or cannot be read."""
+    """Parse an item's fact. Return None if it is not a string, or after recording its error."""
     if not isinstance(text, str) or not text.strip():
         return None
     try:
         return parse(straighten_names(text))
     except FactError as error:
-        spot = written.spot_within(place, error.offset)
-        problems.append(Problem(written.name, spot, str(error)))
+        spot = file.spot_within(path, error.offset)
+        problems.append(Problem(file.name, spot, str(error)))
         return None
 
 
-def _unusable(written: YamlFile, item: YamlPath, error: ErrorDetails) -> Problem:
-    """What pydantic refuses of an item, in words."""
-    place: YamlPath = (*item, *error["loc"])
-    key = str(place[-1])
+def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> Problem:
+    """Convert a pydantic error about a list item to a message with its position."""
+    path: YamlPath = (*item, *error["loc"])
+    key = str(path[-1])
     if error["type"] == "extra_forbidden":
-        message = f"unknown key {key!r}: {did_you_mean(key, _ItemWords.model_fields)}"
+        message = f"unknown key {key!r}: {did_you_mean(key, _ItemFields.model_fields)}"
         if "(" in key:
             message = (
                 "this assertion contains ': ', which YAML reads as a key. Put the assertion in "
                 "double quotes"
             )
-        return Problem(written.name, written.spot((*place, "")), message)
+        return Problem(file.name, file.spot((*path, "")), message)
     if error["type"] == "missing":
-        return Problem(written.name, written.spot(item), f"required key {key!r} is missing")
+        return Problem(file.name, file.spot(item), f"required key {key!r} is missing")
     if error["loc"]:
         message = f"{key}: expected a non-empty string"
-        return Problem(written.name, written.spot(place), message)
+        return Problem(file.name, file.spot(path), message)
     message = (
         "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
         "mapping with the key `fact` and optionally `name` and `why`"
     )
-    return Problem(written.name, written.spot(item), message)
+    return Problem(file.name, file.spot(item), message)
 
 
-def _refuse_doubles(
-    written: YamlFile, by_index: Mapping[int, Assertion], problems: list[Problem]
+def _check_unique_names(
+    file: YamlFile, by_index: Mapping[int, Assertion], problems: list[Problem]
 ) -> None:
-    """Two of one name could not be told apart in what CI shows."""
+    """Report assertions with the same name, which CI results could not distinguish."""
     first: dict[str, Assertion] = {}
     for at, assertion in by_index.items():
         other = first.setdefault(assertion.name, assertion)
@@ -344,4 +323,4 @@ def _refuse_doubles(
                 f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
                 "Remove it or give it a different `name`"
             )
-            problems.append(Problem(written.name, written.spot((_LIST, at)), message))
+            problems.append(Problem(file.name, file.spot((_LIST, at)), message))

@@ -1,4 +1,4 @@
-"""Assertions, the questions that they raise, and their text form."""
+"""Assertions, their text form, and the questions and answers that evaluate them."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -11,10 +11,6 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstra
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, REASON_TEXTS
 from clwl_spark.paths.queues import InstanceReaders
 
-# MERGED model:
-# What a fact says, as values. Made by `parse`, printed by `wording`, judged by `judge`.
-
-
 _NAME: Final = r"^[A-Za-z0-9._/%]+$"
 
 ObjectName = Annotated[str, StringConstraints(pattern=_NAME, max_length=NAME_LENGTH)]
@@ -24,24 +20,25 @@ ChannelName = Annotated[str, StringConstraints(pattern=_NAME, max_length=CHANNEL
 TopicString = Annotated[str, StringConstraints(min_length=1)]
 
 
-def _answerable(reason: int) -> int:
-    """Refuse a reason that no put of this package ends with: the fact could never fail or hold."""
+def _check_reason(reason: int) -> int:
+    """Reject a reason code that clwl never predicts, because asserting it would mean nothing."""
     if reason not in REASON_TEXTS:
         raise ValueError(reason)
     return reason
 
 
-ReasonCode = Annotated[int, AfterValidator(_answerable)]
+ReasonCode = Annotated[int, AfterValidator(_check_reason)]
 
 
-def _at_most_all(figure: str) -> str:
+def _check_share(figure: str) -> str:
+    """Reject a share that is greater than 1."""
     if fraction_of(figure) > 1:
         raise ValueError(figure)
     return figure
 
 
 def fraction_of(figure: str) -> Fraction:
-    """The value of a share as it is written: `0.4`, `40%`, `5/7`."""
+    """Return the value of a share that is written as `0.4`, `40%` or `5/7`."""
     if figure.endswith("%"):
         return Fraction(figure.removesuffix("%")) / 100
     return Fraction(figure)
@@ -50,20 +47,18 @@ def fraction_of(figure: str) -> Fraction:
 ShareFigure = Annotated[
     str,
     StringConstraints(pattern=r"^([0-9]+/0*[1-9][0-9]*|([0-9]+(\.[0-9]+)?|\.[0-9]+)%?)$"),
-    AfterValidator(_at_most_all),
+    AfterValidator(_check_share),
 ]
-"""A share of 1 at most, as it is written; `fraction_of` is its value."""
+"""A share of at most 1, as it is written. `parse_share` gives its value."""
 
 
 class Value(BaseModel):
-    """Base of all values: equal by content, hashable."""
+    """The base of all values here, which are hashable and compare by content."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
 class Comparison(StrEnum):
-    """How a figure is compared with the wanted one."""
-
     EQUAL = "="
     UNEQUAL = "!="
     LESS = "<"
@@ -73,7 +68,7 @@ class Comparison(StrEnum):
 
     @property
     def negated(self) -> "Comparison":
-        """What holds exactly where this one does not."""
+        """The operator that holds exactly where this one does not."""
         return _NEGATED[self]
 
 
@@ -90,13 +85,10 @@ _NEGATED: Final = {
 
 
 class PutClause(Value):
-    """A put.
+    """The put that an assertion is about.
 
     Attributes:
-        object_name: a queue's name, or a topic string.
-        sender: queue manager where the message is put.
-        object_qmgr: object queue manager; blank = none named.
-        is_topic: `object_name` is a topic string.
+        object_name: a queue name, or a topic string if `is_topic`.
         reply_to: ReplyToQ and ReplyToQMgr, which may be blank, if the reply must arrive too.
     """
 
@@ -119,7 +111,7 @@ class ShareFact(Value):
 
 
 class CountFact(Value):
-    """How many queue managers the sender chooses among, or hops of the longest way."""
+    """The number of first-hop destinations, or of hops on the longest path."""
 
     kind: Literal["destinations", "hops"]
     request: PutClause
@@ -128,7 +120,7 @@ class CountFact(Value):
 
 
 class ReasonIs(Value):
-    """The MQRC that the put ends with; 0 = it does not fail."""
+    """The reason code that the put returns; 0 if it succeeds."""
 
     kind: Literal["reason"] = "reason"
     request: PutClause
@@ -137,7 +129,7 @@ class ReasonIs(Value):
 
 
 class ReachableFact(Value):
-    """Every message comes to a queue, or to subscriptions, in the end; negated: none does."""
+    """Every message finally reaches a queue or subscriptions; negated: no message does."""
 
     kind: Literal["reachable"] = "reachable"
     request: PutClause
@@ -151,7 +143,7 @@ class ConsumedFact(Value):
 
 
 class CrossesFact(Value):
-    """Some message takes a channel of the cluster on its way."""
+    """Some message uses a channel of the cluster on its path."""
 
     kind: Literal["crosses"] = "crosses"
     request: PutClause
@@ -159,7 +151,7 @@ class CrossesFact(Value):
 
 
 class GoesToFact(Value):
-    """Some message comes to the queue manager on its way, or ends there."""
+    """Some message passes through the queue manager, or ends there."""
 
     kind: Literal["goes to"] = "goes to"
     request: PutClause
@@ -167,7 +159,7 @@ class GoesToFact(Value):
 
 
 class SeparateFact(Value):
-    """No channel and no transmission queue can have messages of both puts, in whatever state."""
+    """The two puts share no channel and no transmission queue, whatever the channel statuses."""
 
     kind: Literal["separate"] = "separate"
     request: PutClause
@@ -187,7 +179,7 @@ Fact = (
 
 
 def requests_of(fact: Fact) -> tuple[PutClause, ...]:
-    """The puts that a fact is about."""
+    """Return the one or two puts that a fact is about."""
     return (fact.request, fact.other) if isinstance(fact, SeparateFact) else (fact.request,)
 
 
@@ -201,9 +193,8 @@ class ChannelStopped(Value):
     """A cluster, sender or server channel is stopped.
 
     Attributes:
-        channel: its name.
-        to: queue manager that has it; None = every one that has one of this name.
-        on: queue manager whose CLUSSDR is stopped; None = those of all queue managers.
+        to: the receiving queue manager; None for every one that has a channel of this name.
+        on: the sending queue manager; None for all.
     """
 
     channel: ChannelName
@@ -218,24 +209,24 @@ class ClusterDown(Value):
 
 
 class AnyDown(Value):
-    """A sweep: each one of a kind by itself."""
+    """Each component of one kind is down in turn."""
 
     kind: Literal["channel", "queue manager", "cluster"]
 
 
 Hit = DownClause | ChannelStopped | ClusterDown
-"""Something definite that is down."""
+"""A specific component that is down."""
 
 Condition = Hit | AnyDown
 
 Case = tuple[Hit, ...]
-"""What is down at the same time, sorted by its words; () = the cluster as it is."""
+"""The components that are down together, sorted by their text. It is empty if none is down."""
 
 
 class Statement(Value):
-    """A fact with its negation and its conditions, which hold together.
+    """A fact, its negation, and the conditions under which it must hold.
 
-    `never crosses` and `never goes to` are negated facts; a condition is outside the negation.
+    `never crosses` and `never goes to` are negated facts. The conditions are not negated.
     """
 
     fact: Fact
@@ -244,25 +235,13 @@ class Statement(Value):
 
 
 class Assertion(Value):
-    """A statement of a file.
-
-    Attributes:
-        name: as given, else the statement's words.
-        statement: what must hold.
-        why: the reason for it; may be blank.
-        file: the file's name.
-        line: of the statement, from 1.
-    """
+    """A statement with its name, its purpose and its location. The default name is its text."""
 
     name: str
     statement: Statement
     why: str = ""
     file: str = ""
     line: int = 1
-
-
-# MERGED wording:
-# Values as words: what `parse` reads back to the same values.
 
 
 KEYWORDS: Final = frozenset(
@@ -297,87 +276,81 @@ KEYWORDS: Final = frozenset(
         "cluster",
     ]
 )
-"""Names that are written in quotes, in whatever case."""
+"""Names that must be quoted, in any letter case."""
 
 _BARE: Final = re.compile(r"[A-Za-z0-9._/%]+")
 
 
 def statement_words(statement: Statement) -> str:
-    """A statement in one line."""
-    words = _fact(statement.fact)
+    """Format a statement as one line that parses back to the same value."""
+    text = _fact_text(statement.fact)
     if statement.is_negated:
-        is_way = isinstance(statement.fact, CrossesFact | GoesToFact)
-        words = f"{'never' if is_way else 'not'} {words}"
+        is_about_path = isinstance(statement.fact, CrossesFact | GoesToFact)
+        text = f"{'never' if is_about_path else 'not'} {text}"
     if statement.conditions:
-        words += " when " + " and ".join(condition_words(x) for x in statement.conditions)
-    return words
+        text += " when " + " and ".join(condition_words(x) for x in statement.conditions)
+    return text
 
 
 def condition_words(condition: Condition) -> str:
-    """One condition."""
+    """Format a condition, such as `queue manager QM2 down`."""
     match condition:
         case DownClause():
-            return f"queue manager {_name(condition.qmgr)} down"
+            return f"queue manager {_quote_if_needed(condition.qmgr)} down"
         case ClusterDown():
-            return f"cluster {_name(condition.cluster)} down"
+            return f"cluster {_quote_if_needed(condition.cluster)} down"
         case ChannelStopped():
-            to = f" to {_name(condition.to)}" if condition.to else ""
-            on = f" on {_name(condition.on)}" if condition.on else ""
-            return f"channel {_name(condition.channel)}{to}{on} stopped"
+            to = f" to {_quote_if_needed(condition.to)}" if condition.to else ""
+            on = f" on {_quote_if_needed(condition.on)}" if condition.on else ""
+            return f"channel {_quote_if_needed(condition.channel)}{to}{on} stopped"
         case AnyDown():
             return f"any {condition.kind} down"
 
 
 def case_words(case: Case) -> str:
-    """A case; nothing down is `as it is`."""
+    """Format the outages of a case, or `as it is` if there are none."""
     return " and ".join(condition_words(hit) for hit in case) or "as it is"
 
 
-def _fact(fact: Fact) -> str:
-    put = _request(fact.request)
+def _fact_text(fact: Fact) -> str:
+    """Format a fact without its negation and conditions."""
+    put = _put_text(fact.request)
     match fact:
         case ShareFact():
-            to = f" to {_name(fact.to)}" if fact.to else ""
-            over = f" over {_name(fact.over)}" if fact.over else ""
+            to = f" to {_quote_if_needed(fact.to)}" if fact.to else ""
+            over = f" over {_quote_if_needed(fact.over)}" if fact.over else ""
             return f"share({put}{to}{over}) {fact.comparison} {fact.figure}"
         case CountFact():
             return f"{fact.kind}({put}) {fact.comparison} {fact.count}"
         case ReasonIs():
             return f"reason({put}) {fact.comparison} {fact.reason}"
         case ReachableFact() | ConsumedFact() | SeparateFact():
-            return f"{fact.kind}({', '.join(map(_request, requests_of(fact)))})"
+            return f"{fact.kind}({', '.join(map(_put_text, requests_of(fact)))})"
         case CrossesFact():
-            return f"crosses cluster {_name(fact.cluster)} ({put})"
+            return f"crosses cluster {_quote_if_needed(fact.cluster)} ({put})"
         case GoesToFact():
-            return f"goes to queue manager {_name(fact.qmgr)} ({put})"
+            return f"goes to queue manager {_quote_if_needed(fact.qmgr)} ({put})"
 
 
-def _request(request: PutClause) -> str:
-    sender = f"from {_name(request.sender)}"
+def _put_text(request: PutClause) -> str:
+    """Format a put, such as `ORDERS at QM9 from APP1`."""
+    sender = f"from {_quote_if_needed(request.sender)}"
     if request.reply_to:
-        sender += f" reply to {' at '.join(_name(x) for x in request.reply_to if x)}"
+        sender += f" reply to {' at '.join(_quote_if_needed(x) for x in request.reply_to if x)}"
     if request.is_topic:
         return f"topic {_quoted(request.object_name)} {sender}"
-    at = f" at {_name(request.object_qmgr)}" if request.object_qmgr else ""
-    return f"{_name(request.object_name)}{at} {sender}"
+    at = f" at {_quote_if_needed(request.object_qmgr)}" if request.object_qmgr else ""
+    return f"{_quote_if_needed(request.object_name)}{at} {sender}"
 
 
-def _name(name: str) -> str:
+def _quote_if_needed(name: str) -> str:
+    """Quote a name if it is a keyword or has special characters."""
     is_bare = _BARE.fullmatch(name) and name.lower() not in KEYWORDS
     return name if is_bare else _quoted(name)
 
 
 def _quoted(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
-
-
-# MERGED answers:
-# What judging asks, and what whoever answers has to give back.
-#
-# An engine has two methods. `network` lists what there is, for names that are checked and for
-# sweeps
-# (`any channel down`). `answer` is called once, with every distinct question of every assertion, so
-# that one Spark job can answer them all.
 
 
 Part = Annotated[float, Field(ge=0, le=1 + 1e-9)]
@@ -393,15 +366,11 @@ class KnownChannel(Value):
 
 
 class Inventory(Value):
-    """What there is in the snapshot.
+    """The names in a snapshot, which validate assertions and expand `any ... down`.
 
     Attributes:
-        qmgrs: every queue manager of the snapshot.
-        objects: names of local, alias and remote queues, whoever defines them; so queue manager
-            aliases too.
-        channels: the cluster channels.
-        beyond: queue managers that remote queues send to by a transmission queue; no more need
-            be known of them.
+        objects: all local, alias and remote queues, including queue manager aliases.
+        beyond: queue managers that remote queues send to, which need not be in the snapshot.
         senders: the sender and server channels, each as the condition that stops it.
     """
 
@@ -413,24 +382,21 @@ class Inventory(Value):
 
     @property
     def clusters(self) -> frozenset[str]:
-        """Clusters that have a channel."""
+        """The clusters that have a channel."""
         return frozenset(x.cluster for x in self.channels)
 
     def clusters_of(self, qmgr: str) -> frozenset[str]:
-        """Clusters that a queue manager is in: it has a CLUSRCVR there."""
+        """Return the clusters in which a queue manager has a CLUSRCVR."""
         return frozenset(x.cluster for x in self.channels if x.qmgr == qmgr)
 
 
 class PutQuestion(Value):
-    """One put in one case.
+    """One put to plan while the components in `case` are down.
 
     Attributes:
-        case: what is down, all at once. A queue manager that is down has no running channel, to it
-            or from it; of a channel `to` is always given, and `on` None means its CLUSSDRs on all
-            queue managers; a cluster that is down has no running channel.
-        request: the put.
+        case: a cluster channel in it always has its `to`.
         is_whole_way: `Answer.way` is needed too.
-        is_lines: `Answer.lines` are needed too.
+        is_lines: `Answer.lines` is needed too.
     """
 
     case: Case
@@ -440,13 +406,9 @@ class PutQuestion(Value):
 
 
 class RouteShare(Value):
-    """A route that the sender chooses among; as in `clwl explain`, shares in the long run.
+    """A first-hop route and its long-run share. The shares of a put sum to 1.
 
-    Attributes:
-        dest_qmgr: queue manager it leads to.
-        channel: None = local, or a transmission queue named by definition.
-        cluster: of the channel; None where there is none.
-        share: of the sender's messages, 0 to 1; all routes of a put sum to 1.
+    `channel` and `cluster` are None for a local route, or if a definition names the XMITQ.
     """
 
     dest_qmgr: str
@@ -456,13 +418,9 @@ class RouteShare(Value):
 
 
 class Destination(Value):
-    """Where messages end.
+    """A queue manager on which a share of the messages ends.
 
-    Attributes:
-        qmgr: the queue manager.
-        share: of the sender's messages, 0 to 1.
-        missed: blank = they come to a queue or to subscriptions; else what becomes of them, like
-            `dead-lettered on QM2 with 2085`.
+    `missed` is blank if they arrive. Otherwise it is like `dead-lettered on QM2 with 2085`.
     """
 
     qmgr: str
@@ -471,16 +429,14 @@ class Destination(Value):
 
 
 class WholeWay(Value):
-    """The whole way of a put over all queue managers; as in `clwl trace`.
+    """The path of a put across all queue managers, as in `clwl trace`.
 
     Attributes:
-        ends: shares sum to 1.
-        hops: most steps from one queue manager to another; 0 = it stays where it is put. Not
-            looked at where there is a loop.
-        clusters: clusters of all channels on the way.
-        qmgrs: queue managers that messages come to, the sender only if they come back to it or
-            stay there.
-        loop: queue managers of one round of a loop on the way; empty = none.
+        ends: their shares sum to 1.
+        hops: the channels on the longest path. It is ignored if there is a loop.
+        clusters: the clusters of all channels on the path.
+        qmgrs: those that messages reach; the sender only if they return to it or stay there.
+        loop: the queue managers of one loop on the path, if there is any.
         readers: the final queues, and whether anything reads them.
         unknown: what the snapshot does not show about the path; blank if nothing.
     """
@@ -495,14 +451,12 @@ class WholeWay(Value):
 
 
 class XmitqLine(Value):
-    """A transmission queue and a channel that messages can take, in some state of the channels.
+    """A transmission queue and channel that messages can take under some channel statuses.
 
     Attributes:
-        qmgr: whose transmission queue it is.
-        xmitq: the transmission queue, as it is now or as the channel's next start makes it.
-        channel: of the queue manager; None where a definition names the transmission queue.
-        dest_qmgr: queue manager at its end.
-        is_lasting: the channel has the transmission queue after its next start, too.
+        xmitq: the current transmission queue, or the one after the channel's next start.
+        channel: None if a definition names the transmission queue.
+        is_lasting: the channel also uses this transmission queue after its next start.
     """
 
     qmgr: str
@@ -513,14 +467,13 @@ class XmitqLine(Value):
 
 
 class Answer(Value):
-    """What becomes of a put.
+    """The result of a `PutQuestion`.
 
     Attributes:
-        routes: one per destination queue manager and channel; none where `reason` is not 0.
-        reason: 0, or the MQRC that the put ends with.
-        way: where it was asked for.
-        lines: as `way`, unless the put fails; of all queue managers that messages can come to.
-        error: why there is no answer; blank = there is one.
+        routes: one per destination queue manager and channel; empty if `reason` is not 0.
+        way: None unless it was requested.
+        lines: those on all reachable queue managers; None if not requested, or if the put fails.
+        error: why there is no answer; blank if there is one.
     """
 
     routes: tuple[RouteShare, ...] = ()
@@ -531,16 +484,15 @@ class Answer(Value):
 
 
 class Answerer(Protocol):
-    """Who answers."""
+    """An engine that answers the questions of assertions."""
 
     def network(self) -> Inventory:
-        """What there is."""
+        """Return the names in the snapshot."""
         ...
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
-        """Answer each question.
+        """Answer all questions in one call, so that they can be planned together.
 
-        Args:
-            questions: distinct, no two with the same case and request.
+        No two questions have the same case and request.
         """
         ...

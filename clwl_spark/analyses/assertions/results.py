@@ -1,4 +1,4 @@
-"""The results of assertions, as JSON and JUnit XML."""
+"""The results of assertions, as JSON and as JUnit XML for CI systems."""
 
 import re
 from collections.abc import Sequence
@@ -13,12 +13,9 @@ from xml.etree import ElementTree as ET
 from clwl_spark.analyses.assertions.model import Assertion, statement_words
 from clwl_spark.tables.timestamps import moment_text
 
-# MERGED results:
-# What came of assertions.
-
 
 class AssertionVerdict(StrEnum):
-    """Whether an assertion holds; ERROR = nobody can say."""
+    """Whether an assertion holds. ERROR means that it could not be evaluated."""
 
     PASSED = "PASSED"
     FAILED = "FAILED"
@@ -27,12 +24,7 @@ class AssertionVerdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CaseResult:
-    """What was found in one case.
-
-    Attributes:
-        case: what is down, in words.
-        found: the figure, in words.
-    """
+    """The outages of one case and the value found in it, both as text."""
 
     case: str
     found: str
@@ -40,16 +32,12 @@ class CaseResult:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What came of one assertion.
+    """The verdict on one assertion.
 
     Attributes:
-        assertion: it.
-        verdict: whether it holds.
-        cases: how many cases were tried; more than one only for a sweep.
-        worst: the case that is furthest from what must hold, or nearest to breaking it; None where
-            nobody can say.
+        cases: the number of cases tried, which exceeds 1 only for `any ... down`.
+        worst: the case that fails by most, or is nearest to failing; None after an error.
         failing: the cases in which it does not hold, the worst first.
-        error: why nobody can say; blank = somebody can.
     """
 
     assertion: Assertion
@@ -61,7 +49,7 @@ class Result:
 
     @property
     def said(self) -> str:
-        """The result in one line: the error, or the figure and where."""
+        """The result in one line: the error, or the value found and its case."""
         if self.worst is None:
             return self.error
         if not self.assertion.statement.conditions:
@@ -75,7 +63,7 @@ class Result:
         return f"{self.worst.found} when {self.worst.case} ({counted}; this is the worst)"
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the document; the statement's words are those that parse back to it."""
+        """Return an element of `results` in `clwl assert --json`."""
         return {
             "name": self.assertion.name,
             "assertion": statement_words(self.assertion.statement),
@@ -91,20 +79,14 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class AssertionReport:
-    """What came of all assertions.
-
-    Attributes:
-        results: one per assertion, in the order of the files.
-        judged_at: when, UTC.
-        seconds: wall-clock time of asking and judging.
-    """
+    """The results of all assertions in file order, with the time (UTC) and duration of the run."""
 
     results: tuple[Result, ...]
     judged_at: datetime
     seconds: float = 0.0
 
     def having(self, verdict: AssertionVerdict) -> list[Result]:
-        """The results with that verdict."""
+        """Return the results that have a given verdict."""
         return [x for x in self.results if x.verdict == verdict]
 
     @property
@@ -114,11 +96,11 @@ class AssertionReport:
 
     @property
     def broken(self) -> bool:
-        """Whether of some assertion nobody can say."""
+        """Whether some assertion could not be evaluated."""
         return bool(self.having(AssertionVerdict.ERROR))
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `--json`."""
+        """Return the document of `clwl assert --json`."""
         return {
             "judged_at": moment_text(self.judged_at),
             "seconds": self.seconds,
@@ -130,36 +112,33 @@ class AssertionReport:
         }
 
 
-# MERGED junit:
-# Results as JUnit XML, as Jenkins, GitLab, GitHub's actions and Azure Pipelines read it.
-
-
-_SHOWN_CASES: Final = 20
+_MAX_LISTED_CASES: Final = 20
 _NOT_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Characters that XML 1.0 cannot have, not even escaped."""
 
 
 def junit_xml(report: AssertionReport) -> str:
-    """The report as one XML document: a suite per file, a testcase per assertion.
+    """Return the report as JUnit XML, with a suite per file and a testcase per assertion.
 
-    Times are seconds; all questions are answered at once, so each testcase has an equal part.
+    All questions are answered at once, so each testcase gets an equal part of the time.
     """
     each = report.seconds / len(report.results) if report.results else 0.0
-    root = ET.Element("testsuites", {"name": "clwl assert", **_counts(report.results, each)})
+    root = ET.Element("testsuites", {"name": "clwl assert", **_junit_totals(report.results, each)})
     for file, results in groupby(report.results, key=lambda x: x.assertion.file):
         listed = list(results)
         when = report.judged_at.replace(tzinfo=None).isoformat(timespec="seconds")
-        counts = {**_counts(listed, each), "skipped": "0", "timestamp": when}
-        suite = ET.SubElement(root, "testsuite", {"name": _clean(file), **counts})
+        counts = {**_junit_totals(listed, each), "skipped": "0", "timestamp": when}
+        suite = ET.SubElement(root, "testsuite", {"name": _xml_safe(file), **counts})
         for result in listed:
-            _add_case(suite, result, each)
+            _add_testcase(suite, result, each)
     ET.indent(root)
     return ET.tostring(root, encoding="unicode", xml_declaration=False).join(
         ('<?xml version="1.0" encoding="UTF-8"?>\n', "\n")
     )
 
 
-def _counts(results: Sequence[Result], each: float) -> dict[str, str]:
+def _junit_totals(results: Sequence[Result], each: float) -> dict[str, str]:
+    """Return the tests, failures, errors and time attributes of a JUnit element."""
     verdicts = [x.verdict for x in results]
     return {
         "tests": str(len(verdicts)),
@@ -169,12 +148,13 @@ def _counts(results: Sequence[Result], each: float) -> dict[str, str]:
     }
 
 
-def _add_case(suite: ET.Element, result: Result, seconds: float) -> None:
+def _add_testcase(suite: ET.Element, result: Result, seconds: float) -> None:
+    """Append an assertion's `testcase` element to a JUnit suite."""
     assertion = result.assertion
     attributes = {
-        "classname": _clean(PurePath(assertion.file).stem or "assertions"),
-        "name": _clean(assertion.name),
-        "file": _clean(assertion.file),
+        "classname": _xml_safe(PurePath(assertion.file).stem or "assertions"),
+        "name": _xml_safe(assertion.name),
+        "file": _xml_safe(assertion.file),
         "line": str(assertion.line),
         "time": f"{seconds:.3f}",
     }
@@ -182,12 +162,14 @@ def _add_case(suite: ET.Element, result: Result, seconds: float) -> None:
     if result.verdict == AssertionVerdict.PASSED:
         return
     is_error = result.verdict == AssertionVerdict.ERROR
-    failure = {"message": _clean(result.said), "type": "error" if is_error else "assertion"}
-    ET.SubElement(case, "error" if is_error else "failure", failure).text = _clean(_details(result))
+    failure = {"message": _xml_safe(result.said), "type": "error" if is_error else "assertion"}
+    ET.SubElement(case, "error" if is_error else "failure", failure).text = _xml_safe(
+        _failure_details(result)
+    )
 
 
-def _details(result: Result) -> str:
-    """What must hold, why, and what was found in which case."""
+def _failure_details(result: Result) -> str:
+    """Describe a failed assertion: its location, purpose, result and failing cases."""
     assertion = result.assertion
     lines = [
         f"{assertion.file}:{assertion.line}",
@@ -195,12 +177,13 @@ def _details(result: Result) -> str:
     ]
     lines += [f"why:       {assertion.why}"] if assertion.why else []
     lines += [f"found:     {result.said}"]
-    shown = result.failing[:_SHOWN_CASES] if result.cases > 1 else ()
-    lines += [f"- {x.case}: {x.found}" for x in shown]
-    more = len(result.failing) - len(shown)
-    lines += [f"and {more:,} more cases"] if shown and more else []
+    listed = result.failing[:_MAX_LISTED_CASES] if result.cases > 1 else ()
+    lines += [f"- {x.case}: {x.found}" for x in listed]
+    more = len(result.failing) - len(listed)
+    lines += [f"and {more:,} more cases"] if listed and more else []
     return "\n".join(lines)
 
 
-def _clean(text: str) -> str:
+def _xml_safe(text: str) -> str:
+    """Replace the characters that XML cannot contain with U+FFFD."""
     return _NOT_XML.sub("\ufffd", text)

@@ -1,9 +1,15 @@
-"""Find and describe the hypothesis that best explains a disagreement."""
+"""Find and describe the hypothesis that best explains a disagreement.
+
+Each hypothesis is tested by repeating the queue manager's choices under it. Its cost is the number
+of bits needed to state it, and to list the messages that it does not explain. The cheapest wins.
+A flexible hypothesis, such as unrecorded puts, therefore pays for each put that it assumes.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from math import lgamma, log, log2
+from operator import attrgetter
 from typing import Any, Final
 
 import numpy as np
@@ -19,7 +25,7 @@ from clwl_spark.analyses.conform.hypotheses import (
     Trial,
     TrialResult,
 )
-from clwl_spark.analyses.conform.model import Conformity, Disagreement, Document
+from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.analyses.conform.observed_sender import (
     ObservedSender,
     OtherWeight,
@@ -31,6 +37,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.replay import DIFFERS
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT, Via, reason_text
 from clwl_spark.paths.put_plans import candidate_order
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import STATUS_EVENTS
@@ -38,28 +45,19 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import moment_at, moment_text
 
-# MERGED causes:
-# Which hypothesis explains best what was seen of a queue manager.
-#
-# Each is tried by repeating the queue manager's choices under it. What it costs is the length, in
-# bits, of saying it, and of what it leaves unexplained: which messages went elsewhere, and where.
-# The shortest wins. So a hypothesis that can be bent to fit anything, as that others put messages
-# in
-# between, is no better than the number of such messages that it needs, and one that says more than
-# another has to explain more.
+_SCREENING_MESSAGES: Final = 2_000
+"""The number of messages that are used to shortlist other weights."""
+_SHORTLISTED_WEIGHTS: Final = 3
+"""The number of weights that are tested against all messages."""
+_MAX_EXTRA_CHOICES: Final = 64
+_MIN_IMPROVEMENT: Final = 10
+"""Unrecorded puts must reduce the mismatches by this factor. They can be assumed anywhere, so
 
-
-_SIFTED: Final = 2_000
-"""Messages by which the best weights are found."""
-_TRIED: Final = 3
-"""Weights that are held against all messages."""
-_MOST_EXTRA: Final = 64
-_MOST_LEFT: Final = 10
-"""Of so many disagreements, puts that nobody recorded may leave one: they can be put anywhere, so
-what they do not explain has another cause."""
-_BITS_OF_AN_ERROR: Final = 8.0
-"""What each message that went elsewhere costs beyond saying which: MQ does not err."""
-_BITS: Final = {
+whatever they do not explain has another cause.
+"""
+_MISMATCH_BITS: Final = 8.0
+"""The extra cost of each unexplained message, because MQ itself makes no random errors."""
+_PRIOR_BITS: Final = {
     MismatchCause.STATUS_KNOWN_LATE: 0.0,
     MismatchCause.HISTORY_BEFORE_TRACE: 1.0,
     MismatchCause.ADMINISTRATION: 1.0,
@@ -70,24 +68,20 @@ _BITS: Final = {
     MismatchCause.VERSION: 5.0,
     MismatchCause.UNKNOWN: 5.0,
 }
-"""What each is thought of before anything is known, as -log2 of how likely it is, about."""
+"""Roughly -log2 of each cause's prior probability."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hypothesis:
-    """One that was tried.
+    """A tested explanation of a disagreement, and its score.
 
     Attributes:
-        cause: what it would be.
-        claim: in words; '' = none.
-        of: (dest_qmgr, channel) that it is about; None = no single one.
-        fits: messages that went where it says.
-        seen: messages that were compared.
-        changes: how many things it takes to be otherwise.
-        bits: what it costs to say, and what it leaves unexplained.
-        span: (from, up to) put_seq where it holds; None = all of the time.
-        trial: how it was tried.
-        also: what would fit as well.
+        of: the (dest_qmgr, channel) that it concerns; None if there is no single one.
+        fits: the messages that match it, out of `seen` compared ones.
+        changes: the number of differences from the snapshot that it assumes.
+        bits: the cost of stating it and of the messages that it leaves unexplained.
+        span: the first and last put_seq to which it applies; None for all messages.
+        also: other claims that fit equally well.
     """
 
     cause: MismatchCause
@@ -103,61 +97,57 @@ class Hypothesis:
 
 
 class Trials:
-    """All hypotheses on one queue manager."""
+    """Tests and ranks all hypotheses about one queue manager."""
 
     def __init__(self, sender: ObservedSender) -> None:
-        """Hold it against the plans as they are first."""
         self._sender = sender
-        self._asis = sender.held(Trial())
+        self._baseline = sender.run_trial(Trial())
         self._channels = max(len(sender.channels), 2)
 
-    @property
-    def asis(self) -> TrialResult:
-        """What the plans as they are come to."""
-        return self._asis
-
     def ranked(self) -> list[Hypothesis]:
-        """All, the best first; that nothing is known comes before those that explain no more."""
+        """Return all hypotheses, cheapest first. UNKNOWN precedes those that explain no more."""
         nothing = Supposition(MismatchCause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
         hypotheses = [
-            self._hypothesis(nothing, Trial(), self._asis, 0.0),
-            *self._of_plans(),
-            *self._of_start(),
-            *self._of_strays(),
-            *self._of_others(),
+            self._score(nothing, Trial(), self._baseline, 0.0),
+            *self._route_hypotheses(),
+            *self._initial_history_hypotheses(),
+            *self._stray_record_hypotheses(),
+            *self._unrecorded_put_hypotheses(),
         ]
         least = min(x.bits for x in hypotheses)
-        if least > _BITS[MismatchCause.WEIGHT] + self._bits_of_weight() + log2(
-            self._asis.compared + 1
+        if least > _PRIOR_BITS[MismatchCause.WEIGHT] + self._weight_bits() + log2(
+            self._baseline.compared + 1
         ):
-            hypotheses += self._of_weights()
-        asis, *others = hypotheses
-        idle = [x for x in others if x.fits <= asis.fits]
-        better = [x for x in others if x.fits > asis.fits]
-        return [*sorted([asis, *better], key=_by_bits), *sorted(idle, key=_by_bits)]
+            hypotheses += self._weight_hypotheses()
+        unchanged, *others = hypotheses
+        idle = [x for x in others if x.fits <= unchanged.fits]
+        better = [x for x in others if x.fits > unchanged.fits]
+        by_bits = attrgetter("bits")
+        return [*sorted([unchanged, *better], key=by_bits), *sorted(idle, key=by_bits)]
 
-    def _bits_of_weight(self) -> float:
-        return log2(self._channels) + log2(len(_weights()))
+    def _weight_bits(self) -> float:
+        """Return the bits needed to name one channel and one weight."""
+        return log2(self._channels) + log2(len(_distinct_weights()))
 
-    def _of_plans(self) -> Iterator[Hypothesis]:
-        """Those that leave other routes: all of the time, from a moment on, or between two."""
+    def _route_hypotheses(self) -> Iterator[Hypothesis]:
+        """Test each supposition on all messages, and a channel status also on time ranges."""
         for at, one in enumerate(self._sender.variants[1:], 1):
-            own = log2(self._channels) + 1
-            cost = own * one.changes if one.of or one.changes > 1 else 1.0
-            whole = self._sender.held(Trial(at))
-            yield self._hypothesis(one, Trial(at), whole, cost)
-            if one.cause != MismatchCause.STATUS_KNOWN_LATE or not whole.wrong:
+            change_bits = log2(self._channels) + 1
+            cost = change_bits * one.changes if one.of or one.changes > 1 else 1.0
+            throughout = self._sender.run_trial(Trial(at))
+            yield self._score(one, Trial(at), throughout, cost)
+            if one.cause != MismatchCause.STATUS_KNOWN_LATE or not throughout.wrong:
                 continue
-            for span in _spans(self._asis.verdict, whole.verdict):
-                ends = (span[0] > 0) + (span[1] < len(whole.verdict))
+            for span in _best_spans(self._baseline.verdict, throughout.verdict):
+                ends = (span[0] > 0) + (span[1] < len(throughout.verdict))
                 trial = Trial(at, span)
-                verdicts = self._sender.held(trial)
-                yield self._hypothesis(
-                    one, trial, verdicts, cost + ends * log2(len(whole.verdict) + 1)
+                verdicts = self._sender.run_trial(trial)
+                yield self._score(
+                    one, trial, verdicts, cost + ends * log2(len(throughout.verdict) + 1)
                 )
 
-    def _of_start(self) -> Iterator[Hypothesis]:
-        """That the history before the first message was not the one that is known."""
+    def _initial_history_hypotheses(self) -> Iterator[Hypothesis]:
+        """Test whether the history before the first message differed from the known one."""
         start = None if self._sender.begin else least_start(self._sender)
         if start is None:
             return
@@ -165,7 +155,7 @@ class Trials:
         factors = int(np.count_nonzero(start.factor))
         cost = numbers * log2(self._channels) + factors * log2(LARGEST_STEP)
         claim = "channels had already been used before the first known message"
-        if self._sender.evidence.memory.balance:
+        if self._sender.evidence.routing_state.balance:
             claim = "the history before the first message differed from the imported one"
         one = Supposition(
             MismatchCause.HISTORY_BEFORE_TRACE,
@@ -175,10 +165,10 @@ class Trials:
             start.counters,
         )
         trial = Trial(start=start)
-        yield self._hypothesis(one, trial, self._sender.held(trial), cost)
+        yield self._score(one, trial, self._sender.run_trial(trial), cost)
 
-    def _of_strays(self) -> Iterator[Hypothesis]:
-        """That records of no known message are choices of the same history."""
+    def _stray_record_hypotheses(self) -> Iterator[Hypothesis]:
+        """Test whether the records that match no message took part in workload balancing."""
         strays = self._sender.evidence.strays
         is_system = strays[c.OBJECT_NAME].fillna("").str.startswith("SYSTEM.").to_numpy(dtype=bool)
         for which, cause, whose in (
@@ -189,42 +179,42 @@ class Trials:
             if not len(rows):
                 continue
             records = zip(*(rows[x] for x in (*SEEN, c.PUT_TIME)), strict=True)
-            pattern_of = self._sender.pattern_of
-            patterns = np.array([pattern_of(x, at) for *x, at in records], np.int32)
+            stray_pattern = self._sender.stray_pattern
+            patterns = np.array([stray_pattern(x, at) for *x, at in records], np.int32)
             trial = Trial(strays=(patterns, rows[c.PUT_TIME].to_numpy(dtype=np.int64)))
             claim = (
                 f"{len(rows):,} recorded puts {whose} are missing from the messages table but took "
                 "part in workload balancing"
             )
             one = Supposition(cause, claim, None, self._sender.variants[0].routes)
-            yield self._hypothesis(one, trial, self._sender.held(trial), 0.0)
+            yield self._score(one, trial, self._sender.run_trial(trial), 0.0)
 
-    def _of_others(self) -> Iterator[Hypothesis]:
-        """That others put messages in between."""
-        trial = Trial(most=_MOST_EXTRA)
-        verdicts = self._sender.held(trial)
-        if verdicts.extra.any() and verdicts.wrong * _MOST_LEFT <= self._asis.wrong:
+    def _unrecorded_put_hypotheses(self) -> Iterator[Hypothesis]:
+        """Test whether unrecorded puts were made between the recorded ones."""
+        trial = Trial(max_extra=_MAX_EXTRA_CHOICES)
+        verdicts = self._sender.run_trial(trial)
+        if verdicts.extra.any() and verdicts.wrong * _MIN_IMPROVEMENT <= self._baseline.wrong:
             extra = int(verdicts.extra.sum())
             claim = f"at least {extra:,} unrecorded puts took part in workload balancing"
             one = Supposition(
                 MismatchCause.OTHER_PUTTERS, claim, None, self._sender.variants[0].routes, extra
             )
-            yield self._hypothesis(one, trial, verdicts, _bits_of_extra(verdicts))
+            yield self._score(one, trial, verdicts, _extra_choice_bits(verdicts))
 
-    def _of_weights(self) -> Iterator[Hypothesis]:
-        """That a channel has another CLWLWGHT: all of the time, from a message on, or up to one."""
+    def _weight_hypotheses(self) -> Iterator[Hypothesis]:
+        """Test whether a channel had another CLWLWGHT: always, from a message, or until one."""
         others = self._other_weights()
-        sifted = sorted(others, key=_by_wrong)
-        for other in sifted[:_TRIED]:
+        sifted = sorted(others, key=_fewest_mismatches_first)
+        for other in sifted[:_SHORTLISTED_WEIGHTS]:
             trial = Trial(weight=(other.channel, other.weight))
-            cost = self._bits_of_weight() + (1 if other.weight != DEFAULT_WEIGHT else 0)
-            yield self._weighted(other, trial, cost)
-        for other, trial in alterations(self._sender, self._asis.verdict, others):
-            ends = log2(len(self._asis.verdict) + 1)
-            yield self._weighted(other, trial, self._bits_of_weight() + ends)
+            cost = self._weight_bits() + (1 if other.weight != DEFAULT_WEIGHT else 0)
+            yield self._test_weight(other, trial, cost)
+        for other, trial in alterations(self._sender, self._baseline.verdict, others):
+            ends = log2(len(self._baseline.verdict) + 1)
+            yield self._test_weight(other, trial, self._weight_bits() + ends)
 
-    def _weighted(self, other: OtherWeight, trial: Trial, cost: float) -> Hypothesis:
-        """That a channel has another CLWLWGHT, all of the time or from or up to a message."""
+    def _test_weight(self, other: OtherWeight, trial: Trial, cost: float) -> Hypothesis:
+        """Run a trial with another CLWLWGHT, and return its scored hypothesis."""
         to, name = self._sender.channels[other.channel]
         claim = f"CLWLWGHT of {name} to {to} is {other.weight}, not {other.known}"
         if trial.span is not None:
@@ -232,10 +222,10 @@ class Trials:
                 f"CLWLWGHT of {name} to {to} was altered: it is {other.weight}, not {other.known},"
             )
         one = Supposition(MismatchCause.WEIGHT, claim, (to, name), self._sender.variants[0].routes)
-        return self._hypothesis(one, trial, self._sender.held(trial), cost)
+        return self._score(one, trial, self._sender.run_trial(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
-        """Every other weight of every suspect channel that is chosen among several."""
+        """Try each other weight on each suspect channel that competes with another route."""
         sender, choices = self._sender, self._sender.choices
         several = np.diff(choices.route_start) > 1
         used = {
@@ -246,18 +236,21 @@ class Trials:
         others = []
         for channel in sorted(x for x in used if sender.evidence.is_suspect(sender.channels[x])):
             known = int(choices.weight[np.flatnonzero(choices.channel == channel)[0]])
-            for weight in _weights():
+            for weight in _distinct_weights():
                 if LARGEST_STEP // weight != LARGEST_STEP // known:
-                    verdicts = sender.held(Trial(weight=(channel, weight)), _SIFTED)
+                    verdicts = sender.run_trial(
+                        Trial(weight=(channel, weight)), _SCREENING_MESSAGES
+                    )
                     others.append(OtherWeight(channel, weight, known, verdicts.verdict))
         return others
 
-    def _hypothesis(
+    def _score(
         self, one: Supposition, trial: Trial, verdicts: TrialResult, cost: float
     ) -> Hypothesis:
+        """Build the `Hypothesis` for a trial, adding the cost of its mismatches to `cost`."""
         size = verdicts.compared
-        each = log2(self._channels) + _BITS_OF_AN_ERROR
-        left = _log2_ways(size, verdicts.wrong) + verdicts.wrong * each
+        each = log2(self._channels) + _MISMATCH_BITS
+        left = _subset_bits(size, verdicts.wrong) + verdicts.wrong * each
         span = None
         if trial.span is not None:
             seq, first = self._sender.evidence.puts[c.PUT_SEQ], self._sender.begin
@@ -269,47 +262,47 @@ class Trials:
             fits=size - verdicts.wrong,
             seen=size,
             changes=one.changes,
-            bits=_BITS[one.cause] + cost + left,
+            bits=_PRIOR_BITS[one.cause] + cost + left,
             span=span,
             trial=trial,
             also=one.also,
         )
 
 
-def _by_bits(x: Hypothesis) -> float:
-    return x.bits
-
-
-def _by_wrong(x: OtherWeight) -> tuple[int, int, int, int]:
+def _fewest_mismatches_first(x: OtherWeight) -> tuple[int, int, int, int]:
     wrong = int(np.count_nonzero(x.verdict == DIFFERS))
     return wrong, abs(x.weight - DEFAULT_WEIGHT), x.channel, x.weight
 
 
-def _weights() -> list[int]:
-    """One weight for each step that there is: the one nearest to 50, MQ's default."""
+def _distinct_weights() -> list[int]:
+    """Return one CLWLWGHT for each value of 1000 div CLWLWGHT: the nearest to the default, 50."""
     nearest = sorted(range(1, MAX_WEIGHT + 1), key=lambda x: -abs(x - DEFAULT_WEIGHT))
     return list({LARGEST_STEP // x: x for x in nearest}.values())
 
 
-def _log2_ways(total: int, some: int) -> float:
-    """Bits that say which some of so many it is, and how many."""
+def _subset_bits(total: int, some: int) -> float:
+    """Return the bits needed to state the size and members of a subset of `total` items."""
     some = min(some, total)
     return log2(total + 1) + (
         lgamma(total + 1) - lgamma(some + 1) - lgamma(total - some + 1)
     ) / log(2)
 
 
-def _bits_of_extra(verdicts: TrialResult) -> float:
-    """Where choices came in between: each one's place, or the places and how many at each."""
+def _extra_choice_bits(verdicts: TrialResult) -> float:
+    """Return the bits needed to state where the unrecorded choices were made."""
     extra = verdicts.extra[verdicts.extra > 0]
-    one_by_one = _log2_ways(verdicts.compared + int(extra.sum()), int(extra.sum()))
+    one_by_one = _subset_bits(verdicts.compared + int(extra.sum()), int(extra.sum()))
     sizes = float(np.sum(2 * np.log2(extra) + 1))
-    return min(one_by_one, _log2_ways(verdicts.compared, len(extra)) + sizes)
+    return min(one_by_one, _subset_bits(verdicts.compared, len(extra)) + sizes)
 
 
-def _spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tuple[int, int]]:
-    """Messages where a supposition gains most: from one on, up to one, and between two."""
-    gain = np.concatenate([[0], np.cumsum((before == 2).astype(int) - (after == 2).astype(int))])  # noqa: PLR2004
+def _best_spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tuple[int, int]]:
+    """Return the ranges of messages in which a supposition removes the most mismatches.
+
+    These are the best prefix, the best suffix and the best range overall.
+    """
+    fixed = (before == DIFFERS).astype(int) - (after == DIFFERS).astype(int)
+    gain = np.concatenate([[0], np.cumsum(fixed)])
     size = len(before)
     lowest = np.minimum.accumulate(gain)
     end = int((gain - lowest).argmax())
@@ -319,23 +312,19 @@ def _spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tuple[in
     return [x for x in sorted(spans) if x[0] < x[1] and x != (0, size)]
 
 
-# MERGED wording:
-# Causes in an administrator's words, and what would settle them. Pure Python, no Spark.
-
-
-_NOTHING: Final = "none of the tested hypotheses fits better than the original prediction"
+_NO_BETTER_FIT: Final = "none of the tested hypotheses fits better than the original prediction"
 
 
 def words(x: Hypothesis) -> str:
-    """A hypothesis and how far it goes, in one sentence."""
-    claim = x.claim or _NOTHING
+    """Describe a hypothesis and the number of messages that match it, in one sentence."""
+    claim = x.claim or _NO_BETTER_FIT
     if x.span is not None:
         claim = f"{claim} from put_seq {x.span[0]} to {x.span[1]}"
     return f"{claim}: {x.fits:,} of {x.seen:,} messages match"
 
 
 def settles(x: Hypothesis, qmgr: str) -> str:
-    """What would settle whether it is so."""
+    """Return what to collect or run in order to confirm a hypothesis."""
     host, channel = x.of or ("*", "*")
     if x.claim.endswith(" suspended"):
         return (
@@ -382,7 +371,7 @@ def settles(x: Hypothesis, qmgr: str) -> str:
 
 
 def lacking(disagreement: Disagreement) -> str:
-    """What would settle why a put was foretold to fail that did not; blank = it was not."""
+    """Return what to ingest if a put succeeded although it was predicted to fail, or else ""."""
     if not disagreement.predicted[c.REASON] or disagreement.seen[c.REASON]:
         return ""
     display = commands.display("QCLUSTER", disagreement.object_name or "*", "ALL")
@@ -394,14 +383,16 @@ def lacking(disagreement: Disagreement) -> str:
 
 
 def narrowed(disagreement: Disagreement) -> str:
-    """That some channels were not looked into; blank = all were."""
+    """Return a note if only some of the channels were tested, or else ""."""
     if disagreement.suspects is None:
         return ""
-    own = len(disagreement.statuses)
+    total = len(disagreement.statuses)
     tried = {(x[c.DEST_QMGR], x[c.CHANNEL]) for x in disagreement.suspects}
     left = sum((x[c.DEST_QMGR], x[c.CHANNEL]) not in tried for x in disagreement.statuses)
     but = (
-        f". {left:,} of these {own:,} were skipped, and the cause may be among them" if left else ""
+        f". {left:,} of these {total:,} were skipped, and the cause may be among them"
+        if left
+        else ""
     )
     return (
         f"{disagreement.qmgr} has too many channels to test them all. Other statuses, attributes "
@@ -410,17 +401,17 @@ def narrowed(disagreement: Disagreement) -> str:
 
 
 def summary(conformity: Conformity) -> str:
-    """What it comes to, in one sentence."""
+    """Return one sentence on how many messages went where predicted."""
     if not conformity.seen:
         return f"no records of individual messages; {len(conformity.counts):,} channel counts"
     return (
         f"{conformity.agree:,} of {conformity.compared:,} messages went where predicted"
-        f"{_share(conformity)}; {conformity.seen:,} records read"
+        f"{_agreement_percent(conformity)}; {conformity.seen:,} records read"
     )
 
 
-def _share(conformity: Conformity) -> str:
-    """The share that agrees; nearly all is not all, and little is not nothing."""
+def _agreement_percent(conformity: Conformity) -> str:
+    """Format the share that agrees, without rounding it to exactly 0% or 100%."""
     if not conformity.compared:
         return ""
     percent = f"{conformity.agree / conformity.compared:.2%}"
@@ -430,7 +421,7 @@ def _share(conformity: Conformity) -> str:
 
 
 def end(outcome: Mapping[str, Any]) -> str:
-    """Where a message went, as far as it is told."""
+    """Describe where a message went or why it failed, from the fields that are known."""
     if outcome[c.REASON]:
         return reason_text(int(outcome[c.REASON]))
     to = [f"to {outcome[c.DEST_QMGR]}"] if outcome[c.DEST_QMGR] else []
@@ -439,14 +430,10 @@ def end(outcome: Mapping[str, Any]) -> str:
     return " ".join([*to, *by, *on]) or "destination not recorded"
 
 
-# MERGED bearing:
-# All that bears on a first disagreement: hypotheses, statuses, history, what each rule saw.
-
-
 _NEAR: Final = timedelta(hours=1)
-_TOLD: Final = 5
-"""Hypotheses that are told."""
-_OF_CANDIDATE: Final = (
+_MAX_REPORTED: Final = 5
+"""The number of hypotheses that are reported."""
+_CANDIDATE_COLUMNS: Final = (
     c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER, c.IS_LOCAL,
     c.STATUS, c.STATUS_TIER, c.CHANNEL_RANK, c.QUEUE_RANK, c.NETPRTY, c.CHANNEL_PRTY, c.QUEUE_PRTY,
     c.CLWLWGHT, c.ELIMINATED_BY,
@@ -454,19 +441,19 @@ _OF_CANDIDATE: Final = (
 
 
 def with_events(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
-    """Disagreements with the lake's status events that are near them."""
-    events = _events(lake, disagreements)
+    """Add to each disagreement the channel status events within an hour of its put."""
+    events = _status_events(lake, disagreements)
     return [replace(x, status_events=events.get(x.qmgr, ())) for x in disagreements]
 
 
 def explained(
     disagreement: Disagreement, sender: ObservedSender, tried: Sequence[Hypothesis]
 ) -> Disagreement:
-    """A disagreement with what explains it; the best hypothesis is the first of those tried."""
+    """Add a disagreement's cause, advice and evidence. `tried` has the best hypothesis first."""
     best = tried[0]
     is_lost = best.cause == MismatchCause.UNKNOWN
     message = int(sender.evidence.puts[c.PUT_SEQ].searchsorted(disagreement.put_seq))
-    rows = _candidates(sender, message)
+    rows = _message_candidates(sender, message)
     return replace(
         disagreement,
         cause=best.cause.value,
@@ -474,24 +461,24 @@ def explained(
         fits=best.fits,
         of=best.seen,
         changes=best.changes,
-        hypotheses=[_hypothesis(x) for x in tried[:_TOLD]],
+        hypotheses=[_hypothesis_json(x) for x in tried[:_MAX_REPORTED]],
         settle=(lacking(disagreement) if is_lost else "") or settles(best, disagreement.qmgr),
-        statuses=_statuses(rows),
-        history=_history(sender, message, best),
-        candidates=_judged(rows, sender),
-        start=_start(sender, best.trial.start)
+        statuses=_channel_statuses(rows),
+        history=_history_json(sender, message, best),
+        candidates=_candidates_json(rows, sender),
+        start=_initial_counters_json(sender, best.trial.start)
         if best.cause == MismatchCause.HISTORY_BEFORE_TRACE
         else (),
-        suspects=_suspects(sender),
+        suspects=_suspects_json(sender),
     )
 
 
-def _suspects(sender: ObservedSender) -> list[Document] | None:
+def _suspects_json(sender: ObservedSender) -> list[Row] | None:
     keys = sender.evidence.suspects
     return None if keys is None else [{c.DEST_QMGR: x, c.CHANNEL: y} for x, y in sorted(keys)]
 
 
-def _hypothesis(x: Hypothesis) -> Document:
+def _hypothesis_json(x: Hypothesis) -> Row:
     return {
         "cause": x.cause.value,
         "told": words(x),
@@ -505,45 +492,45 @@ def _hypothesis(x: Hypothesis) -> Document:
     }
 
 
-def _candidates(sender: ObservedSender, message: int) -> list[dict[str, Any]]:
-    """The candidates of a message's plan, in route order."""
+def _message_candidates(sender: ObservedSender, message: int) -> list[dict[str, Any]]:
+    """Return the candidates of a message's plan, in route order."""
     rows = sender.evidence.candidates
     plan = int(sender.evidence.puts[c.PLAN_ID][message])
     return sorted(rows.filter(pc.equal(rows[c.PLAN_ID], plan)).to_pylist(), key=candidate_order)
 
 
-def _judged(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Document]:
-    """What each rule saw, and why it eliminated what it did."""
+def _candidates_json(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Row]:
+    """Return each candidate's attributes, and the reason why it was eliminated."""
     x = sender.evidence
     whys = reasons_why(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
     return [
-        {**{name: row[name] for name in _OF_CANDIDATE}, "why": verdict_text(row, why)}
+        {**{name: row[name] for name in _CANDIDATE_COLUMNS}, "why": verdict_text(row, why)}
         for row, why in zip(rows, whys, strict=True)
     ]
 
 
-def _statuses(rows: Sequence[Mapping[str, Any]]) -> list[Document]:
-    """Grain: one row per channel of the candidates."""
+def _channel_statuses(rows: Sequence[Mapping[str, Any]]) -> list[Row]:
+    """Return the status of each remote channel among the candidates, once."""
     by_channel = {(x[c.DEST_QMGR], x[c.CHANNEL]): x for x in rows if not x[c.IS_LOCAL]}
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS, c.STATUS_TIER)
     return [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
 
 
-def _history(sender: ObservedSender, message: int, best: Hypothesis) -> list[Document]:
-    """What is remembered before the message, by what was seen until then."""
-    balance = sender.balance_before(message, replace(best.trial, most=0, strays=None))
-    return _counters(sender, balance.tolist())
+def _history_json(sender: ObservedSender, message: int, best: Hypothesis) -> list[Row]:
+    """Return the channel counters just before a message, under the best hypothesis."""
+    balance = sender.balance_before(message, replace(best.trial, max_extra=0, strays=None))
+    return _counters_json(sender, balance.tolist())
 
 
-def _start(sender: ObservedSender, start: Start | None) -> list[Document]:
+def _initial_counters_json(sender: ObservedSender, start: Start | None) -> list[Row]:
     if start is None:
         return []
     both = zip(start.number.tolist(), start.factor.tolist(), strict=True)
-    return _counters(sender, list(both))
+    return _counters_json(sender, list(both))
 
 
-def _counters(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[Document]:
-    """Grain: one row per channel that has counters."""
+def _counters_json(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[Row]:
+    """Return one row for each channel whose sequence number or factor is not 0."""
     return [
         {
             c.DEST_QMGR: to,
@@ -556,15 +543,17 @@ def _counters(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[D
     ]
 
 
-def _events(lake: TableSource, disagreements: Sequence[Disagreement]) -> dict[str, list[Document]]:
-    """By queue manager, changes of the statuses of its candidates' channels near the put."""
+def _status_events(
+    lake: TableSource, disagreements: Sequence[Disagreement]
+) -> dict[str, list[Row]]:
+    """Return, by queue manager, the status changes of its candidates' channels near the put."""
     channels = {(x.qmgr, y[c.CHANNEL]) for x in disagreements for y in x.statuses}
     if not channels or not lake.exists(STATUS_EVENTS.name):
         return {}
     keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
     rows = lake.read(STATUS_EVENTS.name).join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
     put = {x.qmgr: x.put_time for x in disagreements}
-    by_qmgr: dict[str, list[Document]] = {}
+    by_qmgr: dict[str, list[Row]] = {}
     micros_of = F.unix_micros(AT).alias("micros")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
     for row in rows.select(micros_of, *names).orderBy("micros", *names).collect():
@@ -576,6 +565,7 @@ def _events(lake: TableSource, disagreements: Sequence[Disagreement]) -> dict[st
 
 
 def _is_near(at: str, put: str | None) -> bool:
+    """Return whether an event is within an hour of a put, or the put's time is unknown."""
     if put is None:
         return True
     return abs(datetime.fromisoformat(at) - datetime.fromisoformat(put)) <= _NEAR

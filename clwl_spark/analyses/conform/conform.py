@@ -1,4 +1,4 @@
-"""Predictions beside what was seen: how many agree, and why the others do not."""
+"""Count the predictions that agree with MQ's records, and explain those that do not."""
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
@@ -25,31 +25,30 @@ from clwl_spark.analyses.conform.match import (
     matched,
     tallied,
 )
-from clwl_spark.analyses.conform.model import Conformity, Disagreement, Document
+from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.analyses.conform.observed_sender import ObservedSender
 from clwl_spark.errors import InputError
+from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_text
 
 LOOKED_INTO: Final = 20
-"""Queue managers whose first disagreement is explained, unless more are asked for."""
+"""The default number of queue managers whose first disagreement is explained."""
 
 
 def conform(
     lake: Lake, wanted: RecordFilter, most: int = LOOKED_INTO, binding_ttl: timedelta = TTL
 ) -> Conformity:
-    """Hold what was foretold against what was seen.
+    """Compare the predicted destinations with the ones that MQ recorded.
 
     Args:
-        lake: routed, with `observed_routes` or `observed_counts`.
-        wanted: which records.
-        most: queue managers whose first disagreement is explained, those with most of them.
-        binding_ttl: that the lake was routed with.
+        most: the number of queue managers to explain, starting with the most disagreements.
+        binding_ttl: the setting with which the lake was routed.
 
     Raises:
-        InputError: nothing was seen, or nothing was routed.
+        InputError: the lake has no records, or has not been routed.
     """
     has_routes = lake.exists(OBSERVED_ROUTES.name)
     if not has_routes and not lake.exists(OBSERVED_COUNTS.name):
@@ -69,48 +68,46 @@ def conform(
     tally = _with_nones(tallied(pairs).toPandas())
     compared = tally[tally[WHY_NOT].isna()]
     return Conformity(
-        seen=_sum(tally),
-        compared=_sum(compared),
-        agree=_sum(compared[compared[AGREES].astype(bool)]),
-        by_object=_agreeing(compared, [c.QMGR, c.OBJECT_NAME]),
-        by_queue_manager=_agreeing(compared, [c.QMGR]),
-        by_channel=_by_channel(compared),
-        not_compared=_not_compared(tally, lambda: lost(lake, pairs)),
-        first_disagreements=_explained(lake, _first_per_qmgr(compared), most, binding_ttl),
+        seen=_count_records(tally),
+        compared=_count_records(compared),
+        agree=_count_records(compared[compared[AGREES].astype(bool)]),
+        by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
+        by_queue_manager=_agreement_by(compared, [c.QMGR]),
+        by_channel=_agreement_by_channel(compared),
+        not_compared=_count_skip_reasons(tally, lambda: lost(lake, pairs)),
+        first_disagreements=_explain_disagreements(
+            lake, _first_disagreements(compared), most, binding_ttl
+        ),
         counts=counts,
     )
 
 
-def agreement(lake: Lake) -> list[Document]:
-    """How many messages went where they were foretold to, without looking into the others.
+def agreement(lake: Lake) -> list[Row]:
+    """Count the comparable and the agreeing records, without explaining disagreements.
 
-    Grain: one row per queue manager that has records which can be compared: qmgr, compared, agree;
-    the one with most disagreements first. None where nothing was recorded.
-
-    Args:
-        lake: where `observed_routes` are, and outcomes.
+    Grain: one row per queue manager with comparable records, the most disagreements first.
 
     Raises:
-        MissingLakeError: there are records, and no table of outcomes.
+        MissingLakeError: the lake has records but no outcomes.
     """
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return []
     tally = _with_nones(tallied(matched(lake, ALL)).toPandas())
-    return _agreeing(tally[tally[WHY_NOT].isna()], [c.QMGR])
+    return _agreement_by(tally[tally[WHY_NOT].isna()], [c.QMGR])
 
 
 def _with_nones(tally: pd.DataFrame) -> pd.DataFrame:
-    """Without the differences that Arrow's and pandas' nulls make."""
+    """Replace every kind of pandas and Arrow null with None."""
     columns = {x: [None if pd.isna(y) else y for y in tally[x]] for x in tally}
     return pd.DataFrame(columns, dtype=object)
 
 
-def _sum(rows: pd.DataFrame) -> int:
+def _count_records(rows: pd.DataFrame) -> int:
     return int(rows[MESSAGES_OF].sum())
 
 
-def _agreeing(compared: pd.DataFrame, by: list[str]) -> list[Document]:
-    """Grain: one row per key: compared and agree, the least agreeing first."""
+def _agreement_by(compared: pd.DataFrame, by: list[str]) -> list[Row]:
+    """Sum the compared and agreeing records by some columns, the most disagreements first."""
     rows = compared.assign(agree=compared[MESSAGES_OF].where(compared[AGREES].astype(bool), 0))
     sums = rows.groupby(by, dropna=False)[[MESSAGES_OF, "agree"]].sum().reset_index()
     sums = sums.rename(columns={MESSAGES_OF: "compared"})
@@ -125,13 +122,16 @@ def _none_if_na(value: Any) -> Any:  # noqa: ANN401
     return None if pd.isna(value) else value
 
 
-def _by_channel(compared: pd.DataFrame) -> list[Document]:
-    """Grain: one row per queue manager and channel; a record that agrees has gone by its own."""
-    entries: dict[tuple[str, str], Document] = {}
+def _agreement_by_channel(compared: pd.DataFrame) -> list[Row]:
+    """Count the predicted, seen and agreeing messages of each queue manager's channels.
+
+    A record that agrees but names no channel counts for the predicted channel.
+    """
+    entries: dict[tuple[str, str], Row] = {}
     for row in compared.to_dict("records"):
-        own = row[c.CHANNEL] if row[AGREES] else None
-        seen = row[f"seen_{c.CHANNEL}"] or own
-        for name, value in (("predicted", row[c.CHANNEL]), ("seen", seen), ("agree", own)):
+        agreed = row[c.CHANNEL] if row[AGREES] else None
+        seen = row[f"seen_{c.CHANNEL}"] or agreed
+        for name, value in (("predicted", row[c.CHANNEL]), ("seen", seen), ("agree", agreed)):
             if value is not None:
                 key = {c.QMGR: row[c.QMGR], c.CHANNEL: value}
                 entry = entries.setdefault(
@@ -141,12 +141,12 @@ def _by_channel(compared: pd.DataFrame) -> list[Document]:
     return [entries[key] for key in sorted(entries)]
 
 
-def _not_compared(tally: pd.DataFrame, without: Callable[[], int]) -> list[Document]:
-    """Grain: one row per reason."""
+def _count_skip_reasons(tally: pd.DataFrame, count_missing: Callable[[], int]) -> list[Row]:
+    """Count the records that were not compared, by reason, the most frequent first."""
     sums = tally[tally[WHY_NOT].notna()].groupby(WHY_NOT)[MESSAGES_OF].sum().to_dict()
     missing = SkipReason.NO_OUTCOME.value
     if missing in sums:
-        unknown = without()
+        unknown = count_missing()
         sums[SkipReason.NO_MESSAGE.value] = unknown
         sums[missing] -= unknown
     return [
@@ -156,8 +156,8 @@ def _not_compared(tally: pd.DataFrame, without: Callable[[], int]) -> list[Docum
     ]
 
 
-def _first_per_qmgr(compared: pd.DataFrame) -> list[dict[str, Any]]:
-    """The first disagreement of each queue manager, of those with most of them first."""
+def _first_disagreements(compared: pd.DataFrame) -> list[dict[str, Any]]:
+    """Return each queue manager's first disagreement, those with the most disagreements first."""
     rows = compared[~compared[AGREES].astype(bool)]
     if rows.empty:
         return []
@@ -170,42 +170,44 @@ def _first_per_qmgr(compared: pd.DataFrame) -> list[dict[str, Any]]:
     return [first[x] for x in sorted(first, key=lambda x: (-sums[x], x))]
 
 
-def _explained(
-    lake: Lake, first: Sequence[Mapping[str, Any]], most: int, binding_ttl: timedelta
+def _explain_disagreements(
+    lake: Lake, first: Sequence[Mapping[str, Any]], limit: int, binding_ttl: timedelta
 ) -> list[Disagreement]:
-    """The first disagreements; those of the first so many with what explains them."""
-    looked_into = first[:most]
+    """Build the `Disagreement`s, and find the likely cause of the first `limit` of them."""
+    looked_into = first[:limit]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
     evidence = gathered(lake, seqs, binding_ttl) if seqs else []
-    by_qmgr = {x[c.QMGR]: _ends(x) for x in first}
+    by_qmgr = {x[c.QMGR]: _unexplained_disagreement(x) for x in first}
     for part in in_parts([with_suspects(x, seqs[x.qmgr]) for x in evidence]):
-        for x, own in zip(part, supposed(lake.spark, part), strict=True):
-            sender = ObservedSender(x, own, seqs[x.qmgr])
+        for x, suppositions in zip(part, supposed(lake.spark, part), strict=True):
+            sender = ObservedSender(x, suppositions, seqs[x.qmgr])
             by_qmgr[x.qmgr] = explained(by_qmgr[x.qmgr], sender, Trials(sender).ranked())
     return with_events(lake, [*by_qmgr.values()])
 
 
-def _ends(row: Mapping[str, Any]) -> Disagreement:
-    """A disagreement before it is explained."""
+def _unexplained_disagreement(row: Mapping[str, Any]) -> Disagreement:
+    """Convert a row of the tally to a `Disagreement` that has no cause yet."""
     at = row[FIRST_TIME]
     return Disagreement(
         qmgr=row[c.QMGR],
         put_seq=int(row[FIRST_SEQ]),
-        put_time=None if at is None or pd.isna(at) else moment_text(_zoned(at)),
+        put_time=None if at is None or pd.isna(at) else moment_text(_aware_datetime(at)),
         object_name=row[c.OBJECT_NAME],
-        predicted={x: _number(row[x]) for x in TOLD},
-        seen={x: _number(row[f"seen_{x}"]) for x in TOLD},
+        predicted={x: _json_value(row[x]) for x in TOLD},
+        seen={x: _json_value(row[f"seen_{x}"]) for x in TOLD},
         cause="",
         why="",
     )
 
 
-def _zoned(at: Any) -> Any:  # noqa: ANN401
-    moment = pd.Timestamp(at)
-    return (moment.tz_localize("UTC") if moment.tzinfo is None else moment).to_pydatetime()
+def _aware_datetime(at: Any) -> Any:  # noqa: ANN401
+    """Convert a timestamp to a datetime with a time zone, assuming UTC if it has none."""
+    timestamp = pd.Timestamp(at)
+    return (timestamp.tz_localize("UTC") if timestamp.tzinfo is None else timestamp).to_pydatetime()
 
 
-def _number(value: Any) -> Any:  # noqa: ANN401
+def _json_value(value: Any) -> Any:  # noqa: ANN401
+    """Convert a pandas cell for JSON: NaN becomes None, and a number becomes an int."""
     if value is None or (isinstance(value, float) and pd.isna(value)):
         return None
     return int(value) if isinstance(value, (int, float)) else value

@@ -1,4 +1,8 @@
-"""Collect the puts, records and plans behind a queue manager's choices."""
+"""Collect the puts, records and plans behind a queue manager's choices.
+
+The rows are loaded into this process. They are therefore limited to the queue managers under
+investigation, and end a little after each one's first disagreement.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -34,47 +38,33 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-# MERGED evidence:
-# What bears on the choices of some queue managers, brought here: puts, records, plans, statuses.
-#
-# Rows come to this process, so they are of the queue managers that are looked into, and of each its
-# messages up to some way behind the first disagreement.
-
-
 BEHIND: Final = 10_000
-"""Messages behind the first disagreement that are looked at, about."""
+"""The approximate number of messages that are read after the first disagreement."""
 MOST: Final = 1_000_000
-"""Messages of a queue manager that are looked at, at the most."""
+"""The largest number of messages that are read for one queue manager."""
 TTL: Final = RouteOptions().binding_ttl
-"""The default of the setting `binding_ttl`."""
 SEEN: Final = tuple(f"seen_{name}" for name in TOLD)
 IS_SEEN: Final = "is_seen"
 BY_PLAN: Final = [(x, "ascending") for x in (c.PLAN_ID, *CANDIDATE_ORDER)]
-"""What candidates are sorted by: plan after plan, in route order."""
+"""The sort order of candidates: by plan, and then in route order."""
 _BINDING: Final = (c.BIND, c.OPEN_ID, c.GROUP_ID)
 _PUT: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.PLAN_ID)
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Of one queue manager.
+    """Everything that is needed to repeat one queue manager's choices.
 
     Attributes:
-        qmgr: its name.
-        puts: a row per message in order: put_seq, put_time in microseconds, plan_id, bind, open_id,
-            group_id, `seen_*`, `is_seen`.
-        strays: records of puts that no message is known of: object_name, put_time in microseconds,
-            `seen_*`.
-        plans: rows of route_plans: PLAN_COLUMNS.
-        candidates: rows of route_candidates.
-        senders: rows of `planning.facts.senders`, by snapshot.
-        snapshots: all that are used, in order.
-        resets: those that reset its history.
-        semantics: the lake's.
-        in_force: tells the snapshot of a put; None = its plan does.
-        binding_ttl: a binding without a message for longer is forgotten.
-        memory: before its first message: empty, unless it was imported.
-        suspects: (dest_qmgr, channel) of which something may be supposed; None = all.
+        puts: one row per message, in order: put_seq, put_time in microseconds, plan_id, bind,
+            open_id, group_id, `seen_*` and `is_seen`.
+        strays: records that match no message: object_name, put_time in microseconds and `seen_*`.
+        plans: the `PLAN_COLUMNS` of its `route_plans`.
+        senders: its rows of `planning.facts.senders`, one per snapshot.
+        snapshots: all snapshots in use, in order. `resets` are those that reset its history.
+        in_force: gives the snapshot of a put; None if the put's plan does.
+        routing_state: the state before its first message, which is empty unless it was imported.
+        suspects: the (dest_qmgr, channel) pairs to test hypotheses on; None for all.
     """
 
     qmgr: str
@@ -88,53 +78,51 @@ class Evidence:
     semantics: Semantics
     in_force: SnapshotSchedule | None = None
     binding_ttl: timedelta = TTL
-    memory: RoutingState = field(default_factory=RoutingState)
+    routing_state: RoutingState = field(default_factory=RoutingState)
     suspects: frozenset[tuple[str, str]] | None = None
 
     def is_suspect(self, channel: tuple[str, str]) -> bool:
-        """Whether something may be supposed of a (dest_qmgr, channel)."""
+        """Return whether hypotheses about a (dest_qmgr, channel) are to be tested."""
         return self.suspects is None or channel in self.suspects
 
-    def pending(self) -> list[bool]:
-        """Of each snapshot, whether its reset is still to come before the first message."""
-        resets = set(self.resets) - self.memory.brought
+    def pending_resets(self) -> list[bool]:
+        """Return, for each snapshot, whether its history reset has yet to be applied."""
+        resets = set(self.resets) - self.routing_state.brought
         return [name in resets for name in self.snapshots]
 
 
 def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> list[Evidence]:
-    """The evidence on queue managers, in their order; none where MOST messages come before.
+    """Load the evidence for each queue manager in `first`, in that order.
 
-    Args:
-        lake: routed.
-        first: by queue manager, put_seq of its first disagreement.
-        binding_ttl: that the lake was routed with.
+    `first` maps a queue manager to the put_seq of its first disagreement. A queue manager is left
+    out if more than `MAX_MESSAGES` messages come before that.
     """
-    bounds = {x: up_to for x, up_to in _bounds(lake, first).items() if first[x] <= up_to}
+    bounds = {x: up_to for x, up_to in _put_seq_bounds(lake, first).items() if first[x] <= up_to}
     if not bounds:
         return []
     semantics = semantics_of(lake)
-    puts = _puts(lake, bounds, semantics)
+    puts = _read_puts(lake, bounds, semantics)
     near = matched(lake, bounds=bounds)
-    seen = _pandas(near.where(F.col(WHY_NOT).isNull()).select(c.QMGR, c.PUT_SEQ, *SEEN))
-    strays = _strays(near, puts)
+    seen = _to_pandas(near.where(F.col(WHY_NOT).isNull()).select(c.QMGR, c.PUT_SEQ, *SEEN))
+    strays = _stray_records(near, puts)
     ids = sorted({int(x) for x in puts[c.PLAN_ID].unique()})
-    plans, candidates = _plans(lake, ids)
+    plans, candidates = _read_plans(lake, ids)
     used = sorted(set(plans[c.SNAPSHOT_ID].to_pylist()))
-    rows = _senders(lake, plans)
+    rows = _read_senders(lake, plans)
     catalog = snapshot_catalog(lake)
-    pins = [x.snapshot_id for x in catalog.pins]
-    snapshots = [*pins, *(x for x in used if x not in pins)]
-    resets = resets_among(lake, neighbours(pins))
-    memories = first_memories(lake)
+    snapshot_ids = [x.snapshot_id for x in catalog.pins]
+    snapshots = [*snapshot_ids, *(x for x in used if x not in snapshot_ids)]
+    resets = resets_among(lake, neighbours(snapshot_ids))
+    states = first_memories(lake)
     joined = puts.merge(
-        _one_each(seen).assign(**{IS_SEEN: True}),
+        _one_per_put_seq(seen).assign(**{IS_SEEN: True}),
         on=[c.QMGR, c.PUT_SEQ],
         how="left",
     )
     joined[IS_SEEN] = joined[IS_SEEN].notna()
     by_qmgr = dict(list(joined.groupby(c.QMGR)))
     owner = dict(zip(plans[c.PLAN_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True))
-    plan_rows, candidate_rows = _split(plans, owner), _split(candidates, owner)
+    plan_rows, candidate_rows = _split_by_qmgr(plans, owner), _split_by_qmgr(candidates, owner)
     return [
         Evidence(
             qmgr=qmgr,
@@ -148,15 +136,15 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
             semantics=semantics,
             in_force=in_force(catalog.pins),
             binding_ttl=binding_ttl,
-            memory=memories.get(qmgr, RoutingState()),
+            routing_state=states.get(qmgr, RoutingState()),
         )
         for qmgr in first
         if qmgr in by_qmgr
     ]
 
 
-def _bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
-    """By queue manager, the put_seq up to which its messages are looked at."""
+def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
+    """Return the last put_seq to read for each queue manager."""
     spread = (
         lake.read(OUTCOMES.name)
         .where(F.col(c.QMGR).isin(list(first)))
@@ -170,8 +158,8 @@ def _bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
     return bounds
 
 
-def _puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
-    """The messages, each once, with what binds them."""
+def _read_puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
+    """Read each routed message within the bounds once, with its binding columns."""
     near = within(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
     present = [x for x in _BINDING if x in messages.columns]
@@ -184,45 +172,45 @@ def _puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.Dat
     if bound:
         by = within(bindings.where(reduce(or_, bound)), bounds)
         near = near.join(by, [c.QMGR, c.PUT_SEQ], "left")
-    puts = _pandas(near)
+    puts = _to_pandas(near)
     for name in _BINDING:
         if name not in puts:
             puts[name] = None
-    return _one_each(puts)
+    return _one_per_put_seq(puts)
 
 
-def _one_each(rows: pd.DataFrame) -> pd.DataFrame:
-    """One row per put_seq of a queue manager; of several, whatever order they came in, the same."""
+def _one_per_put_seq(rows: pd.DataFrame) -> pd.DataFrame:
+    """Keep one row per queue manager and put_seq, whatever the order of the input."""
     key = [c.QMGR, c.PUT_SEQ]
     several = rows[rows.duplicated(key, keep=False)]
     order = several.map(repr).sort_values([*several.columns], kind="stable").index
     return pd.concat([rows.drop(several.index), several.loc[order].drop_duplicates(key)])
 
 
-def _strays(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
-    """Records of puts that no message is known of, up to the last put that is looked at."""
+def _stray_records(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
+    """Return the records that match no message, up to the time of the last put that was read."""
     unmatched = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
     with_route = unmatched.where(F.col(SEEN[1]).isNotNull() | F.col(SEEN[2]).isNotNull())
-    strays = _pandas(with_route.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN).limit(MOST))
+    strays = _to_pandas(with_route.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN).limit(MOST))
     strays = strays.sort_values([c.PUT_TIME, c.QMGR, c.OBJECT_NAME, *SEEN], kind="stable")
     last = strays[c.QMGR].map(puts.groupby(c.QMGR)[c.PUT_TIME].max())
     return strays[(strays[c.PUT_TIME] <= last).fillna(value=False).astype(bool)]
 
 
-def _pandas(frame: DataFrame) -> pd.DataFrame:
-    """Rows with whole numbers that may be null, and moments in microseconds."""
+def _to_pandas(frame: DataFrame) -> pd.DataFrame:
+    """Convert a frame to pandas, with nullable integers and put_time in microseconds."""
     table = to_arrow(frame)
     if c.PUT_TIME in table.column_names:
         at = table.schema.get_field_index(c.PUT_TIME)
-        moments = table[c.PUT_TIME].cast(pa.timestamp("us", "UTC")).cast(pa.int64())
-        table = table.set_column(at, c.PUT_TIME, moments)
-    whole = {pa.int64(): pd.Int64Dtype(), pa.int32(): pd.Int64Dtype()}
-    rows: pd.DataFrame = table.to_pandas(types_mapper=whole.get)
+        times = table[c.PUT_TIME].cast(pa.timestamp("us", "UTC")).cast(pa.int64())
+        table = table.set_column(at, c.PUT_TIME, times)
+    nullable = {pa.int64(): pd.Int64Dtype(), pa.int32(): pd.Int64Dtype()}
+    rows: pd.DataFrame = table.to_pandas(types_mapper=nullable.get)
     return rows
 
 
-def _plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
-    """The rows of plans, and their candidates, in an order of their own."""
+def _read_plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
+    """Read some plans and their candidates, in a deterministic order."""
     plan_ids = F.broadcast(frame_from_rows(lake.spark, [(x,) for x in ids], f"{c.PLAN_ID} long"))
     plans = lake.read(ROUTE_PLANS.name).join(plan_ids, c.PLAN_ID, "left_semi")
     rows = lake.read(ROUTE_CANDIDATES.name).join(plan_ids, c.PLAN_ID, "left_semi")
@@ -230,15 +218,16 @@ def _plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
     return to_arrow(plans).sort_by(c.PLAN_ID), of_each.sort_by(BY_PLAN)
 
 
-def _split(rows: pa.Table, owner: Mapping[int, str]) -> dict[str, pa.Table]:
-    """Rows with a plan_id by the queue manager that the plan is of."""
-    places: dict[str, list[int]] = {}
+def _split_by_qmgr(rows: pa.Table, owner: Mapping[int, str]) -> dict[str, pa.Table]:
+    """Split rows with a plan_id by the queue manager that owns the plan."""
+    positions: dict[str, list[int]] = {}
     for at, plan in enumerate(rows[c.PLAN_ID].to_pylist()):
-        places.setdefault(owner[plan], []).append(at)
-    return {qmgr: rows.take(pa.array(at)) for qmgr, at in places.items()}
+        positions.setdefault(owner[plan], []).append(at)
+    return {qmgr: rows.take(pa.array(at)) for qmgr, at in positions.items()}
 
 
-def _senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
+def _read_senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
+    """Return the routing attributes of each plan's queue manager, once per snapshot."""
     keys = {*zip(plans[c.SNAPSHOT_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True)}
     key_frame = frame_from_rows(
         lake.spark, sorted(keys), f"{c.SNAPSHOT_ID} string, {VIEWER} string"
@@ -247,73 +236,67 @@ def _senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
     return [x.asDict(recursive=True) for x in senders(key_frame, topology).collect()]
 
 
-# MERGED suspects:
-# Of which channels something is supposed, where a queue manager has too many to try all.
-#
-# Each supposition is tried on all of its candidates. But up to the first disagreement all went as
-# foretold, so what explains it is about a channel that this message could have taken.
-
-
-_MOST_PAIRS: Final = 150_000
-"""Of a channel and a candidate, that are in memory together; each is some sixteen rows."""
-_FEWEST: Final = 4
+_MAX_PAIRS: Final = 150_000
+"""The (channel, candidate) pairs that are in memory together. Each takes about 16 rows."""
+_MIN_SUSPECTS: Final = 4
 _CHANNEL: Final = [c.DEST_QMGR, c.CHANNEL]
 
 
-def with_suspects(x: Evidence, first: int) -> Evidence:
-    """The evidence, with `suspects` where it has too many channels and candidates.
+def with_suspects(evidence: Evidence, first: int) -> Evidence:
+    """Limit the channels to test, if a queue manager has too many channels and candidates.
 
-    They are the channels of the message of put_seq `first`, as many as there is room for: first
-    those to where it was seen, then its routes, then the others.
+    Every message before the first disagreement went as predicted. The cause therefore concerns a
+    channel that the message with put_seq `first` could have taken. The recorded destination has
+    priority, then the message's routes, and then its other candidates.
     """
-    if _pairs(x) <= _MOST_PAIRS:
-        return x
-    put = x.puts.iloc[int(x.puts[c.PUT_SEQ].searchsorted(first))]
+    if _count_pairs(evidence) <= _MAX_PAIRS:
+        return evidence
+    put = evidence.puts.iloc[int(evidence.puts[c.PUT_SEQ].searchsorted(first))]
     seen = {y for y in (put[SEEN[1]], put[SEEN[2]]) if isinstance(y, str)}
-    rows = x.candidates.filter(pc.field(c.PLAN_ID) == int(put[c.PLAN_ID])).to_pylist()
+    rows = evidence.candidates.filter(pc.field(c.PLAN_ID) == int(put[c.PLAN_ID])).to_pylist()
     rows.sort(key=lambda y: (seen.isdisjoint(y[z] for z in _CHANNEL), bool(y[c.ELIMINATED_BY])))
     channels = dict.fromkeys((y[c.DEST_QMGR], y[c.CHANNEL]) for y in rows)
-    room = max(_MOST_PAIRS // x.candidates.num_rows, _FEWEST)
-    fewer = replace(x, suspects=frozenset([*channels][:room]))
-    return fewer if _pairs(fewer) < _pairs(x) else x
+    limit = max(_MAX_PAIRS // evidence.candidates.num_rows, _MIN_SUSPECTS)
+    fewer = replace(evidence, suspects=frozenset([*channels][:limit]))
+    return fewer if _count_pairs(fewer) < _count_pairs(evidence) else evidence
 
 
 def in_parts(evidence: Sequence[Evidence]) -> Iterator[list[Evidence]]:
-    """Queue managers whose suppositions fit into memory together, in order."""
+    """Yield consecutive groups of queue managers whose hypotheses fit in memory together."""
     part: list[Evidence] = []
     pairs = 0
     for x in evidence:
-        if part and pairs + _pairs(x) > _MOST_PAIRS:
+        if part and pairs + _count_pairs(x) > _MAX_PAIRS:
             yield part
             part, pairs = [], 0
         part.append(x)
-        pairs += _pairs(x)
+        pairs += _count_pairs(x)
     if part:
         yield part
 
 
-def _pairs(x: Evidence) -> int:
+def _count_pairs(x: Evidence) -> int:
+    """Return the number of channels to test times the number of candidates."""
     channels = x.candidates.group_by(_CHANNEL).aggregate([]) if x.suspects is None else x.suspects
     return len(channels) * len(x.candidates)
 
 
-# MERGED ends:
-# Whether what a record tells of a message may mean a route, or the end of a plan without one.
-
-
 Ends = Sequence[tuple[Any, ...]]
-"""(reason, dest_qmgr, channel, xmitqs) of routes, or of plans' ends: a transmission queue for each
-set of them that the queue manager had, since those of a message's own snapshot count (P16)."""
-_NO_ROUTE: Final = (
+"""(reason, dest_qmgr, channel, xmitqs) of each route, or of each plan without a choice.
+
+`xmitqs` has one name per set of transmission queues that the queue manager had, because the set in
+a message's own snapshot applies (P16).
+"""
+_NO_ROUTE_REASONS: Final = (
     Reason.PUT_INHIBITED,
     Reason.CLUSTER_PUT_INHIBITED,
     Reason.NO_DESTINATIONS_AVAILABLE,
 )
-"""What a put may end with where the rules leave it no route."""
+"""The reason codes that a put can return when the rules leave no route."""
 
 
 def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
-    """The sets of transmission queues that a queue manager had, and (plans,) the one of each."""
+    """Return a sender's distinct sets of transmission queues, and each plan's index into them."""
     sets: list[TransmissionQueues] = []
     number: dict[str, int] = {}
     for snapshot, queues in bucket.queues[0].items():
@@ -324,32 +307,32 @@ def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[n
 
 
 def comparable(record: Sequence[Any]) -> tuple[Any, ...]:
-    """What a record tells as values that compare; the first is the reason."""
+    """Convert a record's fields to a hashable tuple, with None for nulls. The reason is first."""
     return tuple(None if pd.isna(x) else int(x) if at == 0 else x for at, x in enumerate(record))
 
 
 def fitting(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
-    """(kinds, ends) whether what a record tells, of a message with a set of queues, fits an end."""
+    """Return a (kinds, ends) matrix of whether a distinct record is consistent with an end."""
     distinct: dict[tuple[Any, ...], int] = {}
-    places = [distinct.setdefault(x, len(distinct)) for x in ends]
+    positions = [distinct.setdefault(x, len(distinct)) for x in ends]
     fits = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
     for kind, at in kinds.items():
-        for place, end in enumerate(distinct):
-            fits[at, place] = _may_mean(kind, end)
-    return fits.take(places, axis=1)
+        for column, end in enumerate(distinct):
+            fits[at, column] = _is_consistent(kind, end)
+    return fits.take(positions, axis=1)
 
 
-def _may_mean(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
-    """Whether a record may mean an end; -1 is the reason of a choice without routes."""
-    own, (reason, *recorded) = kind
+def _is_consistent(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
+    """Return whether a record is consistent with an end. Reason -1 is a choice without routes."""
+    xmitq_set, (reason, *recorded) = kind
     if reason or end[0]:
-        return bool(reason in _NO_ROUTE if end[0] == -1 else reason == end[0])
-    goes = (*end[1:3], end[3][own])
+        return bool(reason in _NO_ROUTE_REASONS if end[0] == -1 else reason == end[0])
+    goes = (*end[1:3], end[3][xmitq_set])
     return all(x is None or x == actual for x, actual in zip(recorded, goes, strict=True))
 
 
 def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
-    """The end of each route; a local one has neither channel nor transmission queue."""
+    """Return where each route leads. A local route has no channel or transmission queue."""
     routes = bucket.routes.slice(0, len(bucket.weight))
     names = (routes[x].to_pylist() for x in (c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL))
     none = (None,) * len(sets)
@@ -364,7 +347,7 @@ def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
 
 
 def plan_ends(bucket: BucketPlans, choices: Choices, qmgr: str, sets: int) -> Ends:
-    """Of each plan, where messages go without a choice; a reason where they go nowhere."""
+    """Return where each plan's messages go without a choice, or the reason why they fail."""
     takes = bucket.takes.to_pylist()
     first = choices.choice_start[:-1].tolist()
     ends: list[tuple[Any, ...]] = []

@@ -1,6 +1,6 @@
-"""Seen against expected: counts and single messages that MQ recorded, compared with outcomes.
+"""Run the quality gates that compare MQ's recorded counts and routes with the predictions.
 
-The counts have to fit into the driver's memory, and so has what `route_counts` makes of outcomes.
+The counts, and the outcomes as aggregated for them, must fit in the driver's memory.
 """
 
 import time
@@ -36,11 +36,11 @@ COMPARISONS: Final = "comparisons"
 CONFORMITY: Final = "conformity"
 _ROWS: Final = "observed_rows"
 _TIMES: Final = ("from_time", "to_time")
-_FIGURES: Final = ("messages", "expected", "lowest", "highest")
+_COUNT_COLUMNS: Final = ("messages", "expected", "lowest", "highest")
 _SCHEMA: Final = pa.schema(
     [
         *((x, pa.string()) for x in (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR, *_TIMES)),
-        *((x, pa.int64()) for x in _FIGURES),
+        *((x, pa.int64()) for x in _COUNT_COLUMNS),
         ("cause", pa.string()),
         ("detail", pa.string()),
     ]
@@ -52,28 +52,23 @@ _AGREEMENT: Final = pa.schema(
         ("least", pa.float64()),
     ]
 )
-_COUNTED: Final = pa.schema([("name", pa.string()), ("counted", pa.int64())])
+_ROW_COUNTS: Final = pa.schema([("name", pa.string()), ("counted", pa.int64())])
 
 
 def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> ValidationReport:
-    """Judge `observed_counts` and `observed_routes` by the outcomes.
-
-    Args:
-        lake: where they are; `gate_results` and `gate_failures` get what was found.
-        options: how.
+    """Check `observed_counts` and `observed_routes` against the outcomes, and store the results.
 
     Raises:
-        SettingsError: a suite is wrong, with file and line.
-        MissingLakeError: there is neither `observed_counts` nor `observed_routes`, or no table of
-            outcomes.
+        SettingsError: a suite is invalid.
+        MissingLakeError: the lake has neither observed table, or has no outcomes.
     """
     gates = load_gates(Scope.OBSERVED, options.gates, options.suite_table)
     check_words(gates.expectations)
     started = time.monotonic()
-    counts = _counts(lake).toArrow()
-    tables = _judged_tables(lake, counts, options.least_agreement)
+    counts = _read_counts(lake).toArrow()
+    tables = _gate_tables(lake, counts, options.least_agreement)
     rows = expected_tables(lake, SnapshotRows({OBSERVED_COUNTS.name: counts}, {}), gates)
-    judged = GateInput(
+    inputs = GateInput(
         lake,
         tables,
         {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()},
@@ -82,35 +77,34 @@ def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Valida
         read_table=lake.read_or_empty,
     )
     with data_docs(options.data_docs) as keep:
-        results = results_of(gates, rows, judged, keep)
+        results = results_of(gates, rows, inputs, keep)
     return recorded(
         lake, report_of(Scope.OBSERVED, "observed counts", results, started, notes_of(lake, gates))
     )
 
 
-def _counts(lake: Lake) -> DataFrame:
-    """The counts; a lake that has records of single messages need not have any."""
+def _read_counts(lake: Lake) -> DataFrame:
+    """Read `observed_counts`, which may be absent if the lake has `observed_routes`."""
     has_routes = lake.exists(OBSERVED_ROUTES.name)
     return (lake.read_or_empty if has_routes else lake.read)(OBSERVED_COUNTS.name)
 
 
-def _judged_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
-    """The tables that rules name, by name."""
+def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
+    """Build the tables that the gates refer to, by name."""
     agreeing = conformity(lake, least)
     compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
-    figures = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
+    row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
     return {
         COMPARISONS: comparisons(lake, counts),
         CONFORMITY: agreeing,
-        _ROWS: pa.table([[*figures], [*figures.values()]], schema=_COUNTED),
+        _ROWS: pa.table([[*row_counts], [*row_counts.values()]], schema=_ROW_COUNTS),
     }
 
 
 def conformity(lake: Lake, least: float) -> pa.Table:
-    """How many of the records that can be compared agree with outcomes.
+    """Count the comparable and the agreeing records. `least` is the share that must agree.
 
-    Grain: one row per queue manager that has such records, and before them one of all, whose qmgr
-    is '*': compared, agree, and least, the share that has to agree.
+    Grain: a total row with qmgr `*`, and then one row per queue manager with comparable records.
     """
     by_qmgr = agreement(lake)
     sums = {x: sum(row[x] for row in by_qmgr) for x in ("compared", "agree")}
@@ -119,41 +113,42 @@ def conformity(lake: Lake, least: float) -> pa.Table:
 
 
 def comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
-    """What each count was expected to be, and the cause where it is another.
+    """Compare each observed count with its expected range, and name the cause of a difference.
 
-    Counts without a figure or a time are left out.
-
-    Grain: one row per count: its columns, expected, lowest, highest, cause and detail.
+    Grain: one row per complete count, with expected, lowest, highest, cause and detail.
     """
-    usable = _usable(pandas_of(counts))
-    table = compare(usable, routed_between(lake, _moments(usable)))
+    usable = _complete_counts(pandas_of(counts))
+    table = compare(usable, routed_between(lake, _interval_edges(usable)))
     for name in _TIMES:
         table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
-    table = table.astype(dict.fromkeys(_FIGURES, "int64"))
-    table["detail"] = [_difference_text(*figures) for figures in table[[*_FIGURES]].to_numpy()]
+    table = table.astype(dict.fromkeys(_COUNT_COLUMNS, "int64"))
+    table["detail"] = [
+        _difference_text(*figures) for figures in table[[*_COUNT_COLUMNS]].to_numpy()
+    ]
     return pa.Table.from_pandas(table[_SCHEMA.names], schema=_SCHEMA, preserve_index=False)
 
 
 def _difference_text(messages: int, expected: int, lowest: int, highest: int) -> str:
+    """Describe a count, its expected value and the range that chance explains."""
     return (
         f"{messages:,} counted, {expected:,} expected; "
         f"random variation and cluster traffic explain {lowest:,} to {highest:,}"
     )
 
 
-def _usable(counts: pd.DataFrame) -> pd.DataFrame:
-    """Counts that can be compared, each once (the greatest); their times in microseconds."""
+def _complete_counts(counts: pd.DataFrame) -> pd.DataFrame:
+    """Keep the complete counts, the greatest of any duplicates, with times in microseconds."""
     needed = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, "messages", *_TIMES]
     usable = counts.dropna(subset=needed).fillna({c.REMOTE_QMGR: ""})
     for name in _TIMES:
-        moments = pd.to_datetime(usable[name], utc=True).dt.tz_localize(None)
-        usable[name] = moments.astype("datetime64[us]").astype("int64")
+        times = pd.to_datetime(usable[name], utc=True).dt.tz_localize(None)
+        usable[name] = times.astype("datetime64[us]").astype("int64")
     usable = usable[usable["from_time"] < usable["to_time"]]
     greatest_first = usable.sort_values("messages", ascending=False)
     return greatest_first.drop_duplicates(subset=list(OBSERVED_COUNTS.keys)).sort_index()
 
 
-def _moments(counts: pd.DataFrame) -> list[int]:
-    """When counts begin and end, and when what is put close to that does."""
+def _interval_edges(counts: pd.DataFrame) -> list[int]:
+    """Return the start and end times of the counts, each also shifted by ±`EDGE_MICROS`."""
     ends = pd.concat([counts[name] for name in _TIMES]).unique().tolist()
     return sorted({at + step for at in ends for step in (-EDGE_MICROS, 0, EDGE_MICROS)})

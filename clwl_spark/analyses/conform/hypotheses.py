@@ -1,4 +1,10 @@
-"""The plans that would apply if a status or an attribute were different."""
+"""Compute the routes that would apply if a status or an attribute were different.
+
+Each supposition is tried on all plans of a queue manager at once, with the package's own rules.
+Suppositions that leave the same routes cannot be distinguished, so the first represents them all.
+
+Source: SEMANTICS 3, 4.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -23,34 +29,25 @@ from clwl_spark.rules.marking import CHOICE_KEY, in_play
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import columns as c
 
-# MERGED survivors:
-# What the rules leave of very many choices, most of which are alike.
-#
-# A supposed change leaves the choices without its channel as they are, and the queues of a cluster
-# differ in little but their names. So of choices that are alike to the rules, one is judged.
-#
-# Source: SEMANTICS 4.
-
-
-_NAMES__from_survivors: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)
-"""Of these the rules ask only whether two rows of a choice have the same."""
-_UNASKED: Final = (c.STATUS, c.CLWLWGHT, c.ELIMINATED_BY)
+_IDENTITY_COLUMNS: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)
+"""The rules only test these columns for equality between two rows of a choice."""
+_UNUSED_BY_RULES: Final = (c.STATUS, c.CLWLWGHT, c.ELIMINATED_BY)
 _ROW: Final = "row"
 
 
-def survive(spark: Any, rows: pa.Table, algorithm: Algorithm) -> pa.Table:  # noqa: ANN401
-    """The rows that rules leave, by plan_id.
+def survive(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Table:
+    """Apply the rules afresh to rows of `route_candidates`, and return the survivors by plan_id.
 
-    Args:
-        spark: the session.
-        rows: of `route_candidates`; what they were eliminated by is not looked at.
-        algorithm: which order of the rules.
+    Most choices are equivalent, because a supposition changes few of them and a cluster's queues
+    differ in little but their names. The rules therefore run on only one choice of each kind.
     """
     rows = rows.sort_by([(x, "ascending") for x in CHOICE_KEY])
-    inputs = rows.drop_columns([*_UNASKED])
-    stands_for = _first_alike(inputs)
-    judged = pa.array(np.unique(stands_for))
-    frame = frame_from_arrow(spark, inputs.take(judged).append_column(_ROW, judged))
+    inputs = rows.drop_columns([*_UNUSED_BY_RULES])
+    stands_for = _representative_rows(inputs)
+    representatives = pa.array(np.unique(stands_for))
+    frame = frame_from_arrow(
+        spark, inputs.take(representatives).append_column(_ROW, representatives)
+    )
     left = to_arrow(eliminate(frame, algorithm).where(in_play()).select(_ROW))
     survivors = rows.filter(np.isin(stands_for, left[_ROW].to_numpy()))
     at = survivors.schema.get_field_index(c.ELIMINATED_BY)
@@ -59,34 +56,24 @@ def survive(spark: Any, rows: pa.Table, algorithm: Algorithm) -> pa.Table:  # no
     )
 
 
-def _first_alike(rows: pa.Table) -> NDArray[np.int64]:
-    """(rows,) the one in its place in the first choice that is alike; choices are in order."""
+def _representative_rows(rows: pa.Table) -> NDArray[np.int64]:
+    """Map each row to the same row of the first equivalent choice. Rows are sorted by choice."""
     cells: pd.DataFrame = rows.to_pandas(strings_to_categorical=True)
-    place = cells.groupby([*CHOICE_KEY]).cumcount()
-    choice = (place == 0).cumsum()
-    for name in _NAMES__from_survivors:
-        cells[name] = place.groupby([choice, cells[name].cat.codes]).transform("min")
-    seen = [x for x in cells if x not in CHOICE_KEY]
-    kinds = cells.groupby(seen, sort=False, dropna=False, observed=True).ngroup().to_numpy()
-    starts = [*np.flatnonzero(place == 0).tolist(), len(cells)]
+    position = cells.groupby([*CHOICE_KEY]).cumcount()
+    choice = (position == 0).cumsum()
+    for name in _IDENTITY_COLUMNS:
+        cells[name] = position.groupby([choice, cells[name].cat.codes]).transform("min")
+    compared = [x for x in cells if x not in CHOICE_KEY]
+    kinds = cells.groupby(compared, sort=False, dropna=False, observed=True).ngroup().to_numpy()
+    starts = [*np.flatnonzero(position == 0).tolist(), len(cells)]
     first_starts: dict[bytes, int] = {}
     first = [first_starts.setdefault(kinds[a:b].tobytes(), a) for a, b in pairwise(starts)]
     offsets: NDArray[np.int64] = np.repeat(np.array(first, np.int64), np.diff(starts))
-    return offsets + place.to_numpy()
-
-
-# MERGED suppose:
-# Plans as they would be if a status or an attribute were otherwise, by the package's own rules.
-#
-# What is supposed is tried on all plans of a queue manager at once. Suppositions that leave the
-# same
-# routes are told apart by nothing, so the first of them stands for all.
-#
-# Source: SEMANTICS 3, 4.
+    return offsets + position.to_numpy()
 
 
 class MismatchCause(StrEnum):
-    """Why what was seen is not what was foretold."""
+    """Why MQ's records differ from the prediction."""
 
     STATUS_KNOWN_LATE = "STATUS_KNOWN_LATE"
     HISTORY_BEFORE_TRACE = "HISTORY_BEFORE_TRACE"
@@ -101,31 +88,30 @@ class MismatchCause(StrEnum):
 
 Key = tuple[str, str]
 """(dest_qmgr, channel)."""
-_WORST: Final = max(STATUS_TIERS.values())
-_LIFTED: Final = (c.CHANNEL_RANK, c.QUEUE_RANK, c.NETPRTY, c.CHANNEL_PRTY, c.QUEUE_PRTY)
-_OF_QUEUE: Final = (c.QUEUE_RANK, c.QUEUE_PRTY)
-_NAMES: Final = {
+_WORST_TIER: Final = max(STATUS_TIERS.values())
+_RANKING_COLUMNS: Final = (c.CHANNEL_RANK, c.QUEUE_RANK, c.NETPRTY, c.CHANNEL_PRTY, c.QUEUE_PRTY)
+_QUEUE_COLUMNS: Final = (c.QUEUE_RANK, c.QUEUE_PRTY)
+_ATTRIBUTE_LABELS: Final = {
     c.CHANNEL_RANK: "CLWLRANK of",
     c.QUEUE_RANK: "CLWLRANK of the queue on",
     c.NETPRTY: "NETPRTY of",
     c.CHANNEL_PRTY: "CLWLPRTY of",
     c.QUEUE_PRTY: "CLWLPRTY of the queue on",
 }
-_TOP: Final = 99
+_HIGHEST_VALUE: Final = 99
 
 
 @dataclass(frozen=True, slots=True)
 class Supposition:
-    """What is supposed of a queue manager's plans.
+    """An assumed difference from the snapshot, and the routes that it would leave.
 
     Attributes:
-        cause: what it would be.
-        claim: in words: "TO.QM2 to QM2 was not RUNNING".
-        of: the channel that it is about; None = no single one.
-        routes: rows of `route_candidates` that are left.
-        changes: how many things are otherwise.
-        by_factor: whether the balancing looks at the factor whatever the weights are.
-        also: what would leave the same routes.
+        claim: the assumption as text, such as "TO.QM2 to QM2 was down".
+        of: the channel that it concerns; None if there is no single one.
+        routes: the surviving rows of `route_candidates`.
+        changes: the number of differences that it assumes.
+        by_factor: whether balancing uses the factor for any weights; None for the lake's setting.
+        also: other claims that would leave the same routes.
     """
 
     cause: MismatchCause
@@ -149,50 +135,48 @@ class _CellChange:
     value: int
 
 
-def supposed(spark: Any, evidence: Sequence[Evidence]) -> list[list[Supposition]]:  # noqa: ANN401
-    """What can be supposed of each queue manager's plans.
-
-    Args:
-        spark: the session.
-        evidence: of each queue manager.
-
-    Returns:
-        A list for each; its first is what the plans are, without a cause to name.
-    """
-    changes, unknown = [[*_changes(x)] for x in evidence], [*map(_unknown, evidence)]
+def supposed(spark: SparkSession, evidence: Sequence[Evidence]) -> list[list[Supposition]]:
+    """Return the suppositions to test for each queue manager. The first assumes no change."""
+    changes, unknown = (
+        [[*_possible_changes(x)] for x in evidence],
+        [*map(_unknown_destinations, evidence)],
+    )
     tables, starts, first = [], [], 0
-    for x, own, new in zip(evidence, changes, unknown, strict=True):
+    for x, cell_changes, new in zip(evidence, changes, unknown, strict=True):
         starts.append(first)
-        first += len(own) * x.plans.num_rows
-        for part in (_with_unknown(x, new), x.candidates):
-            tables.append(_numbered(part, x, first))
+        first += len(cell_changes) * x.plans.num_rows
+        for part in (_with_unknown_destinations(x, new), x.candidates):
+            tables.append(_renumber_plans(part, x, first))
             first += x.plans.num_rows
     if any(changes):
-        tables.append(_variants(spark, zip(evidence, changes, starts, strict=True)))
-    judged = survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
-    other = _judged_by_other(spark, evidence)
+        tables.append(_changed_candidates(spark, zip(evidence, changes, starts, strict=True)))
+    survivors = survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
+    other = _survivors_in_other_order(spark, evidence)
     per_qmgr, first = [], 0
-    for x, own, new, version in zip(evidence, changes, unknown, other, strict=True):
+    for x, cell_changes, new, version in zip(evidence, changes, unknown, other, strict=True):
         size = x.plans.num_rows
-        routes = [_cut(judged, first + at * size, size) for at in range(len(own) + 2)]
-        first += size * (len(own) + 2)
+        routes = [
+            _slice_plans(survivors, first + at * size, size) for at in range(len(cell_changes) + 2)
+        ]
+        first += size * (len(cell_changes) + 2)
         partial = Supposition(
-            MismatchCause.PARTIAL_VIEW, _partial_text(new), None, routes[-2], len(new)
+            MismatchCause.PARTIAL_VIEW, _partial_view_text(new), None, routes[-2], len(new)
         )
         rest = [
-            Supposition(y.cause, y.claim, y.of, z) for y, z in zip(own, routes[:-2], strict=True)
+            Supposition(y.cause, y.claim, y.of, z)
+            for y, z in zip(cell_changes, routes[:-2], strict=True)
         ]
         rest += [partial] if new else []
         rest.append(
             Supposition(MismatchCause.EXIT, "the exit eliminates no candidates", None, routes[-1])
         )
-        rest.append(_by_other_version(x, version))
-        per_qmgr.append(_distinct(x, rest))
+        rest.append(_other_version_supposition(x, version))
+        per_qmgr.append(_distinct_suppositions(x, rest))
     return per_qmgr
 
 
-def _by_other_version(x: Evidence, routes: pa.Table) -> Supposition:
-    """That it chooses by the other order of the rules."""
+def _other_version_supposition(x: Evidence, routes: pa.Table) -> Supposition:
+    """Suppose that the queue manager applies the rules in the other MQ version's order."""
     is_v7 = x.semantics.algorithm == Algorithm.V9
     claim = f"the queue manager applies the rules in {'v7' if is_v7 else 'v9'} order"
     by_factor = replace(x.semantics, algorithm=_other_algorithm(x.semantics.algorithm)).by_factor
@@ -203,30 +187,32 @@ def _other_algorithm(algorithm: Algorithm) -> Algorithm:
     return Algorithm.V7 if algorithm == Algorithm.V9 else Algorithm.V9
 
 
-def _distinct(x: Evidence, each: Sequence[Supposition]) -> list[Supposition]:
-    """The plans as they are, and what leaves other routes than they and one another."""
-    asis = Supposition(MismatchCause.UNKNOWN, "", None, _numbered(_survivors(x.candidates), x, 0))
-    own = x.semantics.by_factor
-    by_signature = {(_signature(asis.routes), own): asis}
-    for one in each:
-        key = _signature(one.routes), own if one.by_factor is None else one.by_factor
-        if by_signature.setdefault(key, one) not in (asis, one):
+def _distinct_suppositions(x: Evidence, suppositions: Sequence[Supposition]) -> list[Supposition]:
+    """Return the unchanged plans, and then one supposition for each other set of routes."""
+    unchanged = Supposition(
+        MismatchCause.UNKNOWN, "", None, _renumber_plans(_not_eliminated(x.candidates), x, 0)
+    )
+    by_factor = x.semantics.by_factor
+    by_signature = {(_routes_key(unchanged.routes), by_factor): unchanged}
+    for one in suppositions:
+        key = _routes_key(one.routes), by_factor if one.by_factor is None else one.by_factor
+        if by_signature.setdefault(key, one) not in (unchanged, one):
             by_signature[key].also.append(one.claim)
     return list(by_signature.values())
 
 
-def _signature(routes: pa.Table) -> tuple[Any, ...]:
-    """What tells sets of routes apart."""
+def _routes_key(routes: pa.Table) -> tuple[Any, ...]:
+    """Return a hashable key that is equal for equal sets of routes."""
     names = (c.PLAN_ID, c.CHOICE, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLWLWGHT)
     return tuple(sorted(zip(*(routes[x].to_pylist() for x in names), strict=True), key=repr))
 
 
-def _survivors(rows: pa.Table) -> pa.Table:
+def _not_eliminated(rows: pa.Table) -> pa.Table:
     return rows.filter(pc.is_null(rows[c.ELIMINATED_BY]))
 
 
-def _changes(x: Evidence) -> Iterator[_CellChange]:
-    """Statuses first, then attributes, of each channel and instance that a plan knows."""
+def _possible_changes(x: Evidence) -> Iterator[_CellChange]:
+    """Yield each status, suspension and attribute change to test on the suspect channels."""
     candidates = _left_by_exit(x.candidates)
     rows = candidates.filter(pc.invert(candidates[c.IS_LOCAL]))
     names = (c.DEST_QMGR, c.CHANNEL, c.ELIMINATED_BY)
@@ -236,38 +222,41 @@ def _changes(x: Evidence) -> Iterator[_CellChange]:
     keys = sorted(filter(x.is_suspect, eliminated_by))
     dest = np.array(candidates[c.DEST_QMGR].to_pylist(), dtype=object)
     channel = np.array(candidates[c.CHANNEL].to_pylist(), dtype=object)
-    is_queue = _are_of_queues(x, candidates)
+    is_queue = _queue_instance_mask(x, candidates)
     for key in keys:
-        own = (dest == key[0]) & (channel == key[1])
-        yield from _of_status(key, own, eliminated_by[key])
+        of_channel = (dest == key[0]) & (channel == key[1])
+        yield from _status_changes(key, of_channel, eliminated_by[key])
     for host, key in {x[0]: x for x in reversed(keys)}.items():
-        yield from _of_suspension(
+        yield from _suspension_changes(
             key, dest == host, [eliminated_by[x] for x in keys if x[0] == host]
         )
     for key in keys:
-        own = (dest == key[0]) & (channel == key[1])
-        yield from _of_attributes(key, own, dest == key[0], is_queue)
+        of_channel = (dest == key[0]) & (channel == key[1])
+        yield from _attribute_changes(key, of_channel, dest == key[0], is_queue)
 
 
-def _are_of_queues(x: Evidence, candidates: pa.Table) -> NDArray[np.bool_]:
-    """Which candidates are instances of a queue: rules 4 and 14 see no others."""
+def _queue_instance_mask(x: Evidence, candidates: pa.Table) -> NDArray[np.bool_]:
+    """Mark the candidates that are queue instances, as rules 4 and 14 apply only to those."""
     kinds = dict(zip(*(x.plans[n].to_pylist() for n in (c.PLAN_ID, c.KIND)), strict=True))
     plan_ids = candidates[c.PLAN_ID].to_pylist()
     return np.array([kinds[y] == PlanKind.QUEUE.value for y in plan_ids], dtype=np.bool_)
 
 
-def _of_status(key: Key, own: NDArray[np.bool_], by: set[int | None]) -> Iterator[_CellChange]:
+def _status_changes(
+    key: Key, of_channel: NDArray[np.bool_], eliminated_by: set[int | None]
+) -> Iterator[_CellChange]:
+    """Yield "was down" if the channel has a route, and "was up" if it has an eliminated one."""
     name, cause = f"{key[1]} to {key[0]}", MismatchCause.STATUS_KNOWN_LATE
-    if None in by:
-        yield _CellChange(cause, f"{name} was down", key, c.STATUS_TIER, own, _WORST)
-    if by - {None}:
-        yield _CellChange(cause, f"{name} was up", key, c.STATUS_TIER, own, 1)
+    if None in eliminated_by:
+        yield _CellChange(cause, f"{name} was down", key, c.STATUS_TIER, of_channel, _WORST_TIER)
+    if eliminated_by - {None}:
+        yield _CellChange(cause, f"{name} was up", key, c.STATUS_TIER, of_channel, 1)
 
 
-def _of_suspension(
+def _suspension_changes(
     key: Key, host: NDArray[np.bool_], each: Sequence[set[int | None]]
 ) -> Iterator[_CellChange]:
-    """A queue manager is suspended with all of its channels."""
+    """Yield the suppositions that a host was or was not suspended, on all of its channels."""
     by, cause = set().union(*each), MismatchCause.STATUS_KNOWN_LATE
     if by - {None}:
         yield _CellChange(cause, f"{key[0]} was not suspended", key, c.SUSPENDED, host, value=False)
@@ -275,29 +264,30 @@ def _of_suspension(
         yield _CellChange(cause, f"{key[0]} was suspended", key, c.SUSPENDED, host, value=True)
 
 
-def _of_attributes(
-    key: Key, own: NDArray[np.bool_], host: NDArray[np.bool_], is_queue: NDArray[np.bool_]
+def _attribute_changes(
+    key: Key, of_channel: NDArray[np.bool_], host: NDArray[np.bool_], is_queue: NDArray[np.bool_]
 ) -> Iterator[_CellChange]:
+    """Yield changes of PUT, rank, priority and CLWLUSEQ for one channel and its host."""
     cause = MismatchCause.WEIGHT
     for word, is_enabled in (("enabled", True), ("disabled", False)):
         yield _CellChange(cause, f"PUT is {word} on {key[0]}", key, c.PUT_ENABLED, host, is_enabled)
-    for attribute in _LIFTED:
-        of_queue = attribute in _OF_QUEUE
-        at, whose = (host & is_queue, key[0]) if of_queue else (own, f"{key[1]} to {key[0]}")
-        for word, value in (("higher", _TOP), ("lower", 0)):
-            claim = f"{_NAMES[attribute]} {whose} is {word} than in the snapshot"
+    for attribute in _RANKING_COLUMNS:
+        of_queue = attribute in _QUEUE_COLUMNS
+        at, whose = (host & is_queue, key[0]) if of_queue else (of_channel, f"{key[1]} to {key[0]}")
+        for word, value in (("higher", _HIGHEST_VALUE), ("lower", 0)):
+            claim = f"{_ATTRIBUTE_LABELS[attribute]} {whose} is {word} than in the snapshot"
             yield _CellChange(cause, claim, key, attribute, at, value)
     claim = "CLWLUSEQ also allows remote instances"
-    yield _CellChange(cause, claim, key, c.USES_LOCAL, np.ones_like(own), value=False)
+    yield _CellChange(cause, claim, key, c.USES_LOCAL, np.ones_like(of_channel), value=False)
 
 
-def _variants(
+def _changed_candidates(
     spark: SparkSession, senders: Iterable[tuple[Evidence, Sequence[_CellChange], int]]
 ) -> pa.Table:
     """Return each sender's candidates once per change, with plans numbered from the given start."""
     bases, variants, edits = [], [], []
     for x, changes, first in (x for x in senders if x[1]):
-        base, size = _numbered(_left_by_exit(x.candidates), x, first), x.plans.num_rows
+        base, size = _renumber_plans(_left_by_exit(x.candidates), x, first), x.plans.num_rows
         bases.append(base.append_column(_ROW, pa.array(np.arange(base.num_rows))))
         copies = np.arange(size * len(changes))
         variants.append(pa.table({BASE_ID: first + copies % size, c.PLAN_ID: first + copies}))
@@ -309,41 +299,46 @@ def _variants(
     tables = (pa.concat_tables(x, promote_options="default") for x in (bases, variants, edits))
     candidates, *others = (frame_from_arrow(spark, x.combine_chunks()) for x in tables)
     # The rules take no negative values, so this makes 0 lower than any in the snapshot.
-    frame = patched(candidates.withColumns({x: candidates[x] + 1 for x in _LIFTED}), *others)
+    frame = patched(
+        candidates.withColumns({x: candidates[x] + 1 for x in _RANKING_COLUMNS}), *others
+    )
     found = to_arrow(frame).sort_by(_ROW)
     found = found.append_column(c.ELIMINATED_BY, pa.nulls(found.num_rows))
     return found.select(bases[0].column_names).cast(bases[0].schema).drop_columns(_ROW)
 
 
 def _left_by_exit(candidates: pa.Table) -> pa.Table:
-    """Candidates that rules look at: the exit's verdict stays, others are made anew."""
+    """Drop the candidates that the workload exit eliminated, since the exit is not run again."""
     by = candidates[c.ELIMINATED_BY]
     return candidates.filter(pc.or_kleene(pc.is_null(by), pc.not_equal(by, EXIT)).fill_null(True))
 
 
-def _unknown(x: Evidence) -> list[tuple[int, str, str]]:
-    """(plan_id, dest_qmgr, channel) that were seen and are none of the plan's candidates."""
+def _unknown_destinations(x: Evidence) -> list[tuple[int, str, str]]:
+    """Return each recorded (plan_id, dest_qmgr, channel) that is not a candidate of its plan."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
-    known = set(zip(*(x.candidates[n].to_pylist() for n in names), strict=True))
-    hosts = {(plan, dest) for plan, dest, _ in known}
+    candidates = set(zip(*(x.candidates[n].to_pylist() for n in names), strict=True))
+    hosts = {(plan, dest) for plan, dest, _ in candidates}
     plans = {plan for plan, _ in hosts}
     recorded = zip(*(x.puts[n].tolist() for n in (c.PLAN_ID, SEEN[1], SEEN[2])), strict=True)
     seen = {y for y in recorded if isinstance(y[1], str) and y[0] in plans and y[1] != x.qmgr}
     unknown = []
     for plan, dest, channel in sorted(seen, key=repr):
-        named = channel if isinstance(channel, str) else ""
-        if (plan, dest) not in hosts or (named and (plan, dest, named) not in known):
-            unknown.append((int(plan), dest, named or f"(to {dest})"))
+        channel_name = channel if isinstance(channel, str) else ""
+        if (plan, dest) not in hosts or (
+            channel_name and (plan, dest, channel_name) not in candidates
+        ):
+            unknown.append((int(plan), dest, channel_name or f"(to {dest})"))
     return unknown
 
 
-def _partial_text(unknown: Sequence[tuple[int, str, str]]) -> str:
-    ways = sorted({f"{dest} via {channel}" for _, dest, channel in unknown})
-    return f"MQ can also choose {', '.join(ways)}, which the snapshot does not show"
+def _partial_view_text(unknown: Sequence[tuple[int, str, str]]) -> str:
+    """Describe the recorded destinations that the snapshot does not show."""
+    routes = sorted({f"{dest} via {channel}" for _, dest, channel in unknown})
+    return f"MQ can also choose {', '.join(routes)}, which the snapshot does not show"
 
 
-def _with_unknown(x: Evidence, unknown: Sequence[tuple[int, str, str]]) -> pa.Table:
-    """The candidates, and each destination that was seen like the best one that is known."""
+def _with_unknown_destinations(x: Evidence, unknown: Sequence[tuple[int, str, str]]) -> pa.Table:
+    """Return the candidates, plus a copy of a plan's best one for each unknown destination."""
     base = _left_by_exit(x.candidates)
     by_plan: dict[int, dict[str, Any]] = {}
     for row in base.to_pylist() if unknown else ():
@@ -358,27 +353,27 @@ def _with_unknown(x: Evidence, unknown: Sequence[tuple[int, str, str]]) -> pa.Ta
     return pa.concat_tables([base, pa.Table.from_pylist(rows, base.schema)]) if rows else base
 
 
-def _numbered(rows: pa.Table, x: Evidence, first: int) -> pa.Table:
+def _renumber_plans(rows: pa.Table, x: Evidence, first: int) -> pa.Table:
     """Replace each plan_id with the plan's position, counted from `first`."""
-    place = {plan: at for at, plan in enumerate(x.plans[c.PLAN_ID].to_pylist(), first)}
-    number = [place[y] for y in rows[c.PLAN_ID].to_pylist()]
+    position = {plan: at for at, plan in enumerate(x.plans[c.PLAN_ID].to_pylist(), first)}
+    number = [position[y] for y in rows[c.PLAN_ID].to_pylist()]
     at = rows.schema.get_field_index(c.PLAN_ID)
     return rows.set_column(at, c.PLAN_ID, pa.array(number, pa.int64()))
 
 
-def _judged_by_other(spark: Any, evidence: Sequence[Evidence]) -> list[pa.Table]:  # noqa: ANN401
-    """What the other order of the rules leaves of each queue manager's candidates."""
+def _survivors_in_other_order(spark: SparkSession, evidence: Sequence[Evidence]) -> list[pa.Table]:
+    """Return each queue manager's routes under the other MQ version's order of the rules."""
     sizes = np.cumsum([0, *(x.plans.num_rows for x in evidence)])
     numbers = zip(evidence, sizes.tolist(), strict=False)
-    tables = [_numbered(_left_by_exit(x.candidates), x, first) for x, first in numbers]
+    tables = [_renumber_plans(_left_by_exit(x.candidates), x, first) for x, first in numbers]
     rows = survive(
         spark, pa.concat_tables(tables), _other_algorithm(evidence[0].semantics.algorithm)
     )
-    return [_cut(rows, int(a), int(b - a)) for a, b in pairwise(sizes)]
+    return [_slice_plans(rows, int(a), int(b - a)) for a, b in pairwise(sizes)]
 
 
-def _cut(rows: pa.Table, first: int, size: int) -> pa.Table:
-    """The rows of plans of some numbers, with numbers from 0 on."""
+def _slice_plans(rows: pa.Table, first: int, size: int) -> pa.Table:
+    """Return the rows of `size` plans from number `first`, renumbered from 0."""
     ids = rows[c.PLAN_ID].to_numpy()
     begin, end = np.searchsorted(ids, [first, first + size])
     part = rows.slice(begin, end - begin)
@@ -386,40 +381,31 @@ def _cut(rows: pa.Table, first: int, size: int) -> pa.Table:
     return part.set_column(at, c.PLAN_ID, pa.array(ids[begin:end] - first, pa.int64()))
 
 
-# MERGED trial:
-# A hypothesis as the loop takes it, and what it comes to.
-
-
 @dataclass(frozen=True, slots=True)
 class Start:
-    """What a queue manager would remember before its first message.
-
-    Attributes:
-        number: (channels,) dest_seq_number.
-        factor: (channels,) dest_seq_factor.
-    """
+    """Each channel's dest_seq_number and dest_seq_factor before the first known message."""
 
     number: NDArray[np.int64]
     factor: NDArray[np.int64]
 
     @property
     def counters(self) -> int:
-        """How many are not 0."""
+        """The number of counters that are not 0."""
         return int(np.count_nonzero(self.number) + np.count_nonzero(self.factor))
 
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """A hypothesis, as the loop takes it.
+    """The assumptions under which a queue manager's choices are repeated.
 
     Attributes:
-        variant: of the plans: which of those supposed.
-        span: messages that have it, or the weight; others are as known. None = all have it.
-        weight: (channel, CLWLWGHT) of one that is another; None = as known.
-        resets: where the span begins or ends, all factors become 0.
-        start: of the history; None = as known.
-        most: choices of others that may be supposed before a message.
-        strays: patterns of records of no message that are choices, too, with their times.
+        variant: the index of the supposition whose routes apply.
+        span: the range of messages to which `variant` or `weight` applies; None for all.
+        weight: (channel, CLWLWGHT) to use instead of the snapshot's weight.
+        resets: all factors become 0 where the span begins or ends.
+        start: counters to use instead of the known initial state.
+        max_extra: the number of unrecorded choices that may be assumed before each message.
+        strays: the patterns and times of records without a message, to count as choices too.
     """
 
     variant: int = 0
@@ -427,28 +413,23 @@ class Trial:
     weight: tuple[int, int] | None = None
     resets: bool = False
     start: Start | None = None
-    most: int = 0
+    max_extra: int = 0
     strays: tuple[NDArray[np.int32], NDArray[np.int64]] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class TrialResult:
-    """What a trial comes to.
-
-    Attributes:
-        verdict: (messages,) as of `mq.algorithm.follow`.
-        extra: (messages,) choices of others that were supposed before each.
-    """
+    """Each message's verdict in a trial, and the unrecorded choices assumed before it."""
 
     verdict: NDArray[np.int32]
     extra: NDArray[np.int64]
 
     @property
     def compared(self) -> int:
-        """Messages that were seen."""
+        """The number of messages that have a record."""
         return int(np.count_nonzero(self.verdict))
 
     @property
     def wrong(self) -> int:
-        """Those that went elsewhere."""
+        """The number of messages whose record differs from the trial's choice."""
         return int(np.count_nonzero(self.verdict == DIFFERS))

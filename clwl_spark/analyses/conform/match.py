@@ -1,4 +1,10 @@
-"""Match MQ's records and counts with predicted outcomes."""
+"""Match MQ's records and counts with predicted outcomes.
+
+A record is compared only in the fields that it has: the destination, the channel, the
+transmission queue, or the reason code of a failed put.
+
+Source: CONTRACT, `observed_routes`, `observed_counts`, `clwl conform`.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -9,35 +15,26 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.conform.model import Document
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_at, moment_text
 
-# MERGED match:
-# Records of where messages went, each beside what was foretold of its message.
-#
-# A record is compared in what it tells: where the message went, by which channel, on which
-# transmission queue it was put, or the reason that its put ended with.
-#
-# Source: CONTRACT, `observed_routes`, `clwl conform`.
-
-
 AGREES: Final = "agrees"
 UP_TO: Final = "up_to"
-_NAMED: Final = 40
+_MAX_LITERAL_BOUNDS: Final = 40
 WHY_NOT: Final = "why_not"
 MESSAGES_OF: Final = "records"
 FIRST_SEQ: Final = "first_seq"
 FIRST_TIME: Final = "first_time"
 TOLD: Final = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.XMITQ)
-"""What a record may tell of a message's way."""
+"""The fields of a message's route that a record can contain."""
 _SEEN: Final = {name: f"seen_{name}" for name in TOLD}
-_OF_PUT: Final = {name: f"told_{name}" for name in (c.OBJECT_NAME, c.PUT_TIME)}
+_RECORDED_PUT: Final = {name: f"told_{name}" for name in (c.OBJECT_NAME, c.PUT_TIME)}
 _ROUTED_SEQ: Final = "routed_seq"
 _LAST_SEQ: Final = "last_seq"
 GROUP: Final = (
@@ -51,7 +48,7 @@ GROUP: Final = (
 
 
 class SkipReason(StrEnum):
-    """Why a record is counted as seen only."""
+    """Why a record cannot be compared with a prediction."""
 
     UNTOLD = "the record does not show where the message went"
     NAMELESS = "the record has neither put_seq nor message_id"
@@ -62,17 +59,7 @@ class SkipReason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RecordFilter:
-    """Which records are looked at.
-
-    Attributes:
-        object_name: only of puts to this object; None = of any.
-        qmgr: only of puts on this queue manager; None = on any.
-        since: only of puts from then on, in microseconds; None = from the first.
-        until: only of puts up to then, in microseconds; None = up to the last.
-
-    Raises:
-        UsageError: `since` is after `until`.
-    """
+    """Selects records by object, queue manager and put time (in microseconds). None means any."""
 
     object_name: str | None = None
     qmgr: str | None = None
@@ -80,47 +67,40 @@ class RecordFilter:
     until: int | None = None
 
     def __post_init__(self) -> None:
-        """Refuse a time that is turned round."""
         if self.since is not None and self.until is not None and self.since > self.until:
             raise UsageError("--since is after --until: swap them")
 
     def condition(self) -> Column:
-        """What a row fulfils; a name or a time that it does not tell is no obstacle."""
-        is_wanted = F.lit(True)
+        """Return the filter as a column. A row with a null name or time passes that test."""
+        passes = F.lit(True)
         if self.qmgr is not None:
-            is_wanted = is_wanted & (F.col(c.QMGR) == self.qmgr)
+            passes = passes & (F.col(c.QMGR) == self.qmgr)
         if self.object_name is not None:
-            is_wanted = is_wanted & F.coalesce(
-                F.col(c.OBJECT_NAME) == self.object_name, F.lit(True)
-            )
-        put = F.col(c.PUT_TIME)
+            passes = passes & F.coalesce(F.col(c.OBJECT_NAME) == self.object_name, F.lit(True))
+        put_time = F.col(c.PUT_TIME)
         if self.since is not None:
-            is_wanted = is_wanted & F.coalesce(put >= F.lit(moment_at(self.since)), F.lit(True))
+            passes = passes & F.coalesce(put_time >= F.lit(moment_at(self.since)), F.lit(True))
         if self.until is not None:
-            is_wanted = is_wanted & F.coalesce(put <= F.lit(moment_at(self.until)), F.lit(True))
-        return is_wanted
+            passes = passes & F.coalesce(put_time <= F.lit(moment_at(self.until)), F.lit(True))
+        return passes
 
 
 ALL: Final = RecordFilter()
 
 
 def matched(
-    lake: TableSource, wanted: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
+    lake: TableSource, selection: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
 ) -> DataFrame:
-    """Records beside the outcomes of their messages.
+    """Join MQ's records with the predicted outcomes of their messages.
 
-    Args:
-        lake: with `observed_routes`, and routed.
-        wanted: which records.
-        bounds: only of these queue managers, up to these put_seqs; None = all.
+    `bounds` limits the result as in `within_bounds`.
 
-    Grain: one row per record (distinct ones where there are publications or duplicates, and of
-    those known by their message_id): qmgr, put_seq, object_name and put_time of the message, or the
-    record where there is none; reason, dest_qmgr, channel of its outcome, of a publication of one
-    copy; `seen_*` what the record tells; `agrees`, null where `why_not` says why the two are not
-    compared; message_id, null where the record is matched by put_seq.
+    Grain: one row per record. Records are made distinct if there are publications or duplicates,
+    or if they are matched by message_id. The put's columns come from the message, or else from the
+    record. `ROUTE_FIELDS` are predicted (for one copy of a publication), and `seen_*` are recorded.
+    `agrees` is null where `why_not` is set, and message_id is null after a match by put_seq.
     """
-    records = within(_records(lake, wanted), bounds)
+    records = within(_read_records(lake, selection), bounds)
     outcomes = within(lake.read(OUTCOMES.name), bounds).select(
         c.QMGR,
         F.col(c.PUT_SEQ).alias(_ROUTED_SEQ),
@@ -130,21 +110,22 @@ def matched(
     )
     parts = [
         part
-        for how in _ways(records)
-        for part in (_by_seq(lake, records, outcomes) if how else _by_id(records, outcomes))
+        for has_seq in _match_keys_in_use(records)
+        for part in (
+            _match_by_put_seq(lake, records, outcomes)
+            if has_seq
+            else _match_by_message_id(records, outcomes)
+        )
     ]
-    parts.append(_apart(records))
+    parts.append(_unmatchable_records(records))
     pairs = reduce(DataFrame.unionByName, parts)
-    return pairs.where(wanted.condition())
+    return pairs.where(selection.condition())
 
 
 def tallied(pairs: DataFrame) -> DataFrame:
-    """Records counted by all that is told of them together.
+    """Count the rows of `match_records` by prediction, observation and verdict.
 
-    Args:
-        pairs: as `matched` has them.
-
-    Grain: one row per GROUP: how many records, and the first put_seq and put_time of them.
+    Grain: one row per `TALLY_KEY`, with the number of records and their first put_seq and put_time.
     """
     return pairs.groupBy(*GROUP).agg(
         F.count(F.lit(1)).alias(MESSAGES_OF),
@@ -154,24 +135,24 @@ def tallied(pairs: DataFrame) -> DataFrame:
 
 
 def lost(lake: TableSource, pairs: DataFrame) -> int:
-    """How many of the records without outcome have no row of `messages` either."""
+    """Count the records without an outcome that also have no row in `messages`."""
     without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
     for name in (x for x in (c.PUT_SEQ, c.MESSAGE_ID) if x in messages.columns):
-        known = messages.select(c.QMGR, name).dropna().distinct()
-        without = without.join(known, [c.QMGR, name], "left_anti")
+        keys = messages.select(c.QMGR, name).dropna().distinct()
+        without = without.join(keys, [c.QMGR, name], "left_anti")
     return without.count()
 
 
 def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
-    """Rows of some queue managers up to a put_seq each; those without one stay; None = all rows.
+    """Keep each queue manager's rows up to its put_seq in `bounds`; None keeps all rows.
 
-    A few are named in the condition, so that files are passed over.
+    Rows with a null put_seq stay. A few bounds become literals, so that the scan can skip files.
     """
     if bounds is None:
         return rows
     qmgr, seq = F.col(c.QMGR), F.col(c.PUT_SEQ)
-    if len(bounds) <= _NAMED:
+    if len(bounds) <= _MAX_LITERAL_BOUNDS:
         each = [(qmgr == name) & (seq.isNull() | (seq <= up_to)) for name, up_to in bounds.items()]
         return rows.where(reduce(Column.__or__, each))
     limits = frame_from_rows(
@@ -181,65 +162,66 @@ def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
     return near.drop(UP_TO)
 
 
-def _records(lake: TableSource, wanted: RecordFilter) -> DataFrame:
-    """The records; a blank name tells nothing."""
-    rows = lake.read(OBSERVED_ROUTES.name).where(wanted.condition())
+def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
+    """Read the selected `observed_routes`, with blank names as null."""
+    rows = lake.read(OBSERVED_ROUTES.name).where(selection.condition())
     blank = {x: F.nullif(F.col(x), F.lit("")) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
     seen_columns = {_SEEN[x]: blank.get(x, F.col(x)) for x in TOLD}
     return rows.select(
         c.QMGR,
         c.PUT_SEQ,
         c.MESSAGE_ID,
-        *(F.col(name).alias(told_name) for name, told_name in _OF_PUT.items()),
+        *(F.col(name).alias(alias) for name, alias in _RECORDED_PUT.items()),
         *(cell.alias(name) for name, cell in seen_columns.items()),
     )
 
 
-def _records_an_end() -> Column:
-    """Whether a record says where its message went, or why nowhere."""
+def _has_result() -> Column:
+    """True where a record shows where its message went, or why the put failed."""
     failed = F.coalesce(F.col(_SEEN[c.REASON]) != 0, F.lit(False))
     ends = [F.col(_SEEN[x]).isNotNull() for x in TOLD[1:]]
     return reduce(Column.__or__, ends, failed)
 
 
-def _ways(records: DataFrame) -> Sequence[bool]:
-    """By what records are matched: True = put_seq, False = message_id."""
+def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
+    """Return the keys by which records can be matched: True is put_seq, False is message_id."""
     has_seq = F.col(c.PUT_SEQ).isNotNull()
-    named = records.where(_records_an_end() & F.col(c.QMGR).isNotNull()).where(
-        has_seq | F.col(c.MESSAGE_ID).isNotNull()
-    )
-    return [bool(x[0]) for x in named.select(has_seq).distinct().collect()]
+    identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
+    return [bool(x[0]) for x in identified.select(has_seq).distinct().collect()]
 
 
-def _usable(records: DataFrame) -> DataFrame:
-    return records.where(_records_an_end() & F.col(c.QMGR).isNotNull())
+def _comparable_records(records: DataFrame) -> DataFrame:
+    """Keep the records that have a queue manager and show the result of their put."""
+    return records.where(_has_result() & F.col(c.QMGR).isNotNull())
 
 
-def _by_seq(lake: TableSource, records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
-    """Those that tell put_seq: a queue's as they are; with any outcome, where one has several."""
-    known = _usable(records).where(F.col(c.PUT_SEQ).isNotNull())
-    known = known.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
+def _match_by_put_seq(
+    lake: TableSource, records: DataFrame, outcomes: DataFrame
+) -> Sequence[DataFrame]:
+    """Match the records that have a put_seq. With several outcomes, the best one counts."""
+    usable = _comparable_records(records).where(F.col(c.PUT_SEQ).isNotNull())
+    usable = usable.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
     by_seq = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
     routed = by_seq.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
-    if _has_publications(lake) or not _repeated(routed, c.PUT_SEQ).isEmpty():
-        return _each_once(known, routed, c.PUT_SEQ)
-    return [_judged(known, routed, c.PUT_SEQ).select(*_COLUMNS)]
+    if _has_publications(lake) or not _repeated_keys(routed, c.PUT_SEQ).isEmpty():
+        return _match_distinct(usable, routed, c.PUT_SEQ)
+    return [_join_outcomes(usable, routed, c.PUT_SEQ).select(*_COLUMNS)]
 
 
-def _by_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
-    """Those that tell message_id alone."""
+def _match_by_message_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
+    """Match the records that have a message_id but no put_seq."""
     no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
-    known = _usable(records).where(no_seq).drop(c.PUT_SEQ)
-    return _each_once(known, outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ)), c.MESSAGE_ID)
+    usable = _comparable_records(records).where(no_seq).drop(c.PUT_SEQ)
+    return _match_distinct(usable, outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ)), c.MESSAGE_ID)
 
 
-def _each_once(known: DataFrame, outcomes: DataFrame, key: str) -> Sequence[DataFrame]:
-    """Distinct records; the best copy is dear, and looked for only where there are several."""
-    several = _repeated(outcomes, key)
-    lone, others = (known.join(several, [c.QMGR, key], x) for x in ("left_anti", "left_semi"))
+def _match_distinct(records: DataFrame, outcomes: DataFrame, key: str) -> Sequence[DataFrame]:
+    """Match each distinct record once. The costly `_best_copy` runs only on repeated keys."""
+    several = _repeated_keys(outcomes, key)
+    lone, others = (records.join(several, [c.QMGR, key], x) for x in ("left_anti", "left_semi"))
     return [
-        _judged(lone.distinct(), outcomes, key).select(*_COLUMNS),
-        _best_copy(_judged(others, outcomes, key), key),
+        _join_outcomes(lone.distinct(), outcomes, key).select(*_COLUMNS),
+        _best_copy(_join_outcomes(others, outcomes, key), key),
     ]
 
 
@@ -254,20 +236,22 @@ _COLUMNS: Final = (
     AGREES,
     WHY_NOT,
 )
-_OF_RECORD: Final = (c.QMGR, c.MESSAGE_ID, *_OF_PUT.values(), *_SEEN.values())
+_RECORD_COLUMNS: Final = (c.QMGR, c.MESSAGE_ID, *_RECORDED_PUT.values(), *_SEEN.values())
 
 
-def _judged(known: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
-    """Records beside outcomes, and whether the two agree; the message's own name and time win."""
-    pairs = known.join(outcomes, [c.QMGR, key], "left")
+def _join_outcomes(records: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
+    """Join records to outcomes and mark agreement. The outcome's object name and time win."""
+    pairs = records.join(outcomes, [c.QMGR, key], "left")
     is_routed = F.col(_ROUTED_SEQ).isNotNull()
-    own = {x: F.coalesce(F.col(f"own_{x}"), F.col(recorded)) for x, recorded in _OF_PUT.items()}
+    put_columns = {
+        x: F.coalesce(F.col(f"own_{x}"), F.col(recorded)) for x, recorded in _RECORDED_PUT.items()
+    }
     why = F.when(~is_routed, F.lit(SkipReason.NO_OUTCOME.value))
-    return pairs.withColumns({**own, AGREES: F.when(is_routed, _agrees()), WHY_NOT: why})
+    return pairs.withColumns({**put_columns, AGREES: F.when(is_routed, _agrees()), WHY_NOT: why})
 
 
 def _agrees() -> Column:
-    """Whether what a record tells is what the outcome says."""
+    """True where every field that a record contains equals the predicted one."""
     reason = F.coalesce(F.col(_SEEN[c.REASON]), F.lit(0))
     ends = [
         F.col(_SEEN[x]).isNull() | F.coalesce(F.col(_SEEN[x]) == F.col(x), F.lit(False))
@@ -278,14 +262,16 @@ def _agrees() -> Column:
 
 
 def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
-    """Of several copies the one that agrees, else one to where it went; of several messages none.
+    """Reduce each record's matches to the copy that agrees, or else one with its destination.
+
+    A record that matches several different messages is marked as ambiguous.
 
     Grain: one row per distinct record.
     """
     agree = F.coalesce(AGREES, F.lit(False)).alias(AGREES)
     is_there = F.coalesce(F.col(_SEEN[c.DEST_QMGR]) == F.col(c.DEST_QMGR), F.lit(False))
-    copy = F.struct(agree, is_there.alias("is_there"), *TOLD, WHY_NOT, *_OF_PUT)
-    by = dict.fromkeys((*_OF_RECORD, key))
+    copy = F.struct(agree, is_there.alias("is_there"), *TOLD, WHY_NOT, *_RECORDED_PUT)
+    by = dict.fromkeys((*_RECORD_COLUMNS, key))
     best = pairs.groupBy(*by).agg(
         F.min(_ROUTED_SEQ).alias(_ROUTED_SEQ),
         F.max(_ROUTED_SEQ).alias(_LAST_SEQ),
@@ -293,45 +279,38 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     )
     several = F.coalesce(F.col(_ROUTED_SEQ) != F.col(_LAST_SEQ), F.lit(False))
     why = F.when(several, F.lit(SkipReason.AMBIGUOUS.value)).otherwise(F.col(f"copy.{WHY_NOT}"))
-    judged = best.withColumn(WHY_NOT, why)
+    marked = best.withColumn(WHY_NOT, why)
     if key == c.MESSAGE_ID:
-        judged = judged.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
+        marked = marked.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
-    columns = {x: F.col(f"copy.{x}") for x in (*TOLD, *_OF_PUT)} | {AGREES: agrees}
-    return judged.withColumns(columns).select(*_COLUMNS)
+    columns = {x: F.col(f"copy.{x}") for x in (*TOLD, *_RECORDED_PUT)} | {AGREES: agrees}
+    return marked.withColumns(columns).select(*_COLUMNS)
 
 
 def _has_publications(lake: TableSource) -> bool:
+    """Return whether the lake has planned any put to a topic."""
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
     return not plans.where(is_topic | F.col(c.TOPICSTR).isNotNull()).isEmpty()
 
 
-def _repeated(outcomes: DataFrame, key: str) -> DataFrame:
-    """The keys of several outcomes: of a publication, or where duplicates are kept."""
+def _repeated_keys(outcomes: DataFrame, key: str) -> DataFrame:
+    """Return the keys that have several outcomes: publications, or duplicates that were kept."""
     return outcomes.groupBy(c.QMGR, key).count().where(F.col("count") > 1).drop("count")
 
 
-def _apart(records: DataFrame) -> DataFrame:
-    """Those that cannot be matched, with the reason."""
+def _unmatchable_records(records: DataFrame) -> DataFrame:
+    """Return the records that cannot be matched, each with its `SkipReason`."""
     is_named = F.col(c.QMGR).isNotNull() & (
         F.col(c.PUT_SEQ).isNotNull() | F.col(c.MESSAGE_ID).isNotNull()
     )
-    why = F.when(~_records_an_end(), SkipReason.UNTOLD.value).when(
-        ~is_named, SkipReason.NAMELESS.value
-    )
+    why = F.when(~_has_result(), SkipReason.UNTOLD.value).when(~is_named, SkipReason.NAMELESS.value)
     nothing = {x: F.lit(None).cast("int" if x == c.REASON else "string") for x in TOLD}
-    own = {x: F.col(recorded) for x, recorded in _OF_PUT.items()}
+    put_columns = {x: F.col(recorded) for x, recorded in _RECORDED_PUT.items()}
     apart = records.withColumn(WHY_NOT, why).where(F.col(WHY_NOT).isNotNull())
-    return apart.withColumns({**nothing, **own, AGREES: F.lit(None).cast("boolean")}).select(
-        *_COLUMNS
-    )
-
-
-# MERGED channel_counts:
-# Counts that MQ gave of channels, beside the messages that outcomes send by them meanwhile.
-#
-# Source: CONTRACT, `observed_counts`.
+    return apart.withColumns(
+        {**nothing, **put_columns, AGREES: F.lit(None).cast("boolean")}
+    ).select(*_COLUMNS)
 
 
 _FROM, _TO, _MESSAGES = "from_time", "to_time", "messages"
@@ -340,25 +319,23 @@ _CHANNEL = "CHANNEL"
 _INTERVAL = (c.QMGR, c.CHANNEL, _FROM, _TO)
 
 
-def counted(lake: TableSource, wanted: RecordFilter) -> list[Document]:
-    """Counts of channels' messages, those that differ most first.
+def counted(lake: TableSource, selection: RecordFilter) -> list[Row]:
+    """Return MQ's message counts per channel next to the predicted ones, largest gap first.
 
-    Args:
-        lake: routed.
-        wanted: the queue manager and time that are looked at; counts of an object there are none.
+    The result is empty if an object is selected, because channels are not counted by object.
 
-    Grain: one row per queue manager, channel and interval: counted, and predicted.
+    Grain: one row per queue manager, channel and interval.
     """
-    if not lake.exists(OBSERVED_COUNTS.name) or wanted.object_name is not None:
+    if not lake.exists(OBSERVED_COUNTS.name) or selection.object_name is not None:
         return []
     rows = lake.read(OBSERVED_COUNTS.name).where(F.col(c.OBJECT_TYPE) == _CHANNEL)
-    if wanted.qmgr is not None:
-        rows = rows.where(F.col(c.QMGR) == wanted.qmgr)
-    if wanted.since is not None:
-        rows = rows.where(F.col(_FROM) >= F.lit(moment_at(wanted.since)))
-    if wanted.until is not None:
-        rows = rows.where(F.col(_TO) <= F.lit(moment_at(wanted.until)))
-    # A count that is there twice is one, as for `clwl validate --observed`.
+    if selection.qmgr is not None:
+        rows = rows.where(F.col(c.QMGR) == selection.qmgr)
+    if selection.since is not None:
+        rows = rows.where(F.col(_FROM) >= F.lit(moment_at(selection.since)))
+    if selection.until is not None:
+        rows = rows.where(F.col(_TO) <= F.lit(moment_at(selection.until)))
+    # A duplicate count is used once, as in `clwl validate --observed`.
     keyed = rows.fillna({c.REMOTE_QMGR: ""}).groupBy(*OBSERVED_COUNTS.keys)
     once = keyed.agg(F.max(_MESSAGES).alias(_MESSAGES))
     counts = once.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO).agg(
@@ -376,13 +353,14 @@ def counted(lake: TableSource, wanted: RecordFilter) -> list[Document]:
         }
         for row in both.collect()
     ]
-    return sorted(documents, key=_order)
+    return sorted(documents, key=_largest_difference_first)
 
 
 def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
-    """Counts with the messages that were sent before their end, less those before their beginning.
+    """Add the number of predicted messages in each count's interval.
 
-    A join would hold each message against every count of its channel.
+    It subtracts running totals, because a join would pair each message with every count of its
+    channel.
 
     Grain: one row per count.
     """
@@ -399,6 +377,6 @@ def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
     return signed.groupBy(*_INTERVAL, _COUNTED).agg(F.sum(_PREDICTED).alias(_PREDICTED))
 
 
-def _order(count: Document) -> tuple[int, str, str, str]:
+def _largest_difference_first(count: Row) -> tuple[int, str, str, str]:
     difference = abs(count["counted"] - count["predicted"])
     return -difference, count[c.QMGR], count[c.CHANNEL], count["from"]

@@ -1,39 +1,30 @@
-"""What `clwl conform` tells. Pure Python, no Spark."""
+"""The results of `clwl conform`."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from clwl_spark.rows import Row
-
-Document = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Disagreement:
-    """The first message of a queue manager that went elsewhere than foretold.
+    """A queue manager's first message that did not go where predicted, and the likely cause.
 
     Attributes:
-        qmgr: where it was put.
-        put_seq: its number there.
-        put_time: ISO 8601; None = not known.
-        object_name: what it was put to.
-        predicted: reason, dest_qmgr, channel and xmitq of its outcome.
-        seen: the same of its record; None = it does not tell.
-        cause: the hypothesis that explains the queue manager's messages best.
-        why: that in words.
-        fits: messages that went where that hypothesis says.
-        of: messages that it was held against.
-        changes: how many things it takes to be otherwise.
-        hypotheses: all that were tried, the best first.
-        settle: what would settle it.
-        statuses: channel statuses in force, of the candidates' channels.
-        status_events: changes of these channels' statuses near the put.
-        history: what the queue manager remembers before it: number and factor by channel.
-        candidates: what each rule saw.
-        start: counters that the history began with, by that hypothesis.
-        suspects: dest_qmgr and channel of those whose statuses, attributes and weights were tried,
-            where there are too many for all; None = none was left out.
+        put_time: ISO 8601; None if unknown.
+        predicted: the reason, dest_qmgr, channel and xmitq of its outcome.
+        seen: the same fields of MQ's record; None where the record omits one.
+        cause: the hypothesis that best explains the queue manager's messages; `why` is its text.
+        fits: the messages that match that hypothesis, out of `of` compared ones.
+        changes: the number of differences from the snapshot that it assumes.
+        hypotheses: the best ones that were tried, in order.
+        settle: how to confirm the cause.
+        statuses: the statuses of the candidates' channels.
+        status_events: changes of those statuses near the put.
+        history: each channel's sequence number and factor before the message.
+        candidates: the attributes and the verdict of each candidate.
+        start: the initial counters that the hypothesis assumes.
+        suspects: the dest_qmgr and channel that were tested, if there were too many to test all.
     """
 
     qmgr: str
@@ -56,25 +47,20 @@ class Disagreement:
     start: Sequence[Row] = ()
     suspects: Sequence[Row] | None = None
 
-    def to_json(self) -> Document:
-        """An element of `first_disagreements`."""
+    def to_json(self) -> Row:
+        """Return an element of `first_disagreements`."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
 @dataclass(frozen=True, slots=True)
 class Conformity:
-    """Predictions beside what was seen.
+    """How far the predicted destinations agree with MQ's records.
 
     Attributes:
-        seen: records.
-        compared: those that could be compared.
-        agree: those of which the prediction says the same.
-        by_object: by queue manager and object: compared, agree.
-        by_queue_manager: by queue manager: compared, agree.
-        by_channel: by queue manager and channel: predicted, seen, agree.
-        not_compared: reasons, and how many records each.
-        first_disagreements: of each queue manager.
-        counts: counts that MQ gave beside those of the outcomes.
+        seen: the number of records, of which `compared` could be compared and `agree` match.
+        by_channel: the predicted, seen and agreeing messages, by queue manager and channel.
+        not_compared: the number of skipped records, by reason.
+        counts: MQ's channel counts, next to the predicted ones.
     """
 
     seen: int
@@ -88,16 +74,16 @@ class Conformity:
     counts: Sequence[Row] = ()
 
     @property
-    def start(self) -> list[Document]:
-        """Where the history before the first message was estimated."""
+    def start(self) -> list[Row]:
+        """The estimated initial counters of the queue managers whose history was unknown."""
         return [
             {"qmgr": x.qmgr, "counters": list(x.start), "fits": x.fits, "of": x.of}
             for x in self.first_disagreements
             if x.start
         ]
 
-    def to_json(self) -> Document:
-        """The document of `clwl conform --json`."""
+    def to_json(self) -> Row:
+        """Return the document of `clwl conform --json`."""
         names = (
             "seen", "compared", "agree", "by_object", "by_queue_manager", "by_channel",
             "not_compared",

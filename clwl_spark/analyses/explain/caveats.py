@@ -1,4 +1,8 @@
-"""Caveats and notes on a plan."""
+"""Notes and warnings that a user should read before relying on a plan.
+
+Each function in `_CHECKS` examines one planned put and yields caveats. `explain` runs them on its
+put, and `trace` on every hop.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate
@@ -50,22 +54,14 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED authority:
-# Which profiles decide whether an application may make a put: a note of an explanation.
-#
-# A put to a cluster queue that its queue manager has no definition of is checked on
-# SYSTEM.CLUSTER.TRANSMIT.QUEUE, whatever transmission queue its channel has.
-#
-# Source: CONTRACT, "What MQ's texts become", 13; the sources on transmission queues and aliases.
-
 
 def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
-    """Say which profiles decide; '' where the snapshot has no authorities of the queue manager.
+    """Return a note on which authority profiles apply to a put, or "" if that is unknown.
 
-    Args:
-        lake: with the snapshot.
-        put: the put.
-        answer: what it comes to.
+    A put to a cluster queue that has no local definition is checked on
+    SYSTEM.CLUSTER.TRANSMIT.QUEUE, whichever transmission queue its channel uses.
+
+    Source: CONTRACT, "What MQ's texts become", 13; the sources on transmission queues and aliases.
     """
     is_put = put.object_type == ObjectType.QUEUE and put.via == Via.LOCAL
     if not is_put or answer.plan[c.REASON] != 0 or not lake.exists(AUTHORITIES.name):
@@ -74,29 +70,28 @@ def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
     records = [x for x in rows if x[c.SNAPSHOT_ID] == put.snapshot_id]
     if not records:
         return ""
-    name, why = _checked(lake, put, answer)
+    name, why = _authority_object(lake, put, answer)
     profiles = _profiles_text(put_authority(records, name))
     return f"put authority is checked on {name}, {why}: {profiles}"
 
 
-def _checked(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
-    """The name whose profiles count, and why that."""
+def _authority_object(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
+    """Return the object on which MQ checks put authority, and the reason as text."""
     is_named = put.object_qmgr not in ("", put.qmgr)
-    if not is_named and _is_defined(lake, put):
+    if not is_named and _defines_queue(lake, put):
         return put.object_name, f"which {put.qmgr} defines"
     if answer.plan[c.KIND] == PlanKind.LOCAL:
         return answer.plan[c.RESOLVED_OBJECT], "a local queue"
     if answer.plan[c.KIND] == PlanKind.XMITQ:
-        return answer.plan[
-            c.XMITQ
-        ], f"the transmission queue to {put.object_qmgr or put.object_name}"
+        target = put.object_qmgr or put.object_name
+        return answer.plan[c.XMITQ], f"the transmission queue to {target}"
     if is_named:
         return SCTQ, f"because {put.qmgr} has no local definition for {put.object_qmgr}"
     return SCTQ, f"because {put.qmgr} has no local definition of the queue"
 
 
-def _is_defined(lake: TableSource, put: Request) -> bool:
-    """Whether the queue manager has a queue of that name; an alias of a queue manager is none."""
+def _defines_queue(lake: TableSource, put: Request) -> bool:
+    """Return whether the sender defines the queue. A queue manager alias does not count."""
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
     own = (
         (F.col(c.QMGR) == put.qmgr)
@@ -108,7 +103,7 @@ def _is_defined(lake: TableSource, put: Request) -> bool:
 
 
 def _profiles_text(puts: Sequence[PutPermission]) -> str:
-    """The profiles that decide, each with those whom it lets put and whom it does not."""
+    """Describe which users and groups each matching profile allows or forbids to put."""
     by_profile: dict[tuple[str, bool], list[str]] = {}
     for put in puts:
         who = f"{put.entity_type.lower()} {put.entity}"
@@ -120,13 +115,7 @@ def _profiles_text(puts: Sequence[PutPermission]) -> str:
     return "; ".join(parts) or "no profile matches, so only administrators can put"
 
 
-# MERGED stays:
-# Why a publication stays where it is published: a note of an explanation.
-#
-# Source: SEMANTICS 9, P17, P18, P38, P39.
-
-
-_ASKED: Final = StructType(
+_PUBLICATION_SCHEMA: Final = StructType(
     [
         StructField(c.PLAN_ID, LongType()),
         *(StructField(VIEWER if x == c.QMGR else x, StringType()) for x in REQUEST),
@@ -135,13 +124,9 @@ _ASKED: Final = StructType(
 
 
 def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition: Edition) -> str:
-    """Say why a publication stays on its queue manager; '' where it does not, and for queues.
+    """Explain why a publication stays on its queue manager; "" if it leaves, or for a queue.
 
-    Args:
-        put: the put.
-        answer: what it comes to.
-        topology: of the snapshot.
-        edition: of SEMANTICS.
+    Source: SEMANTICS 9, P17, P18, P38, P39.
     """
     string = topic_string(answer.plan)
     if string is None or answer.plan[c.KIND] != PlanKind.LOCAL or answer.plan[c.REASON] != 0:
@@ -150,29 +135,31 @@ def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition:
         put = Request(put.snapshot_id, put.qmgr, ObjectType.TOPIC.value, string)
     if edition != Edition.FIRST and put.scope == Reach.QMGR:
         return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
-    publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _ASKED)
-    known = viewers(publication.select(*VIEW_KEY), topology)
+    publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
+    views = viewers(publication.select(*VIEW_KEY), topology)
     if edition != Edition.FIRST and put.via == Via.LOCAL:
-        note = _scope(put, publication, known, topology)
+        note = _pubscope_note(put, publication, views, topology)
         if note:
             return note
-    return _no_way(put, matching_topics(published(publication), known, topology).collect())
+    return _no_route_note(put, matching_topics(published(publication), views, topology).collect())
 
 
-def _scope(put: Request, publication: DataFrame, known: DataFrame, topology: TopologyFrames) -> str:
-    """Which topic object keeps it; '' = none does."""
+def _pubscope_note(
+    put: Request, publication: DataFrame, views: DataFrame, topology: TopologyFrames
+) -> str:
+    """Name the topic object whose PUBSCOPE(QMGR) keeps a publication local; "" if none does."""
     strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
-    rows = scopes_with_origin(strings, known, topology, c.PUB_SCOPE).collect()
+    rows = scopes_with_origin(strings, views, topology, c.PUB_SCOPE).collect()
     if not rows or rows[0][REACH] != Reach.QMGR:
         return ""
     return (
-        f"topic {_named(rows[0])} has PUBSCOPE(QMGR): only subscribers on {put.qmgr} receive the "
-        "publication"
+        f"topic {_topic_text(rows[0])} has PUBSCOPE(QMGR): only subscribers on {put.qmgr} "
+        "receive the publication"
     )
 
 
-def _no_way(put: Request, topics: Sequence[SparkRow]) -> str:
-    """Why no queue manager gets a copy, though no scope keeps it."""
+def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
+    """Explain why no other queue manager gets a publication although its scope is ALL."""
     topics = [x for x in topics if x["is_shared"]]
     if not topics:
         return f"{put.qmgr}'s clusters have no topic object at or above {put.object_name}"
@@ -187,19 +174,13 @@ def _no_way(put: Request, topics: Sequence[SparkRow]) -> str:
     return f"{put.qmgr} is itself a topic host of {topic}, so it does not choose one"
 
 
-def _named(row: SparkRow) -> str:
+def _topic_text(row: SparkRow) -> str:
+    """Format a topic object with its queue manager and cluster."""
     where = f"in cluster {row[c.CLUSTER]}" if row[c.CLUSTER] else "not shared"
     return f"{row[c.TOPIC]} on {row[c.QMGR]} ({where})"
 
 
-# MERGED caveats:
-# What a user should know before relying on a plan: doubts from the snapshot, and surprises.
-#
-# Each function in `_CHECKS` looks at one planned put and yields caveats. `explain` runs them on its
-# put, and `trace` on every hop.
-
-
-_MOST_HOSTS: Final = 20
+_MAX_HOSTS: Final = 20
 """With more destinations, their own repository channels are left to `clwl lint`."""
 
 
@@ -228,14 +209,15 @@ def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
 
 
 def _remote_routes(put: PlannedPut) -> list[Row]:
-    """The candidates that messages are sent to over a channel."""
+    """Return the candidates to which the put sends messages over a channel."""
     taken = {(x[c.DEST_QMGR], x[c.CHANNEL], x[c.CLUSTER]) for x in put.routes if not x[c.IS_LOCAL]}
     return [
         x for x in put.candidates if (x[c.DEST_QMGR], x[c.CHANNEL], x[c.CHANNEL_CLUSTER]) in taken
     ]
 
 
-def _sender_repositories(put: PlannedPut) -> Iterator[Finding]:
+def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the sender has no working channel to a full repository."""
     clusters = {x[c.CHANNEL_CLUSTER] for x in put.candidates if not x[c.IS_LOCAL]}
     if put.is_delivery or not (clusters or put.misses_in_cluster):
         return
@@ -251,9 +233,10 @@ def _sender_repositories(put: PlannedPut) -> Iterator[Finding]:
             )
 
 
-def _host_repositories(put: PlannedPut) -> Iterator[Finding]:
+def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
+    """Warn of destinations that may never have reached a full repository."""
     hosts = {(x[c.DEST_QMGR], x[c.CHANNEL_CLUSTER]) for x in _remote_routes(put)}
-    if not 0 < len(hosts) <= _MOST_HOSTS:
+    if not 0 < len(hosts) <= _MAX_HOSTS:
         return
     if any(put.index.held(x.name) is None for x in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
         return  # It would take several queries per host.
@@ -271,7 +254,8 @@ def _host_repositories(put: PlannedPut) -> Iterator[Finding]:
             )
 
 
-def _channel_status(put: PlannedPut) -> Iterator[Finding]:
+def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
+    """Report unknown channel statuses, and routes whose channel is down."""
     routes = _remote_routes(put)
     if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
         yield _caveat(
@@ -287,7 +271,8 @@ def _channel_status(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _suspended(put: PlannedPut) -> Iterator[Finding]:
+def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the put goes to a suspended queue manager because no other is left."""
     hosts = {x[c.DEST_QMGR] for x in _remote_routes(put) if x[c.SUSPENDED]}
     if hosts:
         yield _caveat(
@@ -298,7 +283,8 @@ def _suspended(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _not_candidates(put: PlannedPut) -> Iterator[Finding]:
+def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
+    """Explain why some instances of the queue are not candidates for the put."""
     if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAMES:
         return
     is_choice = put.plan[c.KIND] == PlanKind.QUEUE and bool(put.candidates)
@@ -313,8 +299,9 @@ def _not_candidates(put: PlannedPut) -> Iterator[Finding]:
                 )
 
 
-def _other_case(put: PlannedPut) -> Iterator[Finding]:
-    for kind, name, rows in _similar(put):
+def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
+    """Report objects whose names differ from the put's names only in letter case."""
+    for kind, name, rows in _names_in_any_case(put):
         for other in sorted({x[1] for x in rows} - {name}):
             hosts = listed(x[0] for x in rows if x[1] == other and x[0] != other)
             yield _caveat(
@@ -325,8 +312,8 @@ def _other_case(put: PlannedPut) -> Iterator[Finding]:
             )
 
 
-def _similar(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]]:
-    """Yield (kind of object, name, [(owner, name in any case)]) for the names that matter."""
+def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]]:
+    """Yield (kind of object, name, [(owner, name in any case)]) for each name that a put uses."""
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
         for string in _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else ():
             topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
@@ -348,7 +335,8 @@ def _similar(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]
         yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, qmgr)]
 
 
-def _blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
+def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
+    """Report topic objects whose WILDCARD(BLOCK) hides the publication from some subscribers."""
     for topic in () if put.reason else _topics_above(put):
         if topic[c.WILDCARD] == WildcardOperation.BLOCK and topic[c.TOPICSTR]:
             yield _caveat(
@@ -358,7 +346,8 @@ def _blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
             )
 
 
-def _all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
+def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
+    """Note that MQ may return 2051 instead of 2268 when every instance is PUT(DISABLED)."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED and not put.is_publication:
         yield _caveat(
             put,
@@ -367,7 +356,8 @@ def _all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
+def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the answer depends on queues that the snapshot may not contain."""
     is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
     partial = (
         f"the snapshot may not have all queues of {put.qmgr}"
@@ -386,7 +376,8 @@ def _incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
+def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if messages may use intra-group queuing instead of a channel."""
     own = put.index.qmgr(put.qmgr)
     if put.reason or not (own.get(c.IGQ) and own[c.QSGNAME]):
         return
@@ -405,7 +396,8 @@ def _intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _local_queue(put: PlannedPut) -> Iterator[Finding]:
+def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
+    """Report a local target that is a model queue or a streaming queue."""
     is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(x[c.IS_LOCAL] for x in put.routes)
     queue = put.own(put.name) if is_local and not (put.reason or put.is_publication) else None
     if queue is None:
@@ -422,23 +414,24 @@ def _local_queue(put: PlannedPut) -> Iterator[Finding]:
         )
 
 
-def _unmodelled(put: PlannedPut) -> Iterator[Finding]:
-    """Attributes that routing does not model, of the objects on the path."""
+def _check_unmodelled_attributes(put: PlannedPut) -> Iterator[Finding]:
+    """Warn of attributes on the put's objects that routing does not model."""
     if not put.index.caveats:
         return
-    objects = {*_objects(put)}
+    objects = {*_involved_objects(put)}
     caveats = [
         x
         for qmgr in sorted({qmgr for qmgr, _, _ in objects})
         for x in put.index.caveats.get(qmgr, ())
-        if _is_relevant(put, x)
+        if _caveat_applies(put, x)
     ]
     kind = ObjectType.TOPIC if put.is_publication else ObjectType.QUEUE
     for text in caveats_for(caveats, objects, kind):
         yield _caveat(put, text.removesuffix("."), is_warning=True)
 
 
-def _is_relevant(put: PlannedPut, caveat: Caveat) -> bool:
+def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
+    """Return whether an unmodelled attribute can affect the put."""
     if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
         return True
     # The other attributes of a queue manager act on the choices that it makes itself.
@@ -446,7 +439,7 @@ def _is_relevant(put: PlannedPut, caveat: Caveat) -> bool:
     return caveat.qmgr == put.qmgr and (bool(put.candidates) or not is_exit)
 
 
-def _objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
+def _involved_objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
     """Yield (queue manager, kind, name) of the objects that a put involves."""
     yield put.qmgr, "QMGR", put.qmgr
     xmitqs = [x[c.XMITQ] for x in (put.plan, *put.routes) if x[c.XMITQ]]
@@ -465,14 +458,14 @@ def _objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
 
 
 def _topics_above(put: PlannedPut) -> list[Row]:
-    """The sender's own and its clusters' topic objects at and above the published string."""
+    """Return the topic objects that the sender sees at and above the published topic string."""
     topics = put.index.lookup(TOPICS, c.TOPICSTR, _topic_levels(put))
     clusters = put.index.clusters(put.qmgr)
     return [x for x in topics if x[c.QMGR] == put.qmgr or x[c.CLUSTER] in clusters]
 
 
 def _topic_levels(put: PlannedPut) -> list[str]:
-    """The topic string of a publication and its ancestors."""
+    """Return a publication's topic string and all of its ancestors."""
     string = topic_string(put.plan)
     return [] if string is None else [*accumulate(string.split("/"), "{}/{}".format)]
 
@@ -485,20 +478,20 @@ def sender_channels(put: PlannedPut) -> list[str]:
 
 
 OBJECT_CHECKS: Final[tuple[Check, ...]] = (
-    _incomplete_queues,
-    _intra_group_queuing,
-    _local_queue,
-    _unmodelled,
+    _check_incomplete_queues,
+    _check_intra_group_queuing,
+    _check_local_queue,
+    _check_unmodelled_attributes,
 )
 """The checks that still matter for a message whose route is already chosen."""
 _CHECKS: Final[tuple[Check, ...]] = (
-    _sender_repositories,
-    _host_repositories,
-    _channel_status,
-    _suspended,
-    _not_candidates,
-    _other_case,
-    _blocked_wildcards,
-    _all_put_disabled,
+    _check_sender_repositories,
+    _check_host_repositories,
+    _check_channel_status,
+    _check_suspended,
+    _check_excluded_instances,
+    _check_letter_case,
+    _check_blocked_wildcards,
+    _check_all_put_disabled,
     *OBJECT_CHECKS,
 )

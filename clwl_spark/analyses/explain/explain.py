@@ -1,4 +1,11 @@
-"""Explain one put: its candidates, its routes and their shares."""
+"""Explain one put: its candidates, its routes and their shares.
+
+A long-lived process keeps snapshots and plans in a `PlanCache`. Planning thousands of puts takes
+little longer than planning one, so the first question about a small snapshot also plans all of
+its entry points.
+
+Source: SEMANTICS 1 to 5 and 7, P33, R4; CONTRACT, "JSON of a few commands".
+"""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -60,36 +67,24 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED request:
-# One request explained: every candidate with its verdict, the routes and their shares.
-#
-# Source: SEMANTICS 1 to 5 and 7, P33, R4; CONTRACT, "JSON of a few commands".
-
-
 _LAST_HISTORY: Final = "the history after the last routed batch"
-_MOST_SENDERS: Final = 500
-_VIEWED: Final = ("cluster_channels", "queues", "topics")
-_SENT_BY: Final = (StructField(c.QMGR, StringType()), StructField(c.CLWLMRUC, LongType()))
+_MAX_CACHED_SENDERS: Final = 500
+_VIEW_TABLES: Final = ("cluster_channels", "queues", "topics")
+_SENDER_FIELDS: Final = (StructField(c.QMGR, StringType()), StructField(c.CLWLMRUC, LongType()))
 
 
 @dataclass(frozen=True, slots=True)
 class ExplainRequest:
-    """Who puts to what.
+    """The put to explain, and the snapshot and rules to use.
 
     Attributes:
-        qmgr: queue manager where the message is put.
-        object_name: queue name, or topic string.
-        object_qmgr: object queue manager; blank = none named.
-        object_type: QUEUE or TOPIC.
-        snapshot_id: which snapshot, whatever its status; default the last valid one.
-        via: LOCAL = put by an application, CLUSTER = received over a cluster channel.
-        scope: of a publication: ALL, or QMGR = it stays on the queue manager.
-        bind: option of the open; it says when the choice is made, not what it chooses from.
-        semantics: which order of the rules, and how names are looked up.
-        exit_function: the cluster workload exit.
-        empty_history: show rule 15 as of a history without choices, not as of that after the last
-            routed batch.
-        length: of the message in bytes; 0 = MAXMSGL is not checked.
+        object_name: a queue name or a topic string.
+        snapshot_id: any snapshot, even a quarantined one; None for the latest valid one.
+        via: LOCAL if an application puts the message, CLUSTER if it arrives over a cluster channel.
+        scope: ALL, or QMGR to keep a publication on its queue manager.
+        bind: decides when the choice is made, but not what it chooses from.
+        empty_history: apply rule 15 to an empty history, not to that of the last routed batch.
+        length: the message length in bytes; 0 skips the MAXMSGL checks.
     """
 
     qmgr: str
@@ -108,19 +103,15 @@ class ExplainRequest:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The answer to a request.
+    """Where a put goes, and why each other candidate is eliminated.
 
     Attributes:
-        request: what was asked.
         plan: the columns of `tables.ROUTE_PLANS`.
         candidates: the columns of `tables.ROUTE_CANDIDATES` and `why`, in route order.
-        routes: in route order, copies of a publication one after the other; a local route has
-            the channel and cluster of its CLUSRCVR and no transmission queue.
+        routes: in route order, and copy by copy for a publication. A local route has the channel
+            and cluster of its CLUSRCVR, and no transmission queue.
         flow: how the messages end, after all hops.
-        warnings: what makes the answer less useful than it looks.
-        notes: what it rests on: a view, a first open, a history, a scope.
-        view: by table, whose view of others' objects counts: that of the queue manager that puts,
-            or everybody's, `*`.
+        view: by table, whose view of remote objects is used: the sender's, or the default `*`.
         causes: why the put fails, or why some of its routes do.
         misses_in_cluster: the put fails on a name that the full repositories could have supplied.
         readers: the queue instances that the routes lead to, and whether anything reads them.
@@ -151,7 +142,7 @@ class Explanation:
         return unread_share(self.readers)
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl explain --json`."""
+        """Return the document of `clwl explain --json`."""
         return {
             **self.assessment.to_json(),
             **self.flow.to_json(),
@@ -170,16 +161,16 @@ class Explanation:
 
 @dataclass(frozen=True, slots=True)
 class SenderDetails:
-    """What an explanation tells of the queue manager that puts, beyond the plan.
+    """Facts about the putting queue manager that the plan does not contain.
 
     Attributes:
-        reset_epoch: resets of its history that routing knows of, up to the snapshot.
-        is_defined: the snapshot has rows of its own definitions.
-        asks: the full repositories that it asks for what its own view lacks; itself if it is one.
+        reset_epoch: the number of known resets of its history, up to the snapshot.
+        is_defined: the snapshot contains its own definitions.
+        asks: the full repositories that it asks about unknown names; itself if it is one.
         view: as in `Explanation`.
-        authority: which profiles decide whether the put may be made; '' = not known.
-        partly: tables of which its view counts though it is not whole.
-        stays: why the publication stays on it; '' = it does not, or a queue is put to.
+        authority: the result of `authority_note`.
+        partly: the tables for which its own view is used although it is incomplete.
+        stays: the result of `local_publication_note`.
     """
 
     reset_epoch: int
@@ -192,29 +183,25 @@ class SenderDetails:
 
 
 def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
-    """Explain where a request's messages go.
-
-    Args:
-        lake: with topology; routing need not have run.
-        request: the request.
+    """Explain where a put's messages go. The lake need not have been routed.
 
     Raises:
-        MissingSnapshotError: no such snapshot, or no valid one.
-        MissingLakeError: the lake has no snapshots at all.
-        UsageError: an unknown word in the request.
+        MissingSnapshotError: the snapshot does not exist, or none is valid.
+        MissingLakeError: the lake has no snapshots.
+        UsageError: an option of the request is invalid.
     """
     check_words(words_of(request))
     catalog = snapshot_catalog(lake)
     network = network_of(lake, catalog.chosen(request.snapshot_id))
-    ladder = RuleSet(request.semantics, request.exit_function)
-    return explain_on(Paths(network, ladder), catalog, request)
+    rules = RuleSet(request.semantics, request.exit_function)
+    return explain_on(Paths(network, rules), catalog, request)
 
 
 def explain_on(paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest) -> Explanation:
     """Explain a request with the snapshot, rules and plans of a path engine."""
     snapshot = paths.network.snapshot
     put = put_of(request, snapshot.snapshot_id)
-    if _is_forwarded(put):
+    if _is_forwarded_publication(put):
         answer = planned([put], snapshot.topology_for([put]), paths.ladder)[put]
     else:
         answer = paths.plans_of([put])[put]
@@ -226,15 +213,15 @@ def _sender_details(
 ) -> SenderDetails:
     """Look up the sender. The snapshot keeps the results of queries for later explanations."""
     snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
-    recent = snapshot.memo.get("senders", lambda: Memo(_MOST_SENDERS))
+    recent = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
     topology = snapshot.topology_for([put])
 
     def of_qmgr() -> tuple[int, dict[str, str], tuple[str, ...]]:
         has_view = (
             snapshot.names(x, c.QMGR, lambda col: among(col(c.OBSERVER), [qmgr])) - {qmgr}
-            for x in _VIEWED
+            for x in _VIEW_TABLES
         )
-        view = dict.fromkeys(_VIEWED, EVERYBODY)
+        view = dict.fromkeys(_VIEW_TABLES, EVERYBODY)
         if any(has_view):
             view = observers_of(qmgr, snapshot_id, topology)
         epoch = reset_epoch(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
@@ -253,15 +240,15 @@ def _sender_details(
     )
 
 
-def _is_forwarded(put: Request) -> bool:
-    """Whether the path engine reads the object queue manager as a publication's origin."""
+def _is_forwarded_publication(put: Request) -> bool:
+    """Return whether the put is a publication that names the queue manager it came from."""
     return put.object_type == ObjectType.TOPIC and bool(put.object_qmgr)
 
 
 def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
-    """What the request comes to, with rule 15 as its queue manager's history has it.
+    """Mark the candidates that rule 15 (CLWLMRUC) eliminates, given the sender's history.
 
-    Routes and their shares in the long run stay as they are.
+    The routes and their long-run shares do not change.
 
     Source: SEMANTICS R4.
     """
@@ -275,16 +262,16 @@ def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPla
     if request.empty_history:
         history = frame_from_rows(lake.spark, [], BALANCE_HISTORY.schema)
     rows = [{**x, c.QMGR: request.qmgr, c.CLWLMRUC: limit} for x in answer.candidates]
-    types = StructType([*ROUTE_CANDIDATES.schema, *_SENT_BY])
-    shown = keep_most_recently_used(frame_from_rows(lake.spark, rows, types), history)
-    candidates = [row.asDict() for row in shown.select(*ROUTE_CANDIDATES.names).collect()]
+    types = StructType([*ROUTE_CANDIDATES.schema, *_SENDER_FIELDS])
+    marked = keep_most_recently_used(frame_from_rows(lake.spark, rows, types), history)
+    candidates = [row.asDict() for row in marked.select(*ROUTE_CANDIDATES.names).collect()]
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
 def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
-    """The full repositories that tell of what a plan found by a first open; [] = it had none.
+    """Return the full repositories that answer a plan's first open; empty if it has none.
 
-    A full repository of the clusters that it is found in asks nobody: it is its own.
+    A sender that is a full repository of all the relevant clusters answers itself.
     """
     plan, found_in = answer.plan, {x[c.INSTANCE_CLUSTER] for x in answer.candidates}
     if not plan[c.FIRST_OPEN]:
@@ -297,26 +284,18 @@ def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
 def explained(
     request: ExplainRequest, answer: PutPlan, sender: SenderDetails, paths: Paths
 ) -> Explanation:
-    """The explanation of a request that is planned.
-
-    Args:
-        request: the request.
-        answer: what it comes to.
-        sender: of the request; `is_defined` counts only where the plan's reason is not 0, `asks`
-            only where the plan has a first open.
-        paths: of the request's snapshot.
-    """
-    index, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
+    """Combine a put's plan with its flow, notes, warnings, causes and readers."""
+    snapshot, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
     flow = paths.flow(Put.of(key, str(request.bind), request.length))
     answer = as_history_stands(paths.network.snapshot, request, answer)
     plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
     whys = reasons_why(answer.candidates, request.qmgr, request.via, request.semantics.algorithm)
-    put = PlannedPut(index, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
+    put = PlannedPut(snapshot, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
     notes, warnings = caveats_of([put])
     warnings += _later_failures(flow)
     readers = readers_of(put)
     warnings += reader_warnings(readers)
-    notes += reader_notes(index, readers)
+    notes += reader_notes(snapshot, readers)
     return Explanation(
         request=request,
         plan={name: plan[name] for name in ROUTE_PLANS.names},
@@ -326,8 +305,8 @@ def explained(
         ],
         routes=[{**x} for x in answer.routes],  # Callers may modify them; the plan is cached.
         flow=flow,
-        warnings=[*_warnings(request.qmgr, plan, sender), *warnings],
-        notes=[*_notes(request, answer, sender), *notes],
+        warnings=[*_undefined_sender_warnings(request.qmgr, plan, sender), *warnings],
+        notes=[*_assumption_notes(request, answer, sender), *notes],
         view=sender.view,
         causes=causes_of(put),
         misses_in_cluster=sender.is_defined and put.misses_in_cluster,
@@ -336,37 +315,30 @@ def explained(
     )
 
 
-_WORDS: Final[Mapping[str, type[StrEnum]]] = {
+_ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
     "object_type": ObjectType,
     "via": Via,
     "bind": Bind,
     "scope": Reach,
 }
-"""What each word of a put may be."""
+"""The options of a put that take one of a fixed set of values."""
 
 
 def words_of(request: ExplainRequest) -> dict[str, str]:
-    """The words of a request, by their names."""
-    return {name: getattr(request, name) for name in _WORDS}
+    """Return a request's object_type, via, bind and scope, by name."""
+    return {name: getattr(request, name) for name in _ENUM_OPTIONS}
 
 
 def check_words(given: Mapping[str, str]) -> None:
-    """Refuse unknown words of a put.
-
-    Args:
-        given: by their names: object_type, via, bind, scope.
-
-    Raises:
-        UsageError: one is unknown.
-    """
-    for name, word in given.items():
-        known = [x.value for x in _WORDS[name]]
-        if word not in known:
-            raise UsageError(f"invalid {name} '{word}': use one of {', '.join(known)}")
+    """Raise UsageError if a value of object_type, via, bind or scope is invalid."""
+    for name, value in given.items():
+        allowed = [x.value for x in _ENUM_OPTIONS[name]]
+        if value not in allowed:
+            raise UsageError(f"invalid {name} '{value}': use one of {', '.join(allowed)}")
 
 
 def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
-    """What stands for a request in a snapshot."""
+    """Convert an `ExplainRequest` to the request that is planned in a snapshot."""
     is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
         snapshot_id,
@@ -380,24 +352,24 @@ def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
 
 
 def reset_epoch(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
-    """Resets of the queue manager's history that routing knows of, within valid snapshots."""
+    """Count the recorded resets of a queue manager's history between consecutive snapshots."""
     pairs = neighbours(snapshot_ids)
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
     )
-    known = {(row[0], row[1]) for row in resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()}
-    return len(known.intersection(pairs))
+    recorded = {(row[0], row[1]) for row in resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()}
+    return len(recorded.intersection(pairs))
 
 
-def _warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
-    """What makes the answer less useful than it looks."""
+def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
+    """Warn if the put fails and the snapshot has no definitions of its queue manager."""
     if plan[c.REASON] == 0 or sender.is_defined:
         return []
-    words = (
+    text = (
         f"snapshot {plan[c.SNAPSHOT_ID]} has no definitions of queue manager {qmgr}. Check the "
         "name (names are case-sensitive), or ingest its definitions"
     )
-    return [words]
+    return [text]
 
 
 def _later_failures(flow: Flow) -> list[str]:
@@ -407,7 +379,7 @@ def _later_failures(flow: Flow) -> list[str]:
 
 
 def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
-    """What comes of a first open; what is in other clusters makes no name known (P35)."""
+    """Describe the result of looking up a new name. Other clusters cannot supply it (P35)."""
     if plan[c.REASON] in UNKNOWN_NAMES:
         return f"the lookup fails, because it is only in clusters that {request.qmgr} is not in"
     if sender.asks:
@@ -415,8 +387,8 @@ def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails
     return "no full repository can answer, so this result uses other queue managers' definitions"
 
 
-def _first_open(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
-    """Why a name counts that the sender's own view lacks."""
+def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
+    """Explain why the plan uses a name that is missing from the sender's own view."""
     if [*sender.asks] == [request.qmgr]:
         return (
             f"{request.qmgr} is a full repository, but its DISPLAY output was filtered or covers "
@@ -428,12 +400,12 @@ def _first_open(request: ExplainRequest, name: str, plan: Row, sender: SenderDet
     )
 
 
-def _notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
-    """What the answer rests on."""
+def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
+    """Return notes on what the answer relies on: first open, scope, history, view, authority."""
     plan, notes = answer.plan, []
     if plan[c.FIRST_OPEN]:
         name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
-        notes.append(f"first open: {_first_open(request, name, plan, sender)}")
+        notes.append(f"first open: {_first_open_note(request, name, plan, sender)}")
     if sender.stays:
         notes.append(sender.stays)
     if any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in answer.candidates):
@@ -441,23 +413,17 @@ def _notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> l
         notes.append(
             f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
         )
-    own = [x.replace("_", " ") for x, observer in sender.view.items() if observer == request.qmgr]
-    shown = f"remote {' and '.join(own)} come from {request.qmgr}'s own DISPLAY output"
+    tables = [
+        x.replace("_", " ") for x, observer in sender.view.items() if observer == request.qmgr
+    ]
+    displayed = f"remote {' and '.join(tables)} come from {request.qmgr}'s own DISPLAY output"
     if sender.partly:
-        shown += f", which is incomplete for {' and '.join(sender.partly).replace('_', ' ')}"
+        displayed += f", which is incomplete for {' and '.join(sender.partly).replace('_', ' ')}"
     defined = f"{request.qmgr} is assumed to know every object defined in its clusters"
-    notes.append(f"cluster view: {shown if own else defined}")
+    notes.append(f"cluster view: {displayed if tables else defined}")
     if sender.authority:
         notes.append(sender.authority)
     return notes
-
-
-# MERGED plan_cache:
-# Fast explanations in a long-lived process, from snapshots and plans that are kept in memory.
-#
-# Planning thousands of puts takes little longer than planning one. So the first question about a
-# small snapshot also plans all of its entry points. Any other put is planned when it is asked
-# about.
 
 
 MOST_KNOWN: Final = 200_000
@@ -469,9 +435,12 @@ MOST_AHEAD: Final = 5_000
 MOST_PLANS: Final = 100_000
 """A path engine with more plans is replaced, which bounds its memory."""
 
-_GUESSED_AT_ONCE: Final = 1_000
-_MOST_SNAPSHOTS: Final = 4
-_READ: Final = (*(x.name for x in (SNAPSHOTS, SNAPSHOT_CHANGES, SNAPSHOT_RESETS)), *CONTENT)
+_LOOKAHEAD_BATCH: Final = 1_000
+_MAX_CACHED_SNAPSHOTS: Final = 4
+_CACHED_TABLES: Final = (
+    *(x.name for x in (SNAPSHOTS, SNAPSHOT_CHANGES, SNAPSHOT_RESETS)),
+    *CONTENT,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -479,7 +448,7 @@ class LakeVersion:
     """A lake's list of snapshots, and its recently used snapshots, at one version of its tables."""
 
     catalog: SnapshotCatalog
-    snapshots: Memo = field(default_factory=lambda: Memo(_MOST_SNAPSHOTS))
+    snapshots: Memo = field(default_factory=lambda: Memo(_MAX_CACHED_SNAPSHOTS))
 
     def snapshot(self, lake: TableSource, name: str | None) -> Snapshot:
         """Return the snapshot of that name, or the latest valid one."""
@@ -489,13 +458,13 @@ class LakeVersion:
 
 @dataclass(frozen=True, slots=True)
 class PlanCache:
-    """What has been read and planned of one lake. Several threads can use it at once."""
+    """The cached snapshots and plans of one lake. Several threads can use it at once."""
 
     _latest: Memo = field(default_factory=lambda: Memo(1))
 
     def current(self, lake: TableSource) -> LakeVersion | None:
         """Return the cache for the lake as it is now; None if only Spark can read its versions."""
-        versions = states_of(lake, _READ)
+        versions = states_of(lake, _CACHED_TABLES)
         if versions is None:
             return None
         return self._latest.get(versions, lambda: LakeVersion(snapshot_catalog(lake)))
@@ -506,11 +475,6 @@ def explain_by(plan_cache: PlanCache, lake: TableSource, request: ExplainRequest
 
     A request with a workload exit is never cached, because an exit may answer differently each
     time.
-
-    Raises:
-        MissingSnapshotError: no such snapshot, or no valid one.
-        MissingLakeError: the lake has no snapshots at all.
-        UsageError: an option of the request is invalid.
     """
     check_words(words_of(request))
     version = None if request.exit_function else plan_cache.current(lake)
@@ -550,6 +514,6 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
     if not 0 < len(puts) <= MOST_AHEAD:
         return {}
     first = [*requests, *(x.request(snapshot.snapshot_id) for x in puts)]
-    parts = (first[at : at + _GUESSED_AT_ONCE] for at in range(0, len(first), _GUESSED_AT_ONCE))
+    parts = (first[at : at + _LOOKAHEAD_BATCH] for at in range(0, len(first), _LOOKAHEAD_BATCH))
     paths.plans_of([x for part in parts for x in with_later_hops(network, part)])
     return paths.plans

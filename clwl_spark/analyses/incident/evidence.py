@@ -1,4 +1,4 @@
-"""Count an object's messages around a time, and find the changes on their paths."""
+"""Count an object's messages around an incident, and find the changes on their paths."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -35,10 +35,6 @@ from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, OUTCOMES, QUEUES, ROUTE_
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import FIRST_PLAN_ID
 
-# MERGED message_counts:
-# The messages of an object around a moment, counted, and what of them waits.
-
-
 Asked = tuple[str, str, str, str, str]
 """Queue manager, object type, object name, object queue manager and via of a put."""
 
@@ -48,20 +44,20 @@ _IS_AFTER: Final = "is_after"
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """The time that is looked at, in microseconds: as long before the moment as after it."""
+    """The period of an incident, in microseconds. It is compared with an equal one before it."""
 
     since: int
     until: int
 
     @property
     def start(self) -> int:
-        """Where the time before begins."""
+        """The start of the comparison period before `since`."""
         return self.since - (self.until - self.since)
 
 
 @dataclass(frozen=True, slots=True)
 class WayCount:
-    """Messages that took one way."""
+    """The number of a request's messages that took one route, before or during the incident."""
 
     asked: Asked
     dest_qmgr: str
@@ -74,12 +70,12 @@ class WayCount:
 
 @dataclass(frozen=True, slots=True)
 class WhichPuts:
-    """The messages that are looked at.
+    """Selects the messages that an incident is about.
 
     Attributes:
-        object_name: as it is put to, or as an alias leads to it.
-        qmgr: only those put there; None = anywhere.
-        object_type: QUEUE or TOPIC, only those put to such objects; None = to any.
+        object_name: the name that is put to, or that an alias resolves to.
+        qmgr: the putting queue manager; None for any.
+        object_type: QUEUE or TOPIC; None for both.
         aliases: other names that can lead to the object on a later hop.
     """
 
@@ -116,11 +112,11 @@ def places(lake: Lake, requests: Mapping[Asked, int], span: Span) -> dict[Put, f
     for qmgr, name, object_qmgr, *option in rows.collect():
         options[qmgr, name, object_qmgr or ""].append(option)
     found: dict[Put, float] = defaultdict(float)
-    for asked, messages in requests.items():
-        own = options.get((asked[0], *asked[2:4]), [[Bind.AS_Q_DEF.value, 0, 1]])
-        for word, length, count in own:
-            put = Put.of(Request("", *asked), word, length or 0)
-            found[put] += messages * count / sum(x[2] for x in own)
+    for request, messages in requests.items():
+        in_use = options.get((request[0], *request[2:4]), [[Bind.AS_Q_DEF.value, 0, 1]])
+        for bind_option, length, count in in_use:
+            put = Put.of(Request("", *request), bind_option, length or 0)
+            found[put] += messages * count / sum(x[2] for x in in_use)
     return dict(sorted(found.items()))
 
 
@@ -134,22 +130,16 @@ def in_period(lake: Lake, requests: Collection[Asked], span: Span) -> Column:
 
 
 def last_put(lake: Lake, puts: WhichPuts) -> int | None:
-    """When the object's last message was put anywhere, in microseconds; None = there is none."""
-    outcomes = _outcomes_of(lake, puts)
+    """Return the time of the object's last message in microseconds, or None if there is none."""
+    outcomes = _object_outcomes(lake, puts)
     last: int | None = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
     return last
 
 
 def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
-    """The object's messages by their ways, before and after the moment.
-
-    Args:
-        lake: routed, or not yet.
-        puts: which.
-        span: the time.
-    """
+    """Count the object's messages by request and route, before and during the incident."""
     put_at = F.unix_micros(c.PUT_TIME)
-    rows = _outcomes_of(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
+    rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
     keys = [*ASKED, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
@@ -168,21 +158,22 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
     ]
 
 
-def _outcomes_of(lake: Lake, puts: WhichPuts) -> DataFrame:
-    """The object's outcomes; plans say how they came, and what the alias of a failed put led to."""
+def _object_outcomes(lake: Lake, puts: WhichPuts) -> DataFrame:
+    """Read the object's outcomes. Their plans supply `via`, and the target of a failed put."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
     is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
-    telling = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
+    relevant = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
     return (
         lake.read_or_empty(OUTCOMES.name)
-        .join(F.broadcast(telling), c.PLAN_ID, "left")
+        .join(F.broadcast(relevant), c.PLAN_ID, "left")
         .fillna({c.VIA: Via.LOCAL.value})
         .withColumn(c.DEST_OBJECT, F.coalesce(c.DEST_OBJECT, c.RESOLVED_OBJECT))
-        .where(_is_of(puts))
+        .where(_is_put_to_object(puts))
     )
 
 
-def _is_of(puts: WhichPuts) -> Any:  # noqa: ANN401
+def _is_put_to_object(puts: WhichPuts) -> Column:
+    """True where an outcome was put to the selected object, or resolves to it."""
     name = F.lit(puts.object_name)
     is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
     is_named |= F.col(c.OBJECT_NAME) == name
@@ -194,17 +185,12 @@ def _is_of(puts: WhichPuts) -> Any:  # noqa: ANN401
 def down_channels(
     lake: Lake, snapshot_id: str, senders: Iterable[tuple[str, str]]
 ) -> dict[tuple[str, str], tuple[str, int]]:
-    """Status and backlog of those cluster-sender channels that are down, or have a backlog.
+    """Return the status and backlog of the (qmgr, channel) senders that are down or backed up.
 
-    Of several with one name the best status, and the sum of the backlogs (SEMANTICS P40).
-
-    Args:
-        lake: with topology.
-        snapshot_id: which says so.
-        senders: queue managers, and their channels' names.
+    Several channels with one name have their best status and their total backlog (SEMANTICS P40).
     """
-    wanted = set(senders)
-    qmgrs = sorted({qmgr for qmgr, _ in wanted})
+    selected = set(senders)
+    qmgrs = sorted({qmgr for qmgr, _ in selected})
     rows = (
         lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id])
         .where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
@@ -215,12 +201,12 @@ def down_channels(
     for row in rows.collect():
         key = (row[c.QMGR], row[c.CHANNEL])
         by_sender.setdefault(key, []).append((row[c.STATUS] or DEFAULT_STATUS, row[c.BACKLOG]))
-    all_ = {key: _together(x) for key, x in by_sender.items() if key in wanted}
-    return {key: x for key, x in all_.items() if STATUS_TIERS[x[0]] != UP or x[1]}
+    combined = {key: _combine_statuses(x) for key, x in by_sender.items() if key in selected}
+    return {key: x for key, x in combined.items() if STATUS_TIERS[x[0]] != UP or x[1]}
 
 
-def _together(channels: Sequence[tuple[str, int | None]]) -> tuple[str, int]:
-    """Status and backlog of channels of one name; of equally good ones the first by name."""
+def _combine_statuses(channels: Sequence[tuple[str, int | None]]) -> tuple[str, int]:
+    """Return the best status and the total backlog of channels that share a name."""
     best = min((x for x, _ in channels), key=lambda x: (STATUS_TIERS[x], x))
     return best, sum(x or 0 for _, x in channels)
 
@@ -232,7 +218,7 @@ def waiting(
     until: int,
     edition: Edition,
 ) -> list[WaitingMessages]:
-    """What waits for channels that are down at a moment, the most first.
+    """Count the messages that wait for the channels in `down` at `until`, largest backlog first.
 
     Source: SEMANTICS 8 ("Who waits").
     """
@@ -246,17 +232,13 @@ def waiting(
     rows = (
         left.where(F.col(PUT_AT) <= until)
         .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
-        .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_of(puts)).alias("own"))
+        .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_put_to_object(puts)).alias("own"))
     )
     backlogs = [
-        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel][0], messages, own)
-        for qmgr, channel, xmitq, messages, own in rows.collect()
+        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel][0], messages, of_object)
+        for qmgr, channel, xmitq, messages, of_object in rows.collect()
     ]
     return sorted(backlogs, key=lambda x: (-x.messages, x.qmgr, x.channel, x.xmitq or ""))
-
-
-# MERGED on_the_way:
-# Which changes of the topology are changes on the ways of an incident's puts.
 
 
 Change = Mapping[str, Any]
@@ -264,14 +246,11 @@ Change = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class WayObjects:
-    """What the ways of puts lead over.
+    """The MQ objects on the paths of an incident's puts.
 
     Attributes:
-        qmgrs: those that put, and those that messages go to.
-        channels: of the ways.
-        queues: names that are put to, that aliases lead to, and of instances.
-        topics: topic objects that publications meet.
-        subscriptions: (queue manager, name) of those whose topic string matches a publication's.
+        queues: the names that are put to, alias targets, transmission queues and instances.
+        subscriptions: (queue manager, name) of those that match a published topic string.
     """
 
     qmgrs: frozenset[str]
@@ -281,19 +260,19 @@ class WayObjects:
     subscriptions: frozenset[tuple[str, str]]
 
     def concerns(self, change: Change) -> bool:
-        """Whether a change, as `clwl diff` has it, is one of these."""
+        """Return whether a change from `clwl diff` affects one of these objects."""
         table, key = change[TABLE], change[KEY]
-        own = key.get(c.QMGR) in self.qmgrs
+        is_on_path = key.get(c.QMGR) in self.qmgrs
         if table.endswith(("_channels", "channel_status")):
-            return own and key[c.CHANNEL] in self.channels
+            return is_on_path and key[c.CHANNEL] in self.channels
         if table == "queues":
-            return own and key[c.QUEUE] in self.queues
+            return is_on_path and key[c.QUEUE] in self.queues
         if table == "topics":
             # Whose definition it is does not matter: any of them sets CLROUTE.
             return key[c.TOPIC] in self.topics
         if table == "subscriptions":
             return (key[c.QMGR], key[c.SUB_NAME]) in self.subscriptions
-        return table == "queue_managers" and own
+        return table == "queue_managers" and is_on_path
 
 
 def on_the_way(
@@ -303,44 +282,43 @@ def on_the_way(
     flows: Comparison,
     changes: Sequence[Change],
 ) -> WayObjects:
-    """What puts lead over, in either snapshot.
+    """Collect the objects that the puts pass through, before or after the incident.
 
-    Args:
-        topology: of the snapshots before and after.
-        object_name: that is asked about.
-        puts: with their ways.
-        flows: of the puts, in both snapshots.
-        changes: of the topology; subscriptions are looked at only where some are among them.
+    Subscriptions are matched only if `changes` includes one.
     """
     steps = [z for x in flows.changes for y in (x.before, x.after) for z in y.steps]
     plans = [x.hop for x in steps]
     links = [y.crossing.link for x in steps for y in x.transfers if y.crossing]
-    ways = {(y.dest_qmgr, y.channel) for x in puts for y in x.ways}
-    ways |= {(x.dest, x.channel) for x in links}
+    routes = {(y.dest_qmgr, y.channel) for x in puts for y in x.ways}
+    routes |= {(x.dest, x.channel) for x in links}
     strings = {y for x in plans if (y := topic_string(x.plan)) is not None}
-    is_asked = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
+    has_subscription = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
     return WayObjects(
-        qmgrs=frozenset({x.place.qmgr for x in plans} | {x for x, _ in ways}),
-        channels=frozenset(x for _, x in ways),
-        queues=frozenset({object_name, *(x.xmitq for x in links)}.union(*map(_queues, plans))),
+        qmgrs=frozenset({x.place.qmgr for x in plans} | {x for x, _ in routes}),
+        channels=frozenset(x for _, x in routes),
+        queues=frozenset(
+            {object_name, *(x.xmitq for x in links)}.union(*map(_resolved_names, plans))
+        ),
         topics=frozenset(
             x.plan[c.RESOLVED_OBJECT] for x in plans if x.plan[c.KIND] == PlanKind.TOPIC.value
         ),
-        subscriptions=_subscriptions(topology, strings) if is_asked else frozenset(),
+        subscriptions=_matching_subscriptions(topology, strings)
+        if has_subscription
+        else frozenset(),
     )
 
 
-def _queues(planned: Hop) -> Iterator[str]:
-    """The names that a put's resolution passes, the queue manager's among them, and instances'."""
-    for place in planned.plan[c.RESOLUTION_PATH] or ():
-        yield from place.split("@")
-    yield from (x[c.DEST_OBJECT] for x in planned.candidates)
+def _resolved_names(hop: Hop) -> Iterator[str]:
+    """Yield the queue and queue manager names in a hop's name resolution and candidates."""
+    for step in hop.plan[c.RESOLUTION_PATH] or ():
+        yield from step.split("@")
+    yield from (x[c.DEST_OBJECT] for x in hop.candidates)
 
 
-def _subscriptions(
+def _matching_subscriptions(
     topology: TopologyFrames, strings: Collection[str]
 ) -> frozenset[tuple[str, str]]:
-    """Subscriptions that match one of the topic strings."""
+    """Return (queue manager, name) of the subscriptions that match any of the topic strings."""
     if not strings:
         return frozenset()
     subs = topology.subscriptions
@@ -351,16 +329,18 @@ def _subscriptions(
     return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in matches.distinct().collect())
 
 
-# MERGED put_disabled:
-# Objects that rule 5 took away, as a command names them.
-
-
 def disabled_types(
     topology: TopologyFrames, snapshot_id: str, planned: Sequence[PutPlan]
 ) -> dict[tuple[str, str], str]:
-    """The types of queues that rule 5 takes away, by queue manager and name."""
-    gone = [(x, y) for x in planned for y in x.candidates if y[c.ELIMINATED_BY] == PUT_ENABLED]
-    disabled = {(y[c.DEST_QMGR], _name(x, y)) for x, y in gone if y[c.KIND] != PlanKind.TOPIC.value}
+    """Return the types of the queues that PUT(DISABLED) eliminates, by queue manager and name."""
+    eliminated = [
+        (x, y) for x in planned for y in x.candidates if y[c.ELIMINATED_BY] == PUT_ENABLED
+    ]
+    disabled = {
+        (y[c.DEST_QMGR], _candidate_object(x, y))
+        for x, y in eliminated
+        if y[c.KIND] != PlanKind.TOPIC.value
+    }
     if not disabled:
         return {}
     qmgrs, queues = zip(*disabled, strict=True)
@@ -376,14 +356,14 @@ def enable_command(
     """Return the command that enables puts to a candidate, or "" if its type is unknown."""
     if row is None:
         return ""
-    name = _name(side, row)
+    name = _candidate_object(side, row)
     if row[c.KIND] == PlanKind.TOPIC.value:
         return commands.alter("TOPIC", name, PUB=True)
     qtype = types.get((row[c.DEST_QMGR], name))
     return commands.alter(qtype, name, PUT=True) if qtype else ""
 
 
-def _name(side: PutPlan, row: Mapping[str, Any]) -> str:
-    """The object of a candidate: of a queue manager alias the alias, not the queue behind it."""
+def _candidate_object(side: PutPlan, row: Mapping[str, Any]) -> str:
+    """Return a candidate's object name. For a queue manager alias, that is the alias itself."""
     is_qmgr_alias = row[c.KIND] == PlanKind.QMGR.value and row[c.IS_ALIAS]
     return str(side.plan[c.RESOLVED_QMGR] if is_qmgr_alias else row[c.DEST_OBJECT])

@@ -1,4 +1,10 @@
-"""Explain an incident, and advise what to do."""
+"""Explain why an object's messages changed route, and advise what to do.
+
+Expected shares come from the plans of two snapshots, and counts from the routed messages. Both are
+reported, because bound messages keep their old route.
+
+Source: SEMANTICS 1 (S1), 4, 5, 6 and 8.
+"""
 
 import shlex
 from collections import Counter
@@ -35,8 +41,7 @@ from clwl_spark.analyses.incident.model import (
 from clwl_spark.errors import ClwlError, InputError, UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED
-from clwl_spark.mq.commands import display
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via
 from clwl_spark.paths.compare import Comparison, impacts
 from clwl_spark.paths.compare import compare as compare_flows
@@ -66,9 +71,6 @@ from clwl_spark.tables.timestamps import micros, moment_at, moment_text
 from clwl_spark.text.lists import listed
 from clwl_spark.time_options import Moment, micros_before, micros_if
 
-# MERGED flows:
-# The whole paths of an incident's puts: the verdict, and whether the advice would work.
-
 
 def passes(paths: Paths, put: Put, name: str) -> bool:
     """Return whether the routes of an explored put lead to an object, even if messages wait."""
@@ -86,10 +88,8 @@ def assessment(
     """Return the verdict. An incident asks about health, so harm that is not new counts too.
 
     Args:
-        network: at the end of the period.
-        comparison: the flows before the period and at its end.
+        network: the network at the end of the period.
         routed: the messages of the period, which bindings can keep on a route that is lost.
-        waiting: the backlogs at its end.
     """
     now, past = comparison.assessment, routed.assessment
     if now.verdict == Verdict.HARM:
@@ -108,7 +108,7 @@ def assessment(
         return Assessment(
             Verdict.UNKNOWN,
             f"the definitions show no harm, but no channel status of {listed(blind)} was captured. "
-            f"Ingest the output of {display('CHSTATUS', '*', 'ALL')}.",
+            f"Ingest the output of {commands.display('CHSTATUS', '*', 'ALL')}.",
         )
     return past if routed.totals else worst_of(flows)
 
@@ -116,6 +116,7 @@ def assessment(
 def _other_harm(
     comparison: Comparison, past: Assessment, waiting: Sequence[WaitingMessages]
 ) -> Iterator[str]:
+    """Describe harm that the changes did not cause: old problems, past messages and backlogs."""
     for x in comparison.old_problems:
         put = x.changes[0].put
         yield (
@@ -145,9 +146,9 @@ def simulate_advice(
 ) -> tuple[FixCheck | None, list[str]]:
     """Return the verdict after the advised MQSC, and a warning for each route that stays lost."""
     network = paths.network
-    lost = [(x, y) for x in puts for y in x.ways if y.is_lost and _commands_of(network, y)]
+    lost = [(x, y) for x in puts for y in x.ways if y.is_lost and _remedy_commands(network, y)]
     advised = {y for x in fixes for y in commands_in(network, x)}
-    if not (commands := sorted(advised.union(*(_commands_of(network, x) for _, x in lost)))):
+    if not (commands := sorted(advised.union(*(_remedy_commands(network, x) for _, x in lost)))):
         return None, []
     try:
         after = after_commands(paths, commands)
@@ -155,53 +156,49 @@ def simulate_advice(
         return FixCheck.failed(commands, error), []
     flows = after.flows(x.put for x in comparison.changes)
     warnings = []
-    for put, way in lost:
+    for put, route in lost:
         names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
         (plan,) = after.plans_of([Request(network.snapshot_id, *names)]).values()
         routes = {(x[c.DEST_QMGR], "" if x[c.IS_LOCAL] else x[c.CHANNEL]) for x in plan.routes}
-        if (way.dest_qmgr, way.channel) not in routes:
+        if (route.dest_qmgr, route.channel) not in routes:
             warnings.append(
                 f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
-                f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
+                f"{route.dest_qmgr}: another rule eliminates it too. See what changed on it"
             )
     return FixCheck(commands, worst_of(flows.values())), [*dict.fromkeys(warnings)]
 
 
-def _commands_of(network: Network, way: IncidentWay) -> list[str]:
-    where, _, command = way.remedy.partition(": ")
+def _remedy_commands(network: Network, route: IncidentWay) -> list[str]:
+    """Return the complete MQSC commands in the remedy for a lost route."""
+    where, _, command = route.remedy.partition(": ")
     return commands_in(network, f"{command} {where}")
 
 
-# MERGED wording:
-# What to do about an incident, in an administrator's words. Pure Python, no Spark.
+_STATUS_RULES: Final = range(8, 12)
+_MAX_LISTED: Final = 5
+_MAX_REMEDIES: Final = 20
+_NO_LONGER_VISIBLE: Final = "the destination or its channel is no longer visible in the cluster"
+_NOT_YET_VISIBLE: Final = "the destination or its channel was not visible in the cluster before"
 
 
-_SUSPENDED: Final = 7
-_STATUS: Final = range(8, 12)
-_MOST: Final = 5
-_MOST_REMEDIES: Final = 20
-_GONE: Final = "the destination or its channel is no longer visible in the cluster"
-_NEW: Final = "the destination or its channel was not visible in the cluster before"
-
-
-def remedy(row: Mapping[str, Any] | None, way: tuple[str, str], qmgr: str, enable: str) -> str:
-    """What makes a route of a way that is none now.
+def remedy(row: Mapping[str, Any] | None, route: tuple[str, str], qmgr: str, enable: str) -> str:
+    """Return the MQSC that restores or diagnoses an eliminated route, or an empty string.
 
     Args:
-        row: its candidate, which a rule took away; None = there is none any more.
-        way: queue manager and channel that it leads over; without a channel it is local.
-        qmgr: where is put.
+        row: the eliminated candidate; None if it no longer exists.
+        route: the destination queue manager and the channel, which is blank for a local route.
+        qmgr: the putting queue manager.
         enable: the command that enables puts to the candidate; blank if it is unknown.
     """
-    to, channel = way
+    to, channel = route
     if row is None:
         return ""
     rule = row[c.ELIMINATED_BY]
     if rule == PUT_ENABLED and enable:
         return f"on {to}: {enable}"
-    if rule == _SUSPENDED:
+    if rule == RESUMED:
         return f"on {to}: {commands.resume(row[c.CHANNEL_CLUSTER])}"
-    if rule in _STATUS and channel:
+    if rule in _STATUS_RULES and channel:
         if row[c.STATUS] == "STOPPED":
             return f"on {qmgr}: {commands.start_channel(channel)}"
         return (
@@ -214,16 +211,12 @@ def remedy(row: Mapping[str, Any] | None, way: tuple[str, str], qmgr: str, enabl
 def not_a_candidate(
     plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
 ) -> str:
-    """Why a way is not among the candidates of a put.
+    """Explain why a route is not a candidate in `plan`, given the `other` snapshot's plan.
 
-    Args:
-        plan: of the put where it is none (`route_plans`).
-        other: of the same put in the other snapshot, where it may be one.
-        qmgr: where is put.
-        is_now: it is none any more; else it was none before.
+    `is_now` is True if `plan` is the later of the two.
     """
     resolved = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR)
-    now, then = _GONE, _NEW
+    now, then = _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
     if plan[c.REASON] != 0:
         return now if is_now else then
     if plan[c.KIND] == PlanKind.LOCAL:
@@ -245,12 +238,12 @@ def advice(
     until: int,
     option: str = "--lake",
 ) -> list[str]:
-    """What to do, in order, each once; a command names the lake by `option` and `root`."""
-    lost = [way for put in puts for way in put.ways if way.is_lost]
-    steps = list(dict.fromkeys(way.remedy for way in lost if way.remedy))
-    if more := steps[_MOST_REMEDIES:]:
-        steps[_MOST_REMEDIES:] = [f"and {len(more):,} more: --json lists the fix for each route"]
-    if any(way.is_lost and not way.remedy for put in puts for way in put.ways):
+    """List the steps to take, in order. Commands select the lake with `option` and `root`."""
+    lost = [route for put in puts for route in put.ways if route.is_lost]
+    steps = list(dict.fromkeys(route.remedy for route in lost if route.remedy))
+    if more := steps[_MAX_REMEDIES:]:
+        steps[_MAX_REMEDIES:] = [f"and {len(more):,} more: --json lists the fix for each route"]
+    if any(route.is_lost and not route.remedy for put in puts for route in put.ways):
         steps.append(
             "review the changes: a route was lost to a changed definition, not to a channel status"
         )
@@ -260,40 +253,28 @@ def advice(
             "PUT(DISABLED)"
         )
     at = moment_text(moment_at(until))
-    for x in [y for y in waiting if y.is_down][:_MOST]:
-        words = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
-        command = shlex.join(["clwl", "reallocate", *words, "--at", at])
+    for x in [y for y in waiting if y.is_down][:_MAX_LISTED]:
+        arguments = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
+        command = shlex.join(["clwl", "reallocate", *arguments, "--at", at])
         steps.append(f"see where the {x.messages:,} messages for {x.channel} can go: {command}")
     steps += [
         f"close and reopen {y.object_name} in the applications on {y.qmgr}: "
         f"{y.messages:,} messages were bound to {y.dest_qmgr} via {y.channel}"
-        for y in bound[:_MOST]
+        for y in bound[:_MAX_LISTED]
     ]
     return list(dict.fromkeys(steps))
 
 
-# MERGED find:
-# An object's messages before and after a moment: what moved them, what waits, what to do.
-#
-# Expected shares come of the two snapshots' plans, counts of what was routed. Both are told, since
-# what was bound goes on by its old way.
-#
-# Source: SEMANTICS 1 (S1), 4, 5, 6 and 8.
-
-
-_Key = tuple[str, str]
+_RouteKey = tuple[str, str]
 FindCauses = Callable[[Paths, Mapping[Put, float], Sequence[WaitingMessages]], Sequence[Any]]
-_MOST_FIXES = 10
+_MAX_FIXES: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
 class IncidentQuestion:
-    """What an incident is about.
+    """The puts and the period to investigate, with times in microseconds.
 
-    Attributes:
-        puts: to which object.
-        since: from when on, in microseconds.
-        until: up to when; None = now, or the object's last message.
+    If `until` is None, the period ends at the object's last message, or else now.
     """
 
     puts: WhichPuts
@@ -304,10 +285,9 @@ class IncidentQuestion:
 def question_of(
     lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None
 ) -> IncidentQuestion:
-    """What is asked; a time of day is the last one before `until` or the object's last message.
+    """Resolve the object's aliases and the period's times. An invalid time raises UsageError.
 
-    Raises:
-        UsageError: a moment that is none.
+    A time of day in `since` is its last occurrence before `until` or the object's last message.
     """
     puts = with_aliases(lake, puts)
     end = micros_if("--until", until)
@@ -319,39 +299,42 @@ def question_of(
 def incident(
     lake: Lake, question: IncidentQuestion, ladder: RuleSet, find_causes: FindCauses | None = None
 ) -> Incident:
-    """Study it.
-
-    Args:
-        lake: with topology; with outcomes, messages are counted as well.
-        question: which object, since when.
-        ladder: the lake's rules.
-        find_causes: diagnoses the flows of some traffic.
+    """Compare an object's routes before and after an incident, and find the changes at fault.
 
     Raises:
-        UsageError: the time is empty.
-        MissingSnapshotError: no valid snapshot is in force before the moment.
-        InputError: nothing was put to the object, and no queue manager is named.
+        UsageError: the period is empty.
+        MissingSnapshotError: no valid snapshot is in force before the period.
+        InputError: nothing was put to the object, and no queue manager is specified.
     """
     catalog = snapshot_catalog(lake)
-    span = Span(question.since, _until(lake, question))
+    span = Span(question.since, _period_end(lake, question))
     if span.until <= span.since:
         raise UsageError("--until must be later than --since")
-    before, between = _snapshots(catalog, span)
+    before, between = _snapshots_around(catalog, span)
     after = between[-1] if between else before
     object_name = question.puts.object_name
     paths_of = paths_by_snapshot(lake, ladder)
     old, new = paths_of(before), paths_of(after)
-    put_counts = _of_object(counts(lake, question.puts, span), question.puts, old, new)
+    put_counts = _without_unrelated_aliases(
+        counts(lake, question.puts, span), question.puts, old, new
+    )
     by_request = _counts_by_request(put_counts, question.puts)
     topology = consistent_topology(lake, sorted({before, after}))
-    since = {x: sum(y.messages for y in seen if y.is_after) for x, seen in by_request.items()}
+    since = {
+        x: sum(y.messages for y in route_counts if y.is_after)
+        for x, route_counts in by_request.items()
+    }
     traffic = places(lake, {x: y or 1 for x, y in since.items()}, span)
     flows = compare_flows(old.flows(traffic), new.flows(traffic), traffic, all_matter=True)
-    sides = {x: (_plan(old, x), _plan(new, x)) for x in by_request}
+    sides = {x: (_plan_request(old, x), _plan_request(new, x)) for x in by_request}
     types = disabled_types(topology, after, [x for _, x in sides.values()])
     puts = [
-        _with_readers(_put(x, sides[x], seen, types, ladder), sides[x][1], new.network.snapshot)
-        for x, seen in by_request.items()
+        _with_readers(
+            _compare_routes(x, sides[x], route_counts, types, ladder),
+            sides[x][1],
+            new.network.snapshot,
+        )
+        for x, route_counts in by_request.items()
     ]
     lost = {
         (x.qmgr, x.object_name, y.dest_qmgr, y.channel) for x in puts for y in x.ways if y.is_lost
@@ -360,16 +343,16 @@ def incident(
     down = down_channels(lake, after, senders)
     stuck = waiting(lake, down, question.puts, span.until, ladder.semantics.edition)
     changes = compare(lake, before, after).changes if between else ()
-    ways = on_the_way(topology, object_name, puts, flows, changes)
-    near = [x for x in changes if ways.concerns(x)]
-    bound = _bound(put_counts, lost)
+    on_paths = on_the_way(topology, object_name, puts, flows, changes)
+    near = [x for x in changes if on_paths.concerns(x)]
+    bound = _bound_to_lost_routes(put_counts, lost)
     routed = count_dispositions(lake, ladder, in_period(lake, by_request, span), paths_of)
-    fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MOST_FIXES]
+    fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
     fix_check, still_lost = simulate_advice(new, flows, puts, fixes)
     return Incident(
         object_name=object_name,
-        since=_text(span.since),
-        until=_text(span.until),
+        since=_timestamp_text(span.since),
+        until=_timestamp_text(span.until),
         before=before,
         after=after,
         between=between,
@@ -388,23 +371,26 @@ def incident(
     )
 
 
-def _with_readers(put: IncidentPut, now: PutPlan, index: Snapshot) -> IncidentPut:
-    return replace(put, readers=readers_of(PlannedPut(index, now.plan, now.candidates, now.routes)))
+def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
+    """Add the readers of the queue instances to which the put goes now."""
+    return replace(
+        put, readers=readers_of(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
+    )
 
 
-def _reader_warnings(puts: Sequence[IncidentPut], index: Snapshot) -> list[str]:
+def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
     """Warn of puts that nothing reads, and of applications that may be the reason."""
     unread = [y for x in puts for y in reader_warnings(x.readers, f"the puts on {x.qmgr}")]
-    findings = applications_near(index, [y for x in puts for y in x.readers])
+    findings = applications_near(snapshot, [y for x in puts for y in x.readers])
     return [*dict.fromkeys(unread), *(f"application {x.applname}: {x.detail}" for x in findings)]
 
 
-def _text(at: int) -> str:
+def _timestamp_text(at: int) -> str:
     return moment_text(moment_at(at))
 
 
-def _until(lake: Lake, question: IncidentQuestion) -> int:
-    """The end of the time: of lakes with yesterday's messages the last of them."""
+def _period_end(lake: Lake, question: IncidentQuestion) -> int:
+    """Return `until`, or else the time of the object's last message in the period, or else now."""
     if question.until is not None:
         return question.until
     now = micros(datetime.now(UTC))
@@ -412,15 +398,15 @@ def _until(lake: Lake, question: IncidentQuestion) -> int:
     return now if last is None or last <= question.since else last
 
 
-def _snapshots(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
-    """The snapshot in force before the moment, and those that came since."""
+def _snapshots_around(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
+    """Return the snapshot in force before the period, and those that took effect during it."""
     first = moment_at(catalog.pins[0].valid_from) if catalog.pins else None
     name, valid_from = next(iter(catalog.history(first).items()))
     if span.since <= micros(valid_from):
         raise MissingSnapshotError(
-            f"no snapshot covers the time before {_text(span.since)}, so there is no earlier "
-            f"configuration to compare with: the first valid snapshot in {catalog.root}, {name}, "
-            f"takes effect at {moment_text(valid_from)}. Specify a later --since"
+            f"no snapshot covers the time before {_timestamp_text(span.since)}, so there is no "
+            f"earlier configuration to compare with: the first valid snapshot in {catalog.root}, "
+            f"{name}, takes effect at {moment_text(valid_from)}. Specify a later --since"
         )
     before = list(catalog.history(moment_at(span.since - 1)))[-1]
     between = [x.snapshot_id for x in catalog.pins if span.since <= x.valid_from <= span.until]
@@ -431,12 +417,14 @@ def _snapshots(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
 def _counts_by_request(
     put_counts: Sequence[WayCount], puts: WhichPuts
 ) -> dict[Asked, list[WayCount]]:
-    """The puts with their counts, the most frequent first."""
-    seen: dict[Asked, list[WayCount]] = {}
+    """Group route counts by request, the most frequent request first."""
+    by_request: dict[Asked, list[WayCount]] = {}
     for x in put_counts:
-        seen.setdefault(x.asked, []).append(x)
-    if seen:
-        return dict(sorted(seen.items(), key=lambda x: (-sum(y.messages for y in x[1]), x[0])))
+        by_request.setdefault(x.asked, []).append(x)
+    if by_request:
+        return dict(
+            sorted(by_request.items(), key=lambda x: (-sum(y.messages for y in x[1]), x[0]))
+        )
     if puts.qmgr is None:
         raise InputError(
             f"no message to {puts.object_name} was routed around the time of the incident. Run "
@@ -447,7 +435,9 @@ def _counts_by_request(
     return {(puts.qmgr, object_type, puts.object_name, "", Via.LOCAL.value): []}
 
 
-def _of_object(found: list[WayCount], puts: WhichPuts, old: Paths, new: Paths) -> list[WayCount]:
+def _without_unrelated_aliases(
+    found: list[WayCount], puts: WhichPuts, old: Paths, new: Paths
+) -> list[WayCount]:
     """Leave out the puts to an alias's name that do not lead to the object in either snapshot."""
     asked = {Put.of(Request("", *x.asked)): x.asked for x in found} if puts.aliases else {}
     old.explore(asked)
@@ -462,32 +452,33 @@ def _of_object(found: list[WayCount], puts: WhichPuts, old: Paths, new: Paths) -
     return [x for x in found if x.asked not in others]
 
 
-def _plan(paths: Paths, asked: Asked) -> PutPlan:
-    request = Request(paths.network.snapshot_id, *asked)
+def _plan_request(paths: Paths, key: Asked) -> PutPlan:
+    request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 
 
-def _put(
+def _compare_routes(
     request: Asked,
     sides: tuple[PutPlan, PutPlan],
     put_counts: Sequence[WayCount],
     types: Mapping[tuple[str, str], str],
-    ladder: RuleSet,
+    rules: RuleSet,
 ) -> IncidentPut:
-    before, after = (_shares(x, request[0]) for x in sides)
+    """Compare a request's routes before and after: shares, counts, verdicts and remedies."""
+    before, after = (_expected_shares(x, request[0]) for x in sides)
     plans = [x.plan for x in sides]
     new = not_a_candidate(plans[0], plans[1], request[0], is_now=False)
     gone = not_a_candidate(plans[1], plans[0], request[0], is_now=True)
-    verdicts = [_verdicts(x, request[0], ladder) for x in sides]
-    rules = _rules(sides[1])
-    seen: Counter[tuple[_Key, bool]] = Counter()
+    verdicts = [_elimination_texts(x, request[0], rules) for x in sides]
+    eliminated = _eliminated_candidates(sides[1])
+    seen: Counter[tuple[_RouteKey, bool]] = Counter()
     for x in put_counts:
         seen[(x.dest_qmgr, x.channel), x.is_after] += x.messages
     ways = []
     for key in {*before, *after, *(key for key, _ in seen)}:
-        # By no channel: the rules alone tell of it. Who is no destination is told of by nobody.
+        # Only a rule explains a missing route without a channel. A failed put gets no verdict.
         was, now = (new, gone) if key[1] else ("", "")
-        row = rules.get(key)
+        row = eliminated.get(key)
         ways.append(
             IncidentWay(
                 *key,
@@ -502,51 +493,59 @@ def _put(
                 else remedy(row, key, request[0], enable_command(sides[1], row, types)),
             )
         )
-    ways.sort(key=_order)
+    ways.sort(key=_lost_routes_first)
     return IncidentPut(*request[:-1], plans[0][c.REASON], plans[1][c.REASON], ways, via=request[-1])
 
 
-def _order(way: IncidentWay) -> tuple[bool, float, float, str, str]:
+def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
     """What is lost first, then by share."""
-    return not way.is_lost, -way.expected_before, -way.expected_after, way.dest_qmgr, way.channel
+    return (
+        not route.is_lost,
+        -route.expected_before,
+        -route.expected_after,
+        route.dest_qmgr,
+        route.channel,
+    )
 
 
-def _shares(side: PutPlan, qmgr: str) -> dict[_Key, float]:
-    """The share of each way; where nothing is chosen, all go one way by no channel."""
+def _expected_shares(side: PutPlan, qmgr: str) -> dict[_RouteKey, float]:
+    """Return the long-run share of each route. A put without a choice has one, with no channel."""
     plan = side.plan
     if plan[c.REASON] != 0:
         return {("", ""): 1.0}
     if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
         return {(to, ""): 1.0} if to else {}
-    shares: dict[_Key, float] = {}
+    shares: dict[_RouteKey, float] = {}
     for x in side.routes:
-        key = _key(x)
+        key = _route_key(x)
         shares[key] = shares.get(key, 0.0) + x[EXPECTED_SHARE]
     return shares
 
 
-def _key(row: Mapping[str, Any]) -> _Key:
+def _route_key(row: Mapping[str, Any]) -> _RouteKey:
+    """Return a candidate's destination queue manager and channel, which is blank if local."""
     return row[c.DEST_QMGR] or "", "" if row[c.IS_LOCAL] else row[c.CHANNEL] or ""
 
 
-def _verdicts(side: PutPlan, qmgr: str, ladder: RuleSet) -> dict[_Key, str]:
-    """Why candidates are no routes; of several with one destination and channel the last to go."""
-    whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], ladder.algorithm)
+def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
+    """Return why each route is eliminated. Of candidates with the same route, the last counts."""
+    whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
     return {
-        _key(x): verdict_text(x, why)
+        _route_key(x): verdict_text(x, why)
         for x, why in zip(side.candidates, whys, strict=True)
         if x[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
     }
 
 
-def _rules(side: PutPlan) -> dict[_Key, Mapping[str, Any]]:
-    return {_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
+def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
+    return {_route_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
 
 
-def _bound(
+def _bound_to_lost_routes(
     put_counts: Sequence[WayCount], lost: Collection[tuple[str, str, str, str]]
 ) -> list[BoundMessages]:
+    """Count the messages that bindings kept on a lost route, the largest group first."""
     totals: dict[tuple[str, str, str, str], int] = {}
     for x in put_counts:
         key = (x.asked[0], x.asked[2], x.dest_qmgr, x.channel)

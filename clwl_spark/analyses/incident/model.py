@@ -1,4 +1,4 @@
-"""What an incident's study finds."""
+"""The results of `clwl incident`."""
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
@@ -16,18 +16,14 @@ from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 
 @dataclass(frozen=True, slots=True)
 class IncidentWay:
-    """One way of a put's messages, before and after.
+    """One route of a put, before and after the incident.
 
     Attributes:
-        dest_qmgr: the queue manager that it leads to; '' = messages that end with a reason.
-        channel: the cluster channel; '' = local, or a transmission queue named by definition.
-        expected_before: share in the long run, 0 to 1, in the snapshot before.
-        expected_after: in the snapshot after.
-        messages_before: messages that went so in the time before.
-        messages_after: since then.
-        verdict_before: why it was no route; '' = it was one.
-        verdict_after: why it is none now.
-        remedy: what brings it back; '' = nothing is lost, or nothing simple does.
+        dest_qmgr: blank for messages that fail with a reason code.
+        channel: the cluster channel; blank if local, or if a definition names the XMITQ.
+        expected_before: the long-run share, from 0 to 1.
+        verdict_before: why it was not a route; blank if it was one.
+        remedy: how to restore it; blank if it is not lost, or if there is no simple fix.
     """
 
     dest_qmgr: str
@@ -42,23 +38,18 @@ class IncidentWay:
 
     @property
     def is_lost(self) -> bool:
-        """Whether it was a route, and is none now."""
+        """Whether it was a route before the incident and is not one now."""
         return not self.verdict_before and bool(self.verdict_after)
 
 
 @dataclass(frozen=True, slots=True)
 class IncidentPut:
-    """What one queue manager puts to the object by one name.
+    """One queue manager's puts to the object under one name.
 
     Attributes:
-        qmgr: where is put.
-        object_type: QUEUE or TOPIC.
-        object_name: as it is asked for.
-        object_qmgr: as it is asked for; blank = none named.
-        reason_before: 0, or the MQRC of a put in the snapshot before.
-        reason_after: in the snapshot after.
-        ways: those that are lost first, then by share; those that nothing went or goes by left out.
-        via: LOCAL, or CLUSTER for messages that came to `qmgr` by a cluster channel.
+        reason_before: 0, or the reason code with which the put failed.
+        ways: the routes that are or were in use, lost ones first and then by share.
+        via: LOCAL, or CLUSTER for messages that reach `qmgr` over a cluster channel.
         readers: the queue instances that the routes lead to now, and whether anything reads them.
     """
 
@@ -75,7 +66,7 @@ class IncidentPut:
 
 @dataclass(frozen=True, slots=True)
 class BoundMessages:
-    """Messages since the moment that followed an earlier choice to a way that is lost."""
+    """Messages that a binding kept on a lost route during the incident."""
 
     qmgr: str
     object_name: str
@@ -86,16 +77,7 @@ class BoundMessages:
 
 @dataclass(frozen=True, slots=True)
 class WaitingMessages:
-    """What waits for a channel that is down, or is still on its way to one that is up.
-
-    Attributes:
-        qmgr: where it waits.
-        channel: for which channel.
-        xmitq: on which transmission queue.
-        status: of the channel.
-        messages: all that wait for it.
-        of_object: of these the ones of the object.
-    """
+    """The backlog of one channel: all its `messages`, and those `of_object` in the incident."""
 
     qmgr: str
     channel: str
@@ -106,29 +88,23 @@ class WaitingMessages:
 
     @property
     def is_down(self) -> bool:
-        """Whether it waits because of the channel's status."""
+        """Whether the messages wait because the channel is down, and are not just in transit."""
         return STATUS_TIERS[self.status] != UP
 
 
 @dataclass(frozen=True, slots=True)
 class Incident:
-    """All that is found.
+    """What happened to an object's messages in a period, why, and what to do.
 
     Attributes:
-        object_name: the object.
-        since: the moment from which on it is looked at, ISO 8601.
-        until: the moment up to which.
-        before: the snapshot in force just before.
-        after: the snapshot in force at the end.
-        between: the valid snapshots that came into force meanwhile, `after` included.
-        puts: the most put to first.
-        changes: attributes that differ and that concern the object's ways, as `clwl diff` has them.
-        other_changes: attributes that differ elsewhere.
-        bound: by messages.
-        waiting: by messages.
-        advice: what to do, in order.
+        since: the start of the period, in ISO 8601 like `until`.
+        before: the snapshot in force just before the period.
+        after: the snapshot in force at its end.
+        between: the valid snapshots that took effect in the period, including `after`.
+        puts: the most frequent first.
+        changes: the rows of `clwl diff` that concern the object's paths.
+        other_changes: the number of other rows.
         warnings: puts that go to an instance without a reader, and the applications to suspect.
-        assessment: whether the object's messages arrive.
         comparison: the whole flows of the puts, in `before` and in `after`.
         dispositions: how the messages of the period end.
         causes: the findings, most important first.
@@ -155,7 +131,7 @@ class Incident:
     fix_check: FixCheck | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl incident --json`."""
+        """Return the document of `clwl incident --json`."""
         plain = ("object_name", "since", "until", "before", "after", "between", "changes")
         return {
             **self.comparison.to_json(),

@@ -1,7 +1,7 @@
-"""Which CLWLWGHTs give hosts of an object the shares that are wanted, and whom else they move.
+"""Find the CLWLWGHT values that give an object's hosts the requested shares.
 
-A weight belongs to a channel, so it counts for every object whose messages meet that channel: the
-shares of all objects of the queue manager are told before and after.
+A weight belongs to a channel, so it affects every object that uses that channel. The advice
+therefore also lists the sender's other objects whose shares change.
 
 Source: SEMANTICS 5 (balancing), P33; Hughson's deck, "CLWLWGHT".
 """
@@ -37,32 +37,27 @@ _AFTER = "after"
 REPLAYED = "replayed"
 _TOLERANCE = 0.02
 _OBJECT = (c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
-_MOVED = 1e-9
-"""Of a share, below which it is the same."""
+_SHARE_EPSILON = 1e-9
+"""Shares that differ by less than this are equal."""
 
 
 class NotAdvisableError(InputError):
-    """Weights cannot give what is wanted: no choice, or not among these hosts."""
+    """Weights cannot give the requested shares: the put has no choice, or has other hosts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """Weights, and what they do.
+    """The advised channel weights, and their effect on the shares.
 
     Attributes:
-        snapshot_id: the snapshot.
-        put: whose shares are wanted.
-        wanted: by queue manager, how often against the others.
-        weights: one row per channel: dest_qmgr, channel, clwlwght (of now), advised, step.
-        error: by how much the best served host is ahead of the worst served one, as a part of
-            what was wanted.
-        shares: one row per host: dest_qmgr, wanted, before, after; each sums to 1.
-        others: one row per other object of the queue manager of which messages go elsewhere then:
-            object_name (of a topic its string), object_qmgr (a queue manager alias), object_type,
-            moved (part of its messages), before, after (shares by queue manager).
-        objects: how many objects have these hosts, the put's among them.
+        wanted: the requested ratio, by queue manager.
+        weights: one row per channel: dest_qmgr, channel, the current clwlwght, advised and step.
+        error: how far the best-served host is ahead of the worst-served, relative to `wanted`.
+        shares: one row per host: dest_qmgr, wanted, before and after. Each column sums to 1.
+        others: one row per other object whose shares change: its names, the fraction `moved`, and
+            the shares by queue manager `before` and `after`.
+        objects: the number of objects on these hosts, including the put's.
         flow: the put's whole path with these weights.
-        warnings: reasons why the shares may not hold.
         replayed: how many of the lake's messages to the object were routed with these weights. If
             there are any, each row of `shares` also has the share `replayed`.
     """
@@ -81,7 +76,7 @@ class Advice:
 
     @property
     def commands(self) -> list[str]:
-        """The change in MQSC words, as `clwl what-if --change` takes it."""
+        """The MQSC that sets the advised weights, as `clwl what-if --change` takes it."""
         return [
             alter("CHANNEL", x[c.CHANNEL], CHLTYPE="CLUSRCVR", CLWLWGHT=x["advised"])
             + f" ON {named(x[c.DEST_QMGR])}"
@@ -90,7 +85,7 @@ class Advice:
         ]
 
     def to_json(self) -> Row:
-        """The document of `clwl advise --json`."""
+        """Return the document of `clwl advise --json`."""
         return {
             c.SNAPSHOT_ID: self.snapshot_id,
             c.QMGR: self.put.qmgr,
@@ -109,36 +104,30 @@ class Advice:
 
 
 def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
-    """Find the weights that come nearest to the shares that are wanted.
+    """Find the weights that come nearest to a ratio of positive integers by queue manager.
 
-    Weights of now that come as near stay: nothing is moved for nothing.
-
-    Args:
-        put: whose messages are to be shared out.
-        wanted: by queue manager, how often against the others, 1 or more.
-        paths: the snapshot.
+    The current weights are kept if they come as near.
 
     Raises:
-        NotAdvisableError: the put chooses among no routes, or a host of it is not told, or one is
-            that it does not choose from.
+        NotAdvisableError: the put has no choice, or the ratio does not list exactly its hosts.
     """
     snapshot_id = paths.network.snapshot_id
-    puts = list(dict.fromkeys([put, *_puts_to(paths.network.topology, put.qmgr, [*wanted])]))
-    before = _shares(paths, puts)
-    weights_now = _weights_of(paths.plans[put.request(snapshot_id)], put)
-    hosts = _hosts(put, wanted, weights_now)
+    puts = list(dict.fromkeys([put, *_puts_reaching(paths.network.topology, put.qmgr, [*wanted])]))
+    before = _first_hop_shares(paths, puts)
+    weights_now = _current_weights(paths.plans[put.request(snapshot_id)], put)
+    hosts = _channels_by_host(put, wanted, weights_now)
     numbers = [len(hosts[x]) for x in wanted]
     nearest = nearest_weights([*wanted.values()], numbers)
-    error = _error_of(wanted, weights_now)
+    error = _ratio_error(wanted, weights_now)
     advised: dict[Channel, int] = dict(weights_now)
     if error > nearest.error:
         error = nearest.error
         for host, weight in zip(wanted, nearest.weights, strict=True):
             advised |= dict.fromkeys(hosts[host], weight)
     changed = paths if advised == weights_now else with_weights(paths, advised)
-    after = _shares(changed, puts)
-    own, others = _compared(put, before, after)
-    whole = sum(wanted.values())
+    after = _first_hop_shares(changed, puts)
+    put_shares, others = _compare_shares(put, before, after)
+    total = sum(wanted.values())
     return Advice(
         snapshot_id,
         put,
@@ -149,7 +138,7 @@ def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
                 c.CHANNEL: channel[1],
                 c.CLWLWGHT: weights_now[channel],
                 "advised": weight,
-                "step": 1000 // weight,
+                "step": LARGEST_STEP // weight,
             }
             for channel, weight in sorted(advised.items())
         ],
@@ -157,11 +146,11 @@ def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
         [
             {
                 c.DEST_QMGR: host,
-                "wanted": often / whole,
-                _BEFORE: own[_BEFORE].get(host, 0.0),
-                _AFTER: own[_AFTER].get(host, 0.0),
+                "wanted": part / total,
+                _BEFORE: put_shares[_BEFORE].get(host, 0.0),
+                _AFTER: put_shares[_AFTER].get(host, 0.0),
             }
-            for host, often in wanted.items()
+            for host, part in wanted.items()
         ],
         others,
         sum(x == put or not wanted.keys().isdisjoint(before[x]) for x in before),
@@ -182,12 +171,7 @@ def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
 
 
 def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
-    """Add what a replay of the sender's messages with the advised weights shows.
-
-    Args:
-        advice: for the object by itself.
-        routes: `Replay.routes`.
-    """
+    """Add the shares from `Replay.routes`, and warn if real traffic departs from the advice."""
     put, got, rivals = advice.put, Counter[str](), set()
     channels = {x[c.CHANNEL] for x in advice.weights}
     for x in routes:
@@ -215,14 +199,10 @@ def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
 
 
 def wanted_shares(words: str) -> dict[str, int]:
-    """Read `QM=N,QM=N`.
-
-    Raises:
-        UsageError: it is not said so, or a queue manager comes twice.
-    """
+    """Parse `QM=N,QM=N`. Raise UsageError if it is malformed or repeats a queue manager."""
     by_qmgr: dict[str, int] = {}
-    for word in words.split(","):
-        name, _, number = (x.strip() for x in word.partition("="))
+    for item in words.split(","):
+        name, _, number = (x.strip() for x in item.partition("="))
         if not name or not number.isdecimal() or not int(number) or name in by_qmgr:
             raise UsageError(
                 f'invalid --want "{words}": list each queue manager once with a positive whole '
@@ -233,18 +213,17 @@ def wanted_shares(words: str) -> dict[str, int]:
     return by_qmgr
 
 
-def _puts_to(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
-    """The puts whose messages may go to the hosts.
+def _puts_reaching(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
+    """List the puts on `qmgr` whose messages may go to the hosts.
 
-    To cluster queues and routed topics that one of the hosts has, whichever way the queue manager
-    knows of them, and to its own aliases and remote queues. A queue manager alias is named as the
-    object queue manager.
+    They are to the hosts' cluster queues and routed topics, and to the sender's own aliases and
+    remote queues. A queue manager alias is given as the object queue manager.
     """
     of_hosts = (F.col(c.CLUSTER) != "") & F.col(c.QMGR).isin(*hosts)
-    own = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
+    of_sender = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
     is_seen = F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
-    queues = topology.queues.where(is_seen & (of_hosts | own)).select(
+    queues = topology.queues.where(is_seen & (of_hosts | of_sender)).select(
         c.QUEUE, F.when(is_alias, F.col(c.QUEUE)).otherwise(""), F.lit(ObjectType.QUEUE.value)
     )
     is_routed = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
@@ -254,7 +233,7 @@ def _puts_to(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[
     return [PutVolume(qmgr, *x) for x in sorted(queues.union(topics).distinct().collect())]
 
 
-def _weights_of(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
+def _current_weights(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
     """Return the CLWLWGHT of the channels that a put chooses from.
 
     Raises:
@@ -279,40 +258,36 @@ def _weights_of(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
     return {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.CLWLWGHT] for row in rows}
 
 
-def _hosts(
-    put: PutVolume, wanted: Mapping[str, int], weights: Mapping[Channel, int]
+def _channels_by_host(
+    put: PutVolume, ratio: Mapping[str, int], weights: Mapping[Channel, int]
 ) -> dict[str, list[Channel]]:
-    """The channels to each host.
-
-    Raises:
-        NotAdvisableError: the hosts are not those wanted.
-    """
+    """Group the channels by host. Raise NotAdvisableError unless `ratio` has these hosts."""
     hosts = defaultdict(list)
     for channel in sorted(weights):
         hosts[channel[0]].append(channel)
-    for names, words in (
-        (wanted.keys() - hosts.keys(), "Remove from --want"),
-        (hosts.keys() - wanted.keys(), "Add to --want"),
+    for names, fix in (
+        (ratio.keys() - hosts.keys(), "Remove from --want"),
+        (hosts.keys() - ratio.keys(), "Add to --want"),
     ):
         if names:
             raise NotAdvisableError(
                 f"a put to {put.object_name} on {put.qmgr} goes to {', '.join(sorted(hosts))}, "
-                f"and --want must list exactly these queue managers. {words}: "
+                f"and --want must list exactly these queue managers. {fix}: "
                 f"{', '.join(sorted(names))}"
             )
     return hosts
 
 
-def _error_of(wanted: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
-    """How far off weights leave the hosts, as `Advice.error` has it."""
-    got = dict.fromkeys(wanted, Fraction(0))
+def _ratio_error(ratio: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
+    """Return how far some weights miss the requested ratio, as in `Advice.error`."""
+    got = dict.fromkeys(ratio, Fraction(0))
     for (host, _), weight in weights.items():
         got[host] += Fraction(1, LARGEST_STEP // weight)
-    served = [got[host] / often for host, often in wanted.items()]
+    served = [got[host] / part for host, part in ratio.items()]
     return max(served) / min(served) - 1
 
 
-def _shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume, dict[str, float]]:
+def _first_hop_shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume, dict[str, float]]:
     """Return the first-hop shares by queue manager, for the puts that have routes."""
     requests = {x.request(paths.network.snapshot_id): x for x in puts}
     by_put: dict[PutVolume, dict[str, float]] = defaultdict(dict)
@@ -323,18 +298,18 @@ def _shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume, dict[str
     return by_put
 
 
-def _compared(
+def _compare_shares(
     put: PutVolume,
     before: Mapping[PutVolume, dict[str, float]],
     after: Mapping[PutVolume, dict[str, float]],
 ) -> tuple[dict[str, dict[str, float]], list[Row]]:
-    """Shares of the put, and the other objects that are moved, the most first."""
+    """Return the put's shares before and after, and the other objects that move, most first."""
     rows = []
     for other, was in before.items():
         then = after[other]
         moved = sum(max(then.get(x, 0.0) - was.get(x, 0.0), 0.0) for x in then)
-        if other != put and moved > _MOVED:
+        if other != put and moved > _SHARE_EPSILON:
             key = {x: getattr(other, x) for x in _OBJECT}
             rows.append({**key, "moved": moved, _BEFORE: was, _AFTER: then})
-    own = {_BEFORE: before[put], _AFTER: after[put]}
-    return own, sorted(rows, key=lambda x: (-x["moved"], *(x[name] for name in _OBJECT)))
+    put_shares = {_BEFORE: before[put], _AFTER: after[put]}
+    return put_shares, sorted(rows, key=lambda x: (-x["moved"], *(x[name] for name in _OBJECT)))

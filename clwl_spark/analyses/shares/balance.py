@@ -1,6 +1,6 @@
-"""Expected load: the long-run share of each route, channel and queue manager of a mix of puts.
+"""The long-run share of each route, channel and queue manager for one sender's mix of puts.
 
-Source: SEMANTICS 5; `mq.algorithm.shares` has the formula of one request, `studies.shares.mix` of
+Source: SEMANTICS 5. `mq.algorithm.shares` has the formula for one request, and `mix` simulates
 several.
 """
 
@@ -8,8 +8,8 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE, PutVolume
-from clwl_spark.mq.algorithm.shares import Route
+from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE, PutVolume, as_routes
+from clwl_spark.analyses.shares.mix import Stream, mixed_shares
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.planning.plans import RuleSet
@@ -21,16 +21,15 @@ from clwl_spark.tables import columns as c
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """Where a mix of puts of one queue manager goes.
+    """Where a mix of puts on one queue manager goes.
 
     Attributes:
-        requests: for each put (object_name, object_qmgr, messages, reason, routes); a route has
-            the columns of `clwl explain --json`, `step`, which is 1000 div CLWLWGHT, and `share`
-            of the object's messages within the mix beside `expected_share`, that of the object
-            alone.
+        requests: (object_name, object_qmgr, messages, reason, kind, routes) of each put. A route
+            has the columns of `clwl explain --json`, `step` (1000 div CLWLWGHT), and its `share`
+            within the mix. Its `expected_share` is for the object by itself.
         queue_managers: (dest_qmgr, share) of all messages that get a destination.
-        channels: (dest_qmgr, channel, share), local ones left out.
-        is_exact: the shares repeat for ever; else they are counted over millions of choices.
+        channels: (dest_qmgr, channel, share) of the remote channels.
+        is_exact: the shares repeat forever. Otherwise they are counted over millions of choices.
     """
 
     requests: Sequence[Row]
@@ -39,7 +38,7 @@ class Balance:
     is_exact: bool
 
     def to_json(self) -> Row:
-        """The document of `clwl shares --from ... --json`."""
+        """Return the document of `clwl shares --from ... --json`."""
         return {
             "requests": list(self.requests),
             "queue_managers": list(self.queue_managers),
@@ -51,13 +50,9 @@ class Balance:
 def balance(
     puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, ladder: RuleSet
 ) -> Balance:
-    """Work out where puts of one queue manager go, which share its history.
+    """Compute the long-run shares of puts that share one queue manager's history.
 
-    Args:
-        puts: of one queue manager, distinct, with whole numbers of messages.
-        snapshot_id: the snapshot.
-        topology: its tables.
-        ladder: the rules.
+    The puts must be distinct, and have whole numbers of messages.
     """
     to_plan = [x.request(snapshot_id) for x in puts]
     plans = planned(to_plan, topology, ladder)
@@ -67,27 +62,26 @@ def balance(
         f"{c.SNAPSHOT_ID} string, {VIEWER} string",
     )
     mruc = own_rows(sender, topology.queue_managers, ()).select(c.CLWLMRUC).collect()
-    most = int(mruc[0][0]) if mruc else int(DEFAULTS["queue_managers"][c.CLWLMRUC])
+    limit = int(mruc[0][0]) if mruc else int(DEFAULTS["queue_managers"][c.CLWLMRUC])
     together = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
-    choosing = [(put, plan) for put, plan in together if _chooses(plan)]
+    choosing = [(put, plan) for put, plan in together if _makes_one_choice(plan)]
     by_factor = ladder.semantics.by_factor
-    shares, is_exact = _mixed(choosing, most, by_factor) if len(choosing) > 1 else ({}, True)
-    requests = [_request(put, plan, shares.get(id(plan))) for put, plan in together]
-    return Balance(requests, *_summed(requests, _without_choice(together)), is_exact)
+    shares, is_exact = (
+        _simulate_mix(choosing, limit, by_factor) if len(choosing) > 1 else ({}, True)
+    )
+    requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in together]
+    return Balance(
+        requests, *_destination_shares(requests, _messages_without_choice(together)), is_exact
+    )
 
 
-def _mixed(
+def _simulate_mix(
     choosing: Sequence[tuple[PutVolume, PutPlan]],
     mruc: int,
     by_factor: bool,  # noqa: FBT001
 ) -> tuple[dict[int, list[float]], bool]:
-    """Shares of puts that choose among the same channels, by the plan's identity; if exact."""
-    from clwl_spark.analyses.shares.mix import (  # noqa: PLC0415
-        Stream,
-        mixed_shares,
-    )
-
-    streams = [Stream(_routes(plan), int(put.messages)) for put, plan in choosing]
+    """Return the route shares of competing puts by `id(plan)`, and whether they are exact."""
+    streams = [Stream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
     by_plan = {
         id(plan): [float(x) for x in shares]
@@ -96,17 +90,13 @@ def _mixed(
     return by_plan, mixed.is_exact
 
 
-def _chooses(plan: PutPlan) -> bool:
-    """Whether messages of a plan choose, in one choice each; copies of a publication do not mix."""
+def _makes_one_choice(plan: PutPlan) -> bool:
+    """Return whether a plan makes a single choice that has a remote route."""
     remote = [row for row in plan.routes if not row[c.IS_LOCAL]]
     return bool(remote) and plan.plan["choices"] == 1
 
 
-def _routes(plan: PutPlan) -> list[Route]:
-    return [Route(x[c.DEST_QMGR], x[c.CHANNEL], x[c.IS_LOCAL], x[c.CLWLWGHT]) for x in plan.routes]
-
-
-def _request(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
+def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     within = alone if shares is None else shares
     routes = [
@@ -123,11 +113,8 @@ def _request(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> R
     }
 
 
-def _without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, float]:
-    """Messages by queue manager that get there without a choice.
-
-    They stay on a queue that no cluster has, or a definition names their transmission queue.
-    """
+def _messages_without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, float]:
+    """Count, by destination, the messages that stay local or use a defined transmission queue."""
     by_qmgr = defaultdict[str, float](float)
     for put, plan in together:
         if plan.plan[c.REASON] == 0 and not plan.routes:
@@ -136,10 +123,10 @@ def _without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, 
     return by_qmgr
 
 
-def _summed(
+def _destination_shares(
     requests: Sequence[Row], without_choice: Mapping[str, float]
 ) -> tuple[list[Row], list[Row]]:
-    """Shares of queue managers and of channels in all messages that get a destination."""
+    """Return each queue manager's and each channel's share of all delivered messages."""
     qmgrs = defaultdict[str, float](float, without_choice)
     channels: Counter[tuple[str, str]] = Counter()
     for request in requests:
@@ -150,25 +137,18 @@ def _summed(
             qmgrs[route[c.DEST_QMGR]] += messages
             if not route[c.IS_LOCAL]:
                 channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
-    whole = sum(qmgrs.values()) or 1.0
+    total = sum(qmgrs.values()) or 1.0
     return (
-        [{c.DEST_QMGR: x, SHARE: count / whole} for x, count in sorted(qmgrs.items())],
+        [{c.DEST_QMGR: x, SHARE: count / total} for x, count in sorted(qmgrs.items())],
         [
-            {c.DEST_QMGR: x, c.CHANNEL: channel, SHARE: count / whole}
+            {c.DEST_QMGR: x, c.CHANNEL: channel, SHARE: count / total}
             for (x, channel), count in sorted(channels.items())
         ],
     )
 
 
 def alike(weights: Mapping[str, int]) -> list[list[str]]:
-    """Names whose different weights count alike, since only 1000 div CLWLWGHT does.
-
-    Args:
-        weights: name -> CLWLWGHT. All of them 50 take turns; else a step decides.
-
-    Returns:
-        Groups of two names or more, in order.
-    """
+    """Group the names whose CLWLWGHT values differ but have the same 1000 div CLWLWGHT."""
     if all(weight == DEFAULT_WEIGHT for weight in weights.values()):
         return []
     groups: dict[int, list[str]] = {}

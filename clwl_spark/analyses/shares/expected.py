@@ -1,6 +1,11 @@
-"""Plan large traffic as DataFrames, with the long-run share of each route."""
+"""Plan large traffic as DataFrames, with the long-run share of each route.
 
-from collections.abc import Sequence
+The shares are computed as columns, so the rows never reach the driver.
+
+Source: SEMANTICS 4 (R1, R2, R5), 5, P33.
+"""
+
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
@@ -15,6 +20,7 @@ from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reason, RejectE
 from clwl_spark.planning.plans import RuleSet, judged_by, plan_id, unjudged
 from clwl_spark.routing.duplicates import KEY
 from clwl_spark.routing.intake import with_requests
+from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import TableSource
@@ -23,28 +29,21 @@ from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
-# MERGED traffic:
-# Traffic as requests with how many messages each has: what questions about load are asked of.
-
-
 MESSAGES_OF: Final = "messages"
 AS_Q_DEF: Final = "as_q_def"
-"""Those of the messages whose binding is left to the queue's DEFBIND."""
-_EVER: Final = -(2**62)
-_PLACE: Final = "place"
+"""The column that counts the messages whose binding comes from the queue's DEFBIND."""
+_BEGINNING_OF_TIME: Final = -(2**62)
+_COPY_NUMBER: Final = "place"
 
 
 @dataclass(frozen=True, slots=True)
 class PutVolume:
-    """So many messages that a queue manager's applications put to an object.
+    """A number of messages that are put to one object on one queue manager.
 
     Attributes:
-        qmgr: where they are put.
-        object_name: queue name, or topic string.
-        object_qmgr: object queue manager; blank = none named.
-        object_type: QUEUE or TOPIC.
-        via: LOCAL = put by an application, CLUSTER = received over a cluster channel.
-        messages: how many, in any unit that is the same for all.
+        object_name: a queue name, a topic string or a JMS URI.
+        via: LOCAL if an application puts them, CLUSTER if they arrive over a cluster channel.
+        messages: in any unit that is the same for all puts.
     """
 
     qmgr: str
@@ -58,17 +57,18 @@ class PutVolume:
         jms.expand_uri(self)
 
     def request(self, snapshot_id: str) -> Request:
-        """What is asked for in a snapshot."""
+        """Return the request that plans this put in a snapshot."""
         return Request(
             snapshot_id, self.qmgr, self.object_type, self.object_name, self.object_qmgr, self.via
         )
 
 
 def traffic_of_lake(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """All messages of the lake as if they were put while a snapshot is in force.
+    """Count the lake's messages by request, as if all were put while one snapshot is in force.
 
-    Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def). Messages that
-    routing would reject are left out, and so are the copies that it has set aside as duplicates.
+    Messages that routing would reject are left out, and so are rejected duplicates.
+
+    Grain: one row per distinct request: (plan_id, *REQUEST, messages, as_q_def).
     """
     counted = routable_messages(lake, snapshot_id).groupBy(*REQUEST)
     by_default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)) == Bind.AS_Q_DEF.value
@@ -78,35 +78,33 @@ def traffic_of_lake(lake: TableSource, snapshot_id: str) -> DataFrame:
 
 
 def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """Return the messages that `traffic_of_lake` counts, each with its request."""
-    messages = with_requests(lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, _EVER)])
-    return _once(lake, messages.where(F.col(c.ERROR).isNull()))
+    """Return the messages that routing would accept, each with its request in one snapshot."""
+    messages = with_requests(
+        lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, _BEGINNING_OF_TIME)]
+    )
+    return _without_duplicates(lake, messages.where(F.col(c.ERROR).isNull()))
 
 
 def copies_set_aside(lake: TableSource) -> DataFrame:
-    """The rows of `rejected_messages` that routing has set aside as duplicates."""
+    """Return the rows of `rejected_messages` that routing rejected as duplicates."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
     return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
 
 
-def _once(lake: TableSource, messages: DataFrame) -> DataFrame:
-    """Messages, with one row of each of which a copy was set aside."""
-    again = copies_set_aside(lake)
-    if again.isEmpty():
+def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
+    """Keep only the first copy of each message that routing rejected a duplicate of."""
+    duplicates = copies_set_aside(lake)
+    if duplicates.isEmpty():
         return messages
     message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))
-    named = messages.withColumn(c.MESSAGE_ID, message_id)
-    keys = again.withColumn(c.MESSAGE_ID, message_id).select(*KEY)
-    place = F.row_number().over(Window.partitionBy(*KEY).orderBy(c.PUT_TIME, *REQUEST, c.BIND))
-    copies = named.join(keys, list(KEY), "left_semi").withColumn(_PLACE, place)
-    first = copies.where(F.col(_PLACE) == 1).drop(_PLACE)
-    return named.join(keys, list(KEY), "left_anti").unionByName(first)
-
-
-# MERGED expected:
-# The long-run share of every route of many plans, as columns: no driver meets the rows.
-#
-# Source: SEMANTICS 4 (R1, R2, R5), 5, P33.
+    with_ids = messages.withColumn(c.MESSAGE_ID, message_id)
+    keys = duplicates.withColumn(c.MESSAGE_ID, message_id).select(*KEY)
+    copy_number = F.row_number().over(
+        Window.partitionBy(*KEY).orderBy(c.PUT_TIME, *REQUEST, c.BIND)
+    )
+    copies = with_ids.join(keys, list(KEY), "left_semi").withColumn(_COPY_NUMBER, copy_number)
+    first = copies.where(F.col(_COPY_NUMBER) == 1).drop(_COPY_NUMBER)
+    return with_ids.join(keys, list(KEY), "left_anti").unionByName(first)
 
 
 SHARE: Final = "share"
@@ -122,27 +120,23 @@ _ROUTE: Final = (
 )
 
 
-def taken_channel() -> Column:
-    """The channel of an end of `route_shares`: none where a message stays, as in outcomes.
+def as_routes(rows: Iterable[Row]) -> list[Route]:
+    """Convert rows of routes to the tuples that the share calculations take."""
+    return [Route(x[c.DEST_QMGR], x[c.CHANNEL], x[c.IS_LOCAL], x[c.CLWLWGHT]) for x in rows]
 
-    Such a message chose one of its own queue manager's CLUSRCVRs, whichever it is.
-    """
+
+def taken_channel() -> Column:
+    """Return the channel of a row of `route_shares`, or null for a local route, as in outcomes."""
     return F.when(~F.col(c.IS_LOCAL), F.col(c.CHANNEL)).alias(c.CHANNEL)
 
 
 def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Where the messages of plans go in the long run, from an empty history.
+    """Return where the messages of some plans go in the long run, from an empty history.
 
-    Args:
-        plans: rows of `route_plans`, and whatever else is to stay beside each end.
-        candidates: their rows of `route_candidates`.
-        topology: the snapshots of the plans.
-
-    Grain: one row per (plan, choice, end): a route, also one with share 0, or where the choice
-    ends without one: locally, on a transmission queue, with a reason. The shares of a choice sum
-    to 1; a message makes `choices` of them. A local route has the channel and cluster of its
-    CLUSRCVR. Columns: those of `plans`, `choice`, and END_COLUMNS, of which `reason` is the
-    choice's own.
+    Grain: one row per plan, choice and end. An end is a route (even with share 0), a local queue, a
+    transmission queue or a reason code. Each choice's shares sum to 1. A local route has the
+    channel and cluster of its CLUSRCVR. All columns of `plans` are kept, except that `reason` is
+    the choice's own.
     """
     listed = (
         candidates.where(in_play())
@@ -157,14 +151,14 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
     )
     with_routes = (
         choices.join(listed, [c.PLAN_ID, c.CHOICE], "left")
-        .join(F.broadcast(_recently_used(plans, topology)), [c.SNAPSHOT_ID, c.QMGR], "left")
+        .join(F.broadcast(clwlmruc_of_senders(plans, topology)), [c.SNAPSHOT_ID, c.QMGR], "left")
         .fillna({c.CLWLMRUC: int(DEFAULTS["queue_managers"][c.CLWLMRUC])})
     )
-    shares = F.when(F.col("routes").isNotNull(), _shares_of(_shape()))
-    ends = F.when(F.col("routes").isNull(), F.array(F.struct(*_without_route()))).otherwise(
+    shares = F.when(F.col("routes").isNotNull(), _shares_column(_choice_shape()))
+    ends = F.when(F.col("routes").isNull(), F.array(F.struct(*_no_route_columns()))).otherwise(
         F.transform(
             F.arrays_zip("routes", "_shares"),
-            lambda x: F.struct(*_route_end(x["routes"], x["_shares"])),
+            lambda x: F.struct(*_route_columns(x["routes"], x["_shares"])),
         )
     )
     return (
@@ -176,22 +170,22 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
     )
 
 
-def _recently_used(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """CLWLMRUC of the senders that have rows, by (snapshot_id, qmgr)."""
+def clwlmruc_of_senders(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return (snapshot_id, qmgr, clwlmruc) for the plans' queue managers that are defined."""
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     qmgrs = own_rows(senders, topology.queue_managers, ())
     return qmgrs.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
 
 
-def _shape() -> Column:
-    """All that shares depend on, so that few choices among many differ in it.
+def _choice_shape() -> Column:
+    """Encode everything that a choice's shares depend on as a string, which few choices differ in.
 
-    `R50,R50,L20|2|1,1,2`: locality and CLWLWGHT by route, how many remote ones CLWLMRUC keeps, and
-    which routes share a channel (left out where none do).
+    `R50,R50,L20|2|1,1,2` has each route's locality and CLWLWGHT, the number of remote routes that
+    CLWLMRUC keeps, and the routes that share a channel (blank if none do).
     """
     routes = F.col("routes")
     key = F.transform(routes, lambda x: F.struct(x[c.DEST_QMGR], x[c.CHANNEL]))
-    own = F.when(F.size(F.array_distinct(key)) == F.size(key), F.lit("")).otherwise(
+    channels = F.when(F.size(F.array_distinct(key)) == F.size(key), F.lit("")).otherwise(
         F.concat_ws(",", F.transform(key, lambda x: F.array_position(key, x).cast("string")))
     )
     weights = F.transform(
@@ -199,30 +193,31 @@ def _shape() -> Column:
         lambda x: F.concat(F.when(x[c.IS_LOCAL], "L").otherwise("R"), x[c.CLWLWGHT].cast("string")),
     )
     mruc = F.least(F.col(c.CLWLMRUC), F.size(routes)).cast("string")
-    return F.concat_ws("|", F.concat_ws(",", weights), mruc, own)
+    return F.concat_ws("|", F.concat_ws(",", weights), mruc, channels)
 
 
 @lru_cache(maxsize=100_000)
 def shares_of_shape(shape: str) -> list[float]:
-    """The shares of the routes of a shape, in route order; none for no routes."""
+    """Return the long-run share of each route in a string from `_choice_shape`, in route order."""
     weights, mruc, channels = shape.split("|")
-    if not weights:  # Spark calls it where there are no routes, too, and drops the answer.
+    if not weights:  # Spark also calls this for a choice without routes, and drops the result.
         return []
-    words = weights.split(",")
-    keys = channels.split(",") if channels else [str(at) for at in range(len(words))]
+    codes = weights.split(",")
+    keys = channels.split(",") if channels else [str(at) for at in range(len(codes))]
     routes = [
-        Route(key, key, word[0] == "L", int(word[1:]))
-        for word, key in zip(words, keys, strict=True)
+        Route(key, key, code[0] == "L", int(code[1:]))
+        for code, key in zip(codes, keys, strict=True)
     ]
     return [float(share) for share in long_run_shares(routes, int(mruc))]
 
 
-def _shares_of(shape: Column) -> Column:
+def _shares_column(shape: Column) -> Column:
+    """Apply `shares_of_shape` to a column, as a UDF."""
     return F.udf(shares_of_shape, "array<double>", useArrow=True)(shape)
 
 
-def _route_end(route: Column, share: Column) -> tuple[Column, ...]:
-    """END_COLUMNS of a route; a failing one keeps its share, but leads nowhere."""
+def _route_columns(route: Column, share: Column) -> tuple[Column, ...]:
+    """Return the output columns for a route. A failing one has a share but no destination."""
     works = route[c.PUT_REASON].isNull()
     # If every route of the choice fails, nothing is chosen and the lowest reason applies (R5).
     lowest = F.col("_lowest_reason")
@@ -237,8 +232,8 @@ def _route_end(route: Column, share: Column) -> tuple[Column, ...]:
     )
 
 
-def _without_route() -> tuple[Column, ...]:
-    """END_COLUMNS where there is no route to choose."""
+def _no_route_columns() -> tuple[Column, ...]:
+    """Return the output columns for a choice without routes: local, via an XMITQ, or failed."""
     ends_here = F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.XMITQ.value)
     ends_well = ends_here & (F.col("plan_reason") == 0)
     reason = (
@@ -263,64 +258,51 @@ def _without_route() -> tuple[Column, ...]:
     )
 
 
-# MERGED baseline:
-# Plan a large amount of traffic as DataFrames, with the long-run share of each route.
-
-
 @dataclass(frozen=True, slots=True)
 class Baseline:
-    """The plans of some traffic.
+    """The plans of some traffic, as DataFrames.
 
     Attributes:
-        plans: one row per request: rows of `route_plans` less `reset_epoch`, and `messages`.
+        plans: one row per request: `route_plans` without `reset_epoch`, and `messages`.
         candidates: their rows of `route_candidates`.
-        ends: `expected.route_shares` of them.
-        topology: the snapshot.
-        ladder: the rules.
+        ends: their `route_shares`.
     """
 
     plans: DataFrame
     candidates: DataFrame
     ends: DataFrame
     topology: TopologyFrames
-    ladder: RuleSet
+    rules: RuleSet
 
 
 def base_of(
     traffic: DataFrame, topology: TopologyFrames, ladder: RuleSet, keep: Materialize = checkpoint
 ) -> Baseline:
-    """Plan the traffic.
-
-    Args:
-        traffic: (plan_id, *REQUEST, messages), distinct requests of one snapshot.
-        topology: the snapshot.
-        ladder: the rules.
-        keep: what to do with frames that several steps read.
-    """
+    """Plan the distinct requests of one snapshot, given as (plan_id, *REQUEST, messages)."""
     return bases_of(traffic, topology, [ladder], keep)[0]
 
 
 def bases_of(
     traffic: DataFrame,
     topology: TopologyFrames,
-    ladders: Sequence[RuleSet],
-    keep: Materialize = checkpoint,
+    rule_sets: Sequence[RuleSet],
+    materialize: Materialize = checkpoint,
 ) -> list[Baseline]:
-    """Plan the traffic once, by the rules of each ladder, which are of one edition.
+    """Resolve the traffic's names once, and plan it under each rule set of the same edition.
 
-    Arguments as of `base_of`.
+    `materialize` is applied to the frames that several steps read.
     """
-    traffic = keep(traffic)
+    traffic = materialize(traffic)
     requests = traffic.select(c.PLAN_ID, *REQUEST)
     by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
     meanwhile = fitting(sum(by_type.values()))
     types = by_type or tuple(ObjectType)
-    resolved = unjudged(meanwhile(requests), topology, ladders[0], meanwhile, types)
+    resolved = unjudged(meanwhile(requests), topology, rule_sets[0], meanwhile, types)
 
-    def planned(ladder: RuleSet) -> Baseline:
-        judged = judged_by(ladder, resolved, keep)
-        plans = keep(judged.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
-        ends = keep(route_shares(plans, judged.candidates, topology))
-        return Baseline(plans, judged.candidates, ends, topology, ladder)
+    def planned(rules: RuleSet) -> Baseline:
+        eliminated = judged_by(rules, resolved, materialize)
+        plans = materialize(eliminated.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
+        ends = materialize(route_shares(plans, eliminated.candidates, topology))
+        return Baseline(plans, eliminated.candidates, ends, topology, rules)
 
-    return [planned(x) for x in ladders]
+    return [planned(x) for x in rule_sets]

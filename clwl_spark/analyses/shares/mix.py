@@ -1,14 +1,13 @@
-"""Long-run shares of several objects that one queue manager puts to: they share its history.
+"""Long-run shares of several objects that share one queue manager's history.
 
-The shares of one request alone have a formula (`shares`). Where requests choose among the same
-channels, each changes the numbers and factors that the others choose by. Then the kernel itself
-chooses, for one period of the traffic after the other, until the history is what it was at the
-start of an earlier period: what lies between repeats for ever, so its shares are exact.
+One request's shares have a formula. Requests that choose among the same channels change each
+other's counters, so the routing kernel is run instead, one period of traffic at a time. Once the
+history returns to an earlier state, the choices in between repeat forever and the shares are exact.
 
-In a period each request has its number of messages, as evenly spaced as they can be. The work
-does not grow with these numbers: a period that is too long to be played often is cut in proportion.
+A period contains each request's messages, spaced as evenly as possible. A very long period is
+scaled down, so the work does not grow with the number of messages.
 
-Source: SEMANTICS 5. Pure numpy, no Spark.
+Source: SEMANTICS 5.
 """
 
 from collections.abc import Sequence
@@ -25,11 +24,11 @@ from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History,
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
-_CHOICES: Final = 50_000_000
-_PERIODS: Final = 2_000
-_LONG: Final = 100_000
-"""First single periods are looked at, then many together, of as many choices as this."""
-_FEWEST_PERIODS: Final = 10
+_MAX_CHOICES: Final = 50_000_000
+_MAX_SINGLE_PERIODS: Final = 2_000
+_CHOICES_PER_ROUND: Final = 100_000
+"""After the single periods, the state is checked only once in about this many choices."""
+_MIN_PERIODS: Final = 10
 
 
 Longs = NDArray[np.int64]
@@ -37,11 +36,9 @@ Longs = NDArray[np.int64]
 
 @dataclass(frozen=True, slots=True)
 class Stream:
-    """Messages of one request.
+    """One request's routes, in route order, and its relative number of messages.
 
-    Attributes:
-        routes: in route order; a local-only request has its first route alone.
-        messages: of a period, relative to the other requests'.
+    A request that has only local routes is given just the first.
     """
 
     routes: Sequence[Route]
@@ -50,12 +47,10 @@ class Stream:
 
 @dataclass(frozen=True, slots=True)
 class MixShares:
-    """Shares of the requests of a mix.
+    """The share of each route, by request. Each request's shares sum to 1.
 
-    Attributes:
-        shares: by request, (routes,) of its messages; they sum to 1.
-        is_exact: they repeat for ever; else they are counted, or of a period that was cut.
-            Counted shares are the coarser, the rarer the request: it may choose ten times only.
+    If `is_exact` is False, they were counted or the period was scaled down. They are then coarse
+    for a rare request, which may have made only ten choices.
     """
 
     shares: list[list[Fraction]]
@@ -63,70 +58,70 @@ class MixShares:
 
 
 def mixed_shares(
-    streams: Sequence[Stream], mruc: int, *, by_factor: bool = False, choices: int = _CHOICES
+    streams: Sequence[Stream], mruc: int, *, by_factor: bool = False, choices: int = _MAX_CHOICES
 ) -> MixShares:
-    """What each request's routes get in the long run, from an empty history.
+    """Return the long-run share of each request's routes, starting from an empty history.
 
     Args:
-        streams: the requests, each with one route at least and one message.
-        mruc: CLWLMRUC of the queue manager.
-        by_factor: of the semantics (R3).
-        choices: over so many, shares that do not repeat are counted; at most as many go before.
+        streams: the requests, each with at least one route and one message.
+        mruc: the queue manager's CLWLMRUC.
+        by_factor: balance by the factor even with default weights (R3).
+        choices: the number of choices to count if nothing repeats, after at most as many again.
     """
     if not streams:
         return MixShares([], is_exact=True)
-    period, is_whole = _period([x.messages for x in streams], choices // _FEWEST_PERIODS)
-    order = _spaced(period)
-    kernel = _Kernel(streams, mruc, order, by_factor)
+    period, is_whole = _period_counts([x.messages for x in streams], choices // _MIN_PERIODS)
+    order = _interleave(period)
+    kernel = _Simulation(streams, mruc, order, by_factor)
     seen: dict[tuple[int, ...], tuple[Longs, Longs]] = {}
     counts = np.zeros(kernel.routes, dtype=np.int64)
     early = counts
     periods = max(choices // len(order), 1)
-    together = min(max(_LONG // len(order), 1), periods)
-    for times, rounds in ((1, min(_PERIODS, periods)), (together, periods // together)):
+    together = min(max(_CHOICES_PER_ROUND // len(order), 1), periods)
+    for times, rounds in ((1, min(_MAX_SINGLE_PERIODS, periods)), (together, periods // together)):
         early = counts.copy()
         for _ in range(rounds):
             state, gaps = kernel.state()
             before = seen.get(state)
             if before is not None and (gaps >= before[1]).all():
-                return MixShares(_of_counts(streams, counts - before[0]), is_exact=is_whole)
+                return MixShares(_counts_to_shares(streams, counts - before[0]), is_exact=is_whole)
             seen[state] = counts.copy(), gaps
             counts += kernel.play(times)
-    return MixShares(_of_counts(streams, counts - early), is_exact=False)
+    return MixShares(_counts_to_shares(streams, counts - early), is_exact=False)
 
 
-def _period(messages: Sequence[int], most: int) -> tuple[list[int], bool]:
-    """Each request's messages in a period, and whether that is their exact proportion.
+def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool]:
+    """Return each request's messages per period, and whether the proportions are exact.
 
-    They are some `most` in all, at the most; but no request has none.
+    They total about `limit` at most, but every request gets at least one.
     """
     common, total = reduce(gcd, messages), sum(messages)
-    if total // common <= most:
+    if total // common <= limit:
         return [x // common for x in messages], True
-    return [max(round(Fraction(x * most, total)), 1) for x in messages], False
+    return [max(round(Fraction(x * limit, total)), 1) for x in messages], False
 
 
-def _spaced(counts: Sequence[int]) -> NDArray[np.int32]:
-    """Which request each message of a period is of: message k of n stands at (k + 1/2) / n."""
-    place = np.concatenate([(np.arange(n) + 0.5) / n for n in counts])
+def _interleave(counts: Sequence[int]) -> NDArray[np.int32]:
+    """Return the request of each message in a period. Message k of n is at (k + 1/2) / n."""
+    position = np.concatenate([(np.arange(n) + 0.5) / n for n in counts])
     request = np.concatenate([np.full(n, at, dtype=np.int32) for at, n in enumerate(counts)])
-    ordered: NDArray[np.int32] = request[np.lexsort((request, place))]
+    ordered: NDArray[np.int32] = request[np.lexsort((request, position))]
     return ordered
 
 
-def _of_counts(streams: Sequence[Stream], counts: Longs) -> list[list[Fraction]]:
-    """Shares of each request's own choices."""
+def _counts_to_shares(streams: Sequence[Stream], counts: Longs) -> list[list[Fraction]]:
+    """Convert the number of choices per route to shares within each request."""
     shares, start = [], 0
     for stream in streams:
-        own = counts[start : start + len(stream.routes)]
-        total = int(own.sum())
-        shares.append([Fraction(int(x), total) for x in own])
+        chosen = counts[start : start + len(stream.routes)]
+        total = int(chosen.sum())
+        shares.append([Fraction(int(x), total) for x in chosen])
         start += len(stream.routes)
     return shares
 
 
-class _Kernel:
-    """The kernel, a period of puts, and the history as it goes on."""
+class _Simulation:
+    """Runs the routing kernel over repeated periods of puts, and keeps its history."""
 
     def __init__(
         self,
@@ -140,7 +135,7 @@ class _Kernel:
         channel = [keys.setdefault(route.key, len(keys)) for route in every]
         sizes = [len(stream.routes) for stream in streams]
         self.routes = len(every)
-        self._groups = _connected(streams, keys)
+        self._groups = _competing_channels(streams, keys)
         self._farthest = LARGEST_STEP * len(order) + 1
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
@@ -163,7 +158,7 @@ class _Kernel:
         )
 
     def play(self, periods: int) -> Longs:
-        """Choose for some periods; (routes,) how often each was chosen."""
+        """Route some periods, and return how often each route was chosen."""
         size = len(self._order) * periods
         puts = Puts(
             np.tile(self._order, periods),
@@ -178,27 +173,27 @@ class _Kernel:
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
-        """What the next period depends on, and the distances that were cut short in it.
+        """Return a key for all that the next period depends on, and the factor gaps capped in it.
 
-        Only the order of numbers counts, and the differences of factors within channels that some
-        request chooses among together. A distance that no period can close is cut to one that it
-        cannot close either; where it has grown since a state was seen, the state is the same.
+        Only the order of sequence numbers matters, and the gaps between the factors of competing
+        channels. A gap that one period cannot close is capped. Two states with the same key are
+        equivalent if no capped gap has shrunk.
         """
         number, factor = self._history.balance.T
-        words: list[int] = []
+        key: list[int] = []
         gaps: list[Longs] = []
         for group in self._groups:
-            words += np.unique(number[group], return_inverse=True)[1].tolist()
+            key += np.unique(number[group], return_inverse=True)[1].tolist()
             order = np.argsort(factor[group], kind="stable")
             steps = np.diff(factor[group][order])
             far = np.minimum(steps, self._farthest)
-            words += order.tolist() + far.tolist()
+            key += order.tolist() + far.tolist()
             gaps.append(np.where(steps > self._farthest, steps, 0))
-        return tuple(words), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
+        return tuple(key), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
 
 
-def _connected(streams: Sequence[Stream], keys: dict[ChannelKey, int]) -> list[Longs]:
-    """Channels in groups: those of one request are together, and so are groups that share one."""
+def _competing_channels(streams: Sequence[Stream], keys: dict[ChannelKey, int]) -> list[Longs]:
+    """Group the channels that compete, directly or through other requests' channels."""
     group_of = list(range(len(keys)))
     for stream in streams:
         together = {group_of[keys[route.key]] for route in stream.routes}

@@ -1,4 +1,4 @@
-"""Compare first hops before and after a change."""
+"""Compare first hops before and after a change, by request, queue manager and channel."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -32,27 +32,17 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-# MERGED waits:
-# Ways whose messages wait: one definition for what-if, the report and the ready questions.
-#
-# Whether such messages were sent since, the routed tables do not tell; `clwl where` looks at later
-# snapshots.
-
-
 WAY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
 
 
 def ways_that_wait(lake: TableSource, outcomes: DataFrame) -> DataFrame:
-    """The ways whose channel was RETRYING or worse, as its sender saw it.
+    """Return the cluster-sender channels that are RETRYING or worse in the outcomes' snapshots.
 
-    The snapshot says so and not the plan: a bound message keeps its way where the plan of its own
-    snapshot has no such candidate any more.
+    What-if and the report share this definition. It reads the snapshot and not the plan, because a
+    bound message keeps a route that is no longer a candidate. It does not show whether the messages
+    were sent later; `clwl where` does.
 
-    Args:
-        lake: it has the snapshots.
-        outcomes: rows with snapshot_id; ways of other snapshots are left out.
-
-    Grain: one row per `WAY`.
+    Grain: one row per `SENDER_CHANNEL_KEY`.
     """
     used = [row[0] for row in outcomes.select(c.SNAPSHOT_ID).distinct().collect()]
     down = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
@@ -64,19 +54,15 @@ def ways_that_wait(lake: TableSource, outcomes: DataFrame) -> DataFrame:
     return statuses.select(c.SNAPSHOT_ID, c.QMGR, to, c.CHANNEL).distinct()
 
 
-# MERGED comparison:
-# Compare first hops before and after a change, by request, queue manager and channel.
-
-
 BEFORE: Final = "before"
 AFTER: Final = "after"
 WAITS: Final = "waits"
 _SIDES: Final = (BEFORE, AFTER)
 _REQUEST: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
-_PLACE: Final = (c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL)
+_DESTINATION: Final = (c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_LOCAL)
 _TYPES: Final = {c.REASON: pa.int32(), c.IS_LOCAL: pa.bool_(), WAITS: pa.bool_()}
 ENDS: Final = pa.schema(
-    [(x, _TYPES.get(x, pa.string())) for x in (*_REQUEST, c.VIA, *_PLACE, WAITS)]
+    [(x, _TYPES.get(x, pa.string())) for x in (*_REQUEST, c.VIA, *_DESTINATION, WAITS)]
 )
 """A request and one of its ends. Tables of ends also have the counts `before` and `after`."""
 
@@ -163,7 +149,7 @@ def moves(
     before: Lake, after: Lake, networks: Sequence[Network] = (), flows: Sequence[FlowChange] = ()
 ) -> Moves:
     """Compare the outcomes of two lakes in which the same messages were routed."""
-    sides = [_counted(before, BEFORE), _counted(after, AFTER)]
+    sides = [_count_outcomes(before, BEFORE), _count_outcomes(after, AFTER)]
     return compare(pa.concat_tables(sides), networks, flows)
 
 
@@ -173,13 +159,13 @@ def compare(
     flows: Sequence[FlowChange],
     unchanged: pa.Table | None = None,
 ) -> Moves:
-    """Sum up a table of `ENDS`.
+    """Summarize a table of `ENDS`: the messages that move, fail, wait or have no reader.
 
     Args:
-        ends: those of the requests that may have changed. Each row counts on only one side.
-        networks: before and after, which show the queues without a reader.
-        flows: show the requests that wait for a sender channel.
-        unchanged: those of other requests. They count in all sums, but are not in `by_object`.
+        ends: the rows of requests that may have changed. Each row counts on only one side.
+        networks: the networks before and after, which show the queues without a reader.
+        flows: the flows, which show the requests that wait for a sender channel.
+        unchanged: the rows of other requests. They count in all sums, but are not in `by_object`.
     """
     every = ends if unchanged is None else pa.concat_tables([ends, unchanged])
     every = _with_sender_waits(every, flows)
@@ -187,23 +173,23 @@ def compare(
     succeeds = pc.field(c.REASON) == 0
     delivered, failed = every.filter(succeeds), every.filter(~succeeds)
     remote = delivered.filter(~pc.field(c.IS_LOCAL) & pc.field(c.CHANNEL).is_valid())
-    by_channel = _ranked(remote, (c.DEST_QMGR, c.CHANNEL))
-    not_read = _not_read(delivered, networks)
-    before, after = _totals(every)
+    by_channel = _largest_changes(remote, (c.DEST_QMGR, c.CHANNEL))
+    not_read = _unread_counts(delivered, networks)
+    before, after = _side_totals(every)
     return Moves(
         before=before,
         after=after,
-        moved=_moved(ends),
-        failed=_totals(failed),
-        waiting=_totals(every.filter(pc.field(WAITS))),
-        by_object=_ranked(ends.filter(succeeds), (*_REQUEST, c.DEST_QMGR, c.CHANNEL)),
-        by_qmgr=_ranked(delivered, (c.DEST_QMGR,)),
+        moved=_count_moved(ends),
+        failed=_side_totals(failed),
+        waiting=_side_totals(every.filter(pc.field(WAITS))),
+        by_object=_largest_changes(ends.filter(succeeds), (*_REQUEST, c.DEST_QMGR, c.CHANNEL)),
+        by_qmgr=_largest_changes(delivered, (c.DEST_QMGR,)),
         by_channel=by_channel,
-        by_reason=_ranked(failed, (*_REQUEST, c.REASON)),
-        stranded=_stranded(ends),
-        busiest=(_busiest(by_channel, BEFORE), _busiest(by_channel, AFTER)),
-        without_reader=_totals(not_read),
-        unread=_ranked(not_read, (c.DEST_QMGR, c.DEST_OBJECT)),
+        by_reason=_largest_changes(failed, (*_REQUEST, c.REASON)),
+        stranded=_stranded_requests(ends),
+        busiest=(_busiest_channel(by_channel, BEFORE), _busiest_channel(by_channel, AFTER)),
+        without_reader=_side_totals(not_read),
+        unread=_largest_changes(not_read, (c.DEST_QMGR, c.DEST_OBJECT)),
     )
 
 
@@ -220,7 +206,7 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
     return ends.set_column(ends.column_names.index(WAITS), WAITS, waits)
 
 
-def _counted(lake: TableSource, side: str) -> pa.Table:
+def _count_outcomes(lake: TableSource, side: str) -> pa.Table:
     """Count outcomes by request and end. A publication's topic object is not a destination."""
     queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
@@ -234,79 +220,89 @@ def _counted(lake: TableSource, side: str) -> pa.Table:
     return rows.cast(pa.schema([*ENDS, *((x, pa.int64()) for x in _SIDES)]))
 
 
-def _totals(ends: pa.Table) -> tuple[float, float]:
+def _side_totals(ends: pa.Table) -> tuple[float, float]:
+    """Return the total number of messages before and after the change."""
     before, after = (round(pc.sum(ends[x], min_count=0).as_py(), _DIGITS) for x in _SIDES)
     return before, after
 
 
-def _summed(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES) -> pa.Table:
+def _sum_by(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES) -> pa.Table:
+    """Group a table by `keys`, and return the rounded sums of `counts`."""
     sums = ends.group_by([*keys]).aggregate([(x, "sum") for x in counts])
     rounded = {x: pc.round(sums[f"{x}_sum"], _DIGITS) for x in counts}
     return pa.table({**{x: sums[x] for x in keys}, **rounded})
 
 
-def _ranked(ends: pa.Table, keys: Sequence[str]) -> list[Row]:
-    """Sum by some columns, the largest changes first."""
-    sums = _summed(ends, keys)
-    return _sorted(sums, pc.round(pc.abs(pc.subtract(sums[AFTER], sums[BEFORE])), _DIGITS), keys)
+def _largest_changes(ends: pa.Table, keys: Sequence[str]) -> list[Row]:
+    """Sum the counts by some columns, and list the largest changes first."""
+    sums = _sum_by(ends, keys)
+    return _largest_first(
+        sums, pc.round(pc.abs(pc.subtract(sums[AFTER], sums[BEFORE])), _DIGITS), keys
+    )
 
 
-def _sorted(rows: pa.Table, largest: pa.ChunkedArray, keys: Sequence[str]) -> list[Row]:
+def _largest_first(rows: pa.Table, largest: pa.ChunkedArray, keys: Sequence[str]) -> list[Row]:
+    """Return the rows by descending `largest`, and then by `keys`."""
     order = pa.table({"size": largest} | {x: _nulls_first(rows[x]) for x in keys})
-    places = pc.sort_indices(order, [("size", "descending"), *((x, "ascending") for x in keys)])
-    listed: list[Row] = rows.take(places).to_pylist()
+    indices = pc.sort_indices(order, [("size", "descending"), *((x, "ascending") for x in keys)])
+    listed: list[Row] = rows.take(indices).to_pylist()
     return listed
 
 
 def _nulls_first(column: pa.ChunkedArray) -> pa.ChunkedArray:
+    """Replace null strings with "", so that they sort first."""
     return pc.fill_null(column, "") if column.type == pa.string() else column
 
 
-def _moved(ends: pa.Table) -> float:
-    """Count what some ends of a request lose to its other ends. Waiting in place is not a move."""
-    sums = _summed(ends, (*_REQUEST, *_PLACE))
+def _count_moved(ends: pa.Table) -> float:
+    """Count the messages that move between a request's destinations. Waiting is not a move."""
+    sums = _sum_by(ends, (*_REQUEST, *_DESTINATION))
     change = pc.subtract(sums[AFTER], sums[BEFORE])
     sums = sums.append_column("gained", pc.max_element_wise(change, 0))
     sums = sums.append_column("lost", pc.max_element_wise(pc.negate(change), 0))
-    sums = _summed(sums, _REQUEST, ("gained", "lost"))
+    sums = _sum_by(sums, _REQUEST, ("gained", "lost"))
     moved = pc.sum(pc.min_element_wise(sums["gained"], sums["lost"]), min_count=0)
     total: float = round(moved.as_py(), _DIGITS)
     return total
 
 
-def _stranded(ends: pa.Table) -> list[Row]:
+def _stranded_requests(ends: pa.Table) -> list[Row]:
     """List the requests that had a working route before, and have none after."""
     works = pc.and_(pc.equal(ends[c.REASON], 0), pc.invert(ends[WAITS]))
     for side in _SIDES:
         ends = ends.append_column(f"sent_{side}", pc.if_else(works, ends[side], 0))
     keys = (*_REQUEST, c.VIA)
-    sums = _summed(ends, keys, (*_SIDES, "sent_before", "sent_after"))
+    sums = _sum_by(ends, keys, (*_SIDES, "sent_before", "sent_after"))
     is_lost = (pc.field("sent_before") > 0) & (pc.field("sent_after") == 0) & (pc.field(AFTER) > 0)
     lost = sums.filter(is_lost).select([*keys, *_SIDES])
-    return _sorted(lost, lost[AFTER], keys)
+    return _largest_first(lost, lost[AFTER], keys)
 
 
-def _not_read(ends: pa.Table, networks: Sequence[Network]) -> pa.Table:
-    """Keep the counts of those ends whose queue has no reader on that side."""
-    ends = _summed(ends.filter(pc.field(c.DEST_OBJECT).is_valid()), (c.DEST_QMGR, c.DEST_OBJECT))
+def _unread_counts(ends: pa.Table, networks: Sequence[Network]) -> pa.Table:
+    """Keep the message counts of the queues that have no reader, on each side."""
+    ends = _sum_by(ends.filter(pc.field(c.DEST_OBJECT).is_valid()), (c.DEST_QMGR, c.DEST_OBJECT))
     queues = [*zip(ends[c.DEST_QMGR].to_pylist(), ends[c.DEST_OBJECT].to_pylist(), strict=True)]
     for at, side in enumerate(_SIDES):
-        found = _unread(networks[at], queues) if networks else set()
+        found = _queues_without_reader(networks[at], queues) if networks else set()
         is_unread = pa.array([x in found for x in queues], pa.bool_())
         counts = pc.if_else(is_unread, ends[side], 0)
         ends = ends.set_column(ends.column_names.index(side), side, counts)
     return ends.filter((pc.field(BEFORE) > 0) | (pc.field(AFTER) > 0))
 
 
-def _unread(network: Network, queues: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
+def _queues_without_reader(
+    network: Network, queues: Sequence[tuple[str, str]]
+) -> set[tuple[str, str]]:
+    """Return those (qmgr, queue) pairs that no application has open for input."""
     idle = network.snapshot.names("queue_status", c.QMGR, lambda col: col(c.IPPROCS) == 0)
     suspects = [x for x in queues if x[0] in idle]
-    # One lookup for all queues fills the index's cache.
+    # One lookup for all queues fills the snapshot's cache.
     readers_at(network.snapshot, ((*x, 1.0) for x in suspects))
     return {x for x in suspects if unread_share(readers_at(network.snapshot, [(*x, 1.0)]))}
 
 
-def _busiest(channels: Sequence[Row], side: str) -> Row | None:
+def _busiest_channel(channels: Sequence[Row], side: str) -> Row | None:
+    """Return the channel with the most messages on one side, or None if none has any."""
     return max(
         (x for x in channels if x[side]), key=lambda x: (x[side], x[c.CHANNEL]), default=None
     )

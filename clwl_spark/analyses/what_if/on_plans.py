@@ -1,4 +1,4 @@
-"""The puts that a what-if follows, and their long-run shares at the first hop."""
+"""The puts that a what-if or a sweep follows, and their long-run shares at the first hop."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -31,17 +31,13 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 
-# MERGED workload:
-# The puts that a what-if or a sweep follows, with their numbers of messages.
-
-
 MOST_POSSIBLE: Final = 100_000
 """The largest number of possible puts that is followed."""
 
 FEW_QMGRS: Final = 25
 """Up to this size, the possible puts that a change cannot affect are counted too."""
 
-_LIMITED: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
+_MAXMSGL_TABLES: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
 
 
 class Basis(StrEnum):
@@ -84,12 +80,14 @@ class Workload:
 
 def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
     """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
-    limits = {x for y in snapshots for table in _LIMITED for (x,) in y.distinct(table, [c.MAXMSGL])}
+    limits = {
+        x for y in snapshots for table in _MAXMSGL_TABLES for (x,) in y.distinct(table, [c.MAXMSGL])
+    }
     return tuple(queues.length_limits(limits))
 
 
 def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
-    """Count the lake's messages by put. The longest of each range between limits stands for all."""
+    """Count the lake's messages by put. The longest in each range of `limits` stands for all."""
     length = F.coalesce(c.MSG_LENGTH, F.lit(0))
     exceeded = F.size(F.filter(F.array(*map(F.lit, (0, *limits))), lambda x: length > x))
     rows = to_arrow(
@@ -110,11 +108,7 @@ def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dic
 
 
 def possible_workload(effect: Effect) -> Workload:
-    """Return one message for each put that a change can affect, and in a small network for all.
-
-    Raises:
-        UsageError: they are too many.
-    """
+    """Return one message for each put that a change can affect, or for all in a small network."""
     network, puts = effect.before.network, effect.possible_puts()
     if len(network.defined) > FEW_QMGRS:
         return Workload(Basis.AFFECTED, one_each(puts), effect.before)
@@ -123,11 +117,7 @@ def possible_workload(effect: Effect) -> Workload:
 
 
 def one_each(puts: Iterable[Put]) -> dict[Put, float]:
-    """Give each possible put one message.
-
-    Raises:
-        UsageError: they are too many.
-    """
+    """Give each possible put one message. Raise UsageError if there are too many puts."""
     counts = dict.fromkeys(puts, 1.0)
     if len(counts) > MOST_POSSIBLE:
         raise UsageError(
@@ -135,10 +125,6 @@ def one_each(puts: Iterable[Put]) -> dict[Put, float]:
             "queue) to test. Choose some with --put, or load messages so that only those are tested"
         )
     return counts
-
-
-# MERGED on_plans:
-# The first-hop figures of a what-if on plans: the long-run share of each sender's routes.
 
 
 _NUMBER: Final = "number"
@@ -159,14 +145,7 @@ class FirstHop(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PlanDetails:
-    """What a what-if on plans adds to the result.
-
-    Attributes:
-        basis: which puts were compared.
-        requests: their number.
-        replanned: how many of them the change touches.
-        rows: the rows of the snapshot that differ.
-    """
+    """The scope of a what-if on plans: its requests, those replanned, and the changed rows."""
 
     basis: Basis
     requests: int
@@ -187,27 +166,31 @@ def compare_plans(
 ) -> tuple[Moves, PlanDetails]:
     """Compare the expected first hops of a workload before and after a change."""
     numbered = dict(enumerate(workload.requests.items()))
-    old = workload.memo.get("ends", lambda: _ends(workload.paths, numbered))
+    old = workload.memo.get("ends", lambda: _expected_first_hops(workload.paths, numbered))
     touched = {at: x for at, x in numbered.items() if effect.affects(x[0])}
     is_touched = pc.is_in(old[_NUMBER], pa.array(touched, pa.int64()))
-    new = _ends(
+    new = _expected_first_hops(
         effect.after, {at: x for at, x in touched.items() if x[0].qmgr not in effect.changed.down}
     )
-    ends = pa.concat_tables([_on_sides(old.filter(is_touched), BEFORE), _on_sides(new, AFTER)])
-    unchanged = _on_sides(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
+    ends = pa.concat_tables(
+        [_as_side_counts(old.filter(is_touched), BEFORE), _as_side_counts(new, AFTER)]
+    )
+    unchanged = _as_side_counts(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
     moves = compare(ends, (effect.before.network, effect.changed), flows, unchanged)
     rows = [x for x in effect.differences if x.table in COMPARED]
     return moves, PlanDetails(workload.basis, len(numbered), len(touched), rows)
 
 
-def _ends(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Table:
-    """Return the expected messages per end of numbered requests."""
-    own = {x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()}
-    plans = paths.plans_of(own.values())
+def _expected_first_hops(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Table:
+    """Return the expected number of messages per first hop, for some numbered requests."""
+    in_snapshot = {
+        x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()
+    }
+    plans = paths.plans_of(in_snapshot.values())
     rows = [
         (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via, *end[1:], at, n * x)
         for at, (put, n) in requests.items()
-        for end, x in first_hops(plans[own[put]]).items()
+        for end, x in first_hops(plans[in_snapshot[put]]).items()
     ]
     return pa.table([*zip(*rows, strict=True)], schema=_ENDS) if rows else _ENDS.empty_table()
 
@@ -242,13 +225,12 @@ def first_hops(put: PutPlan) -> dict[FirstHop, float]:
                 is_local,
                 not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
             )
-            shares[FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop] += float(
-                share
-            )
+            outcome = FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop
+            shares[outcome] += float(share)
     return shares
 
 
-def _on_sides(ends: pa.Table, *sides: str) -> pa.Table:
-    """Count the expected messages on these sides, and zero on the other."""
+def _as_side_counts(ends: pa.Table, *sides: str) -> pa.Table:
+    """Put the expected messages in the count columns named by `sides`, and 0 in the other."""
     counts = {x: pc.multiply(ends[MESSAGES_OF], float(x in sides)) for x in (BEFORE, AFTER)}
     return pa.table({x: ends[x] for x in ENDS.names} | counts)

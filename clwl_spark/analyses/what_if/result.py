@@ -1,4 +1,4 @@
-"""The result of a what-if, by either method."""
+"""The result of a what-if, by either method, with advice on the hosts that it adds."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -23,41 +23,32 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY, UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 
-# MERGED new_hosts:
-# What the hosts that a change adds to a queue need beside it, per design.
-
-
 MOST_HOSTS: Final = 3
-"""New hosts that are looked into, of queues that somebody puts to: each is traced by itself."""
+"""The number of new hosts that get advice. Each one needs a trace of its own."""
 
 
 def hosts_added(
     lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], ladder: RuleSet
 ) -> list[NewHost]:
-    """What each new instance of a queue that others host needs, for those who put most to it.
+    """Return what each new instance of an existing cluster queue needs, for its busiest sender.
 
-    Args:
-        lake: with topology.
-        snapshot_id: as it is.
-        sides: the topology before and after.
-        by_object: rows of `Moves.by_object`: who puts.
-        ladder: the rules.
+    `by_object` is `Moves.by_object`.
     """
     put_to = {x[c.OBJECT_NAME] for x in by_object}
-    before, after = (_instances(x, put_to) for x in (sides.original, sides.changed))
+    before, after = (_cluster_queue_instances(x, put_to) for x in (sides.original, sides.changed))
     hosted = {queue for queue, _ in before}
     hosts = sorted(x for x in after - before if x[0] in hosted)
     new_hosts = []
     for queue, host in hosts[:MOST_HOSTS]:
-        place = _busiest(by_object, queue)
+        put = _busiest_put(by_object, queue)
         try:
-            new_hosts.append(new_host(lake, place, host, snapshot_id, ladder, tries=False))
+            new_hosts.append(new_host(lake, put, host, snapshot_id, ladder, tries=False))
         except (UsageError, UnknownQueueManagerError):
-            continue  # its messages come to no queue as it is: the tables say so
+            continue  # The put reaches no queue before the change, which the result already shows.
     return new_hosts
 
 
-def _instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[str, str]]:
+def _cluster_queue_instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[str, str]]:
     """Return (queue, qmgr) of the local cluster queues that are defined with these names."""
     rows = snapshot.distinct(
         "queues",
@@ -69,33 +60,27 @@ def _instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[str, str]]:
     return {(queue, qmgr) for queue, qmgr, qtype in rows if qtype in (None, QueueType.QLOCAL)}
 
 
-def _busiest(by_object: Sequence[Row], queue: str) -> Put:
-    """The put to a queue that most messages take."""
+def _busiest_put(by_object: Sequence[Row], queue: str) -> Put:
+    """Return the put to a queue that had the most messages before the change."""
     rows = [x for x in by_object if x[c.OBJECT_NAME] == queue]
-    most = max(rows, key=lambda x: (x[BEFORE] or 0, x[c.QMGR]))
-    return Put(most[c.QMGR], queue, most[c.OBJECT_QMGR] or "")
-
-
-# MERGED result:
-# The result of a what-if, by either method.
+    busiest = max(rows, key=lambda x: (x[BEFORE] or 0, x[c.QMGR]))
+    return Put(busiest[c.QMGR], queue, busiest[c.OBJECT_QMGR] or "")
 
 
 @dataclass(frozen=True, slots=True)
 class WhatIf:
-    """What a change would do.
+    """The predicted effect of a change.
 
     Attributes:
-        snapshot_id: the snapshot before.
         said: the change as it was given, without passwords.
         moves: the comparison of first hops.
         new_hosts: what each new instance of an existing cluster queue also needs.
-        seconds: how long it took.
         down: queue managers that the change ends.
         commands: queue manager -> the MQSC that makes the change there.
         plans: details of a what-if on plans; None for a replay.
         flows: the comparison of the whole flows of the traffic, or of the possible puts.
         assessment: the verdict on the change, which is that of `clwl review`.
-        findings: what the review found that fails it, or that `flows` does not show.
+        findings: the review's findings that fail the change, or that `flows` does not show.
         not_simulated: the parts of the change that can stop messages but that `flows` ignores.
     """
 

@@ -134,6 +134,6 @@ def test_an_alteration_is_found_whether_or_not_it_reset_the_factors(resets):
 
 
 def test_a_memory_that_was_imported_may_be_one_that_the_queue_manager_never_had():
-    best = ranked("ABC" * 10, memory=RoutingState(1, balance={("A", "TO.A"): (1, 20)}))[0]
+    best = ranked("ABC" * 10, routing_state=RoutingState(1, balance={("A", "TO.A"): (1, 20)}))[0]
     assert (best.cause, best.fits) == (MismatchCause.HISTORY_BEFORE_TRACE, 30)
     assert best.claim.endswith("differed from the imported one")

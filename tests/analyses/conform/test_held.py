@@ -14,18 +14,18 @@ TWO_SNAPSHOTS = [plan(0), plan(1, snapshot_id="S2")]
 
 def verdicts(of, **trial):
     """`+` agrees, `-` differs, `.` is not compared."""
-    return "".join(".+-"[x] for x in of.held(Trial(**trial)).verdict)
+    return "".join(".+-"[x] for x in of.run_trial(Trial(**trial)).verdict)
 
 
 def test_a_choice_is_foretold_from_what_was_seen_so_that_one_stray_is_one_disagreement():
     found = sender(hosts("ABC"), "ACBACB")
-    held = found.held(Trial())
+    held = found.run_trial(Trial())
     assert (verdicts(found), held.compared, held.wrong) == ("+-++++", 6, 1)
 
 
 def test_a_message_that_was_not_seen_takes_its_turn_and_is_not_compared():
     found = sender(hosts("ABC"), "A.C..C")
-    assert (verdicts(found), found.held(Trial()).compared) == ("+.+..+", 3)
+    assert (verdicts(found), found.run_trial(Trial()).compared) == ("+.+..+", 3)
 
 
 def test_the_history_before_a_message_has_the_last_turn_and_the_steps_of_each_channel():
@@ -132,19 +132,23 @@ def test_a_snapshot_that_resets_does_so_before_its_first_message():
     both = [{**x, "plan_id": at} for at in (0, 1) for x in hosts("AB", A=10)]
     puts = ["A", "B", put("A", plan_id=1), put("B", plan_id=1)]
     reset = sender(both, puts, plans=TWO_SNAPSHOTS, resets=["S2"])
-    assert (verdicts(reset), reset.resets_before(4), reset.resets_before(1)) == ("++++", 2, 1)
+    assert (verdicts(reset), reset.first_reset_before(4), reset.first_reset_before(1)) == (
+        "++++",
+        2,
+        1,
+    )
     plain = sender(both, puts, plans=TWO_SNAPSHOTS)
-    assert (verdicts(plain), plain.resets_before(4)) == ("++-+", 4)
+    assert (verdicts(plain), plain.first_reset_before(4)) == ("++-+", 4)
 
 
 def test_recorded_puts_of_others_take_their_turns_at_their_moments_and_get_no_verdict():
     found = sender(hosts("ABC"), "ACAB", strays=[("OTHER", 0.5, "B")])
-    pattern = np.array([found.pattern_of((0, "B", None, None), SECOND // 2)], np.int32)
+    pattern = np.array([found.stray_pattern((0, "B", None, None), SECOND // 2)], np.int32)
     assert verdicts(found, strays=(pattern, np.array([SECOND // 2]))) == "++++"
     assert verdicts(found, strays=(pattern, np.array([5 * SECOND]))) == verdicts(found) == "+--+"
 
 
 def test_no_more_choices_of_others_are_supposed_than_a_trial_allows():
     found = sender(hosts("ABCD"), "ACB")
-    assert found.held(Trial(most=2)).extra.tolist() == [0, 1, 2]
-    assert (verdicts(found, most=2), verdicts(found, most=1)) == ("+++", "++-")
+    assert found.run_trial(Trial(max_extra=2)).extra.tolist() == [0, 1, 2]
+    assert (verdicts(found, max_extra=2), verdicts(found, max_extra=1)) == ("+++", "++-")

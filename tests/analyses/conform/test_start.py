@@ -15,7 +15,7 @@ def counters(of):
 
 
 def wrong_after_all(of):
-    return of.held(Trial(start=least_start(of))).wrong
+    return of.run_trial(Trial(start=least_start(of))).wrong
 
 
 def test_there_is_no_start_to_tell_where_an_empty_history_fits_or_nothing_was_seen():

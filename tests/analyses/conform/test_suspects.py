@@ -44,7 +44,7 @@ def test_the_cause_is_found_among_them(spark, tmp_path, monkeypatch, truth, why)
         return found
 
     monkeypatch.setattr(conform, "supposed", telling)
-    monkeypatch.setattr(evidence, "_MOST_PAIRS", 40)
+    monkeypatch.setattr(evidence, "_MAX_PAIRS", 40)
     found = conform.conform(lake, RecordFilter()).first_disagreements
     assert [(x.qmgr, x.fits, why in x.why) for x in found] == [(x, 180, True) for x in APPS]
     assert parts == [[{"SRV6", "SRV7", "SRV8"}]] * 2
@@ -58,8 +58,8 @@ def test_the_answer_says_what_was_left_out(spark, tmp_path, monkeypatch, pairs, 
     puts = [message("APP1", f"Q{x % 3}", x) for x in range(1, 31)]
     lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
     put_rows(lake, "observed_routes", ways(world("STOPPED"), puts))
-    monkeypatch.setattr(evidence, "_MOST_PAIRS", pairs)
-    monkeypatch.setattr(evidence, "_FEWEST", 1)
+    monkeypatch.setattr(evidence, "_MAX_PAIRS", pairs)
+    monkeypatch.setattr(evidence, "_MIN_SUSPECTS", 1)
     found = conform.conform(lake, RecordFilter())
     (one,) = found.first_disagreements
     named = one.to_json()["suspects"]
