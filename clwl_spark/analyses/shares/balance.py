@@ -10,12 +10,11 @@ from dataclasses import dataclass
 
 from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE, PutVolume, as_routes
 from clwl_spark.analyses.shares.mix import Stream, mixed_shares
-from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.views import DEFAULTS, VIEWER, TopologyFrames, own_rows
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 
 
@@ -56,19 +55,9 @@ def balance(
     """
     to_plan = [x.request(snapshot_id) for x in puts]
     plans = planned(to_plan, topology, ladder)
-    sender = frame_from_rows(
-        topology.queues.sparkSession,
-        [(snapshot_id, puts[0].qmgr)],
-        f"{c.SNAPSHOT_ID} string, {VIEWER} string",
-    )
-    mruc = own_rows(sender, topology.queue_managers, ()).select(c.CLWLMRUC).collect()
-    limit = int(mruc[0][0]) if mruc else int(DEFAULTS["queue_managers"][c.CLWLMRUC])
     together = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
     choosing = [(put, plan) for put, plan in together if _makes_one_choice(plan)]
-    by_factor = ladder.semantics.by_factor
-    shares, is_exact = (
-        _simulate_mix(choosing, limit, by_factor) if len(choosing) > 1 else ({}, True)
-    )
+    shares, is_exact = _simulate_mix(choosing, by_factor=ladder.semantics.by_factor)
     requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in together]
     return Balance(
         requests, *_destination_shares(requests, _messages_without_choice(together)), is_exact
@@ -76,11 +65,13 @@ def balance(
 
 
 def _simulate_mix(
-    choosing: Sequence[tuple[PutVolume, PutPlan]],
-    mruc: int,
-    by_factor: bool,  # noqa: FBT001
+    choosing: Sequence[tuple[PutVolume, PutPlan]], *, by_factor: bool
 ) -> tuple[dict[int, list[float]], bool]:
     """Return the route shares of competing puts by `id(plan)`, and whether they are exact."""
+    if len(choosing) <= 1:
+        return {}, True
+    limit = choosing[0][1].clwlmruc
+    mruc = DEFAULT_MRUC if limit is None else limit
     streams = [Stream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
     by_plan = {
