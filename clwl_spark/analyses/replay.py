@@ -129,7 +129,7 @@ def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
 
 
 def _write_sides(common: Lake, sides: Sequence[Side]) -> None:
-    """Check and write all sides together, each as a snapshot of its name."""
+    """Validate and write the topology of all sides together, each as a snapshot of its name."""
     snapshots = [
         {
             SNAPSHOTS.name: snapshot_row(common, Snapshot(name, EPOCH, "replay")),
@@ -161,7 +161,7 @@ ROUTE: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, c.DEST_QMGR, c.C
 
 @dataclass(frozen=True, slots=True)
 class Replay:
-    """The messages, their first hops by `ROUTE` with the count `EXPECTED`, and their ends."""
+    """The number of replayed messages, their first hops counted by `ROUTE`, and how they end."""
 
     messages: float
     routes: list[Row]

@@ -136,7 +136,7 @@ class FirstHopCosts:
         groups = self._group_requests(paths, requests)
         for group in groups:
             self._add_baseline(group)
-        variants = self._variants(groups, has_exit=paths.ladder.exit_function is not None)
+        variants = self._affected_groups(groups, has_exit=paths.ladder.exit_function is not None)
         while batch := [*islice(variants, _VARIANTS_AT_ONCE)]:
             changed = [(group.plan, statuses) for _, group, statuses in batch]
             plans = with_statuses(changed, paths.network.snapshot, paths.ladder)
@@ -198,10 +198,10 @@ class FirstHopCosts:
             self._put[qmgr] += count
             _add_load(self._loads[qmgr], group.hops, count)
 
-    def _variants(
+    def _affected_groups(
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
     ) -> Iterator[tuple[Case, _RequestGroup, Statuses]]:
-        """Yield each case with the groups whose choice it can change, and their new statuses."""
+        """Yield each failure with the request groups it can affect, and their new statuses."""
         users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
         for at, group in enumerate(groups):
             for row in (x for x in group.plan.candidates if not x[c.IS_LOCAL]):

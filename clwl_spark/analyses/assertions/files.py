@@ -150,7 +150,6 @@ def _follows_whitespace(before: str) -> bool:
 
 
 def _skip_whitespace(text: str, at: int, end: int) -> int:
-    """Return the next index before `end` that is not whitespace, or `end`."""
     while at < end and text[at].isspace():
         at += 1
     return at

@@ -350,6 +350,7 @@ def _quote_if_needed(name: str) -> str:
 
 
 def _quoted(text: str) -> str:
+    """Put a name in single quotes, doubling any quotes in it."""
     return "'" + text.replace("'", "''") + "'"
 
 

@@ -103,6 +103,7 @@ def _with_nones(tally: pd.DataFrame) -> pd.DataFrame:
 
 
 def _count_records(rows: pd.DataFrame) -> int:
+    """Sum the record counts in some rows of the tally."""
     return int(rows[MESSAGES_OF].sum())
 
 

@@ -184,6 +184,7 @@ def _other_version_supposition(x: Evidence, routes: pa.Table) -> Supposition:
 
 
 def _other_algorithm(algorithm: Algorithm) -> Algorithm:
+    """Return the v7 rule order for v9, and the reverse."""
     return Algorithm.V7 if algorithm == Algorithm.V9 else Algorithm.V9
 
 

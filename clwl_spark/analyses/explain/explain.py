@@ -211,7 +211,7 @@ def explain_on(paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest) 
 def _sender_details(
     paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
 ) -> SenderDetails:
-    """Look up the sender. The snapshot keeps the results of queries for later explanations."""
+    """Look up the sender's view, resets and authorities, caching the queries in the snapshot."""
     snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
     recent = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
     topology = snapshot.topology_for([put])

@@ -152,6 +152,7 @@ def _clwlmruc_text(verdict: _Elimination) -> str:
 
 
 def _on_qmgr_text(winner: Row) -> str:
+    """Format the winning candidate's location, such as `on QM2`."""
     return f"on {winner[c.DEST_QMGR]}"
 
 

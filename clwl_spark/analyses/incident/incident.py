@@ -453,6 +453,7 @@ def _without_unrelated_aliases(
 
 
 def _plan_request(paths: Paths, key: Asked) -> PutPlan:
+    """Plan one request in the snapshot of a path engine."""
     request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 
@@ -498,7 +499,7 @@ def _compare_routes(
 
 
 def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
-    """What is lost first, then by share."""
+    """Return a sort key that puts lost routes first, and then the largest shares."""
     return (
         not route.is_lost,
         -route.expected_before,
@@ -539,6 +540,7 @@ def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteK
 
 
 def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
+    """Return a plan's eliminated candidates by destination and channel."""
     return {_route_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
 
 

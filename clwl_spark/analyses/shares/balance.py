@@ -88,6 +88,7 @@ def _makes_one_choice(plan: PutPlan) -> bool:
 
 
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
+    """Return a put's JSON row, with each route's share within the mix or else by itself."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     within = alone if shares is None else shares
     routes = [

@@ -41,7 +41,7 @@ _MAXMSGL_TABLES: Final = ("queue_managers", "queues", "cluster_channels", "messa
 
 
 class Basis(StrEnum):
-    """Which puts are compared."""
+    """Which puts are compared: real traffic, or puts that are only possible."""
 
     MESSAGES = "messages"
     PUTS = "puts"
@@ -50,7 +50,7 @@ class Basis(StrEnum):
 
     @property
     def is_traffic(self) -> bool:
-        """Whether the puts are known to be made."""
+        """Whether the puts are real traffic, and not just possible ones."""
         return self in (Basis.MESSAGES, Basis.PUTS)
 
 
@@ -65,7 +65,6 @@ class Workload:
 
     @cached_property
     def flows(self) -> dict[Put, Flow]:
-        """The flows of the puts."""
         return self.paths.flows(self.messages)
 
     @cached_property

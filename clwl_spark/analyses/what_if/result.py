@@ -99,7 +99,7 @@ class WhatIf:
 
     @property
     def has_traffic(self) -> bool:
-        """Whether the compared puts are known to be made."""
+        """Whether the compared puts are real traffic, and not just possible ones."""
         return self.plans is None or self.plans.basis.is_traffic
 
     @property
