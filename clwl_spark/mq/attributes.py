@@ -358,6 +358,9 @@ KEYWORDS: Final = {
 
 MESSAGE_CHANNEL_TYPES: Final = ("SDR", "SVR", "RCVR", "RQSTR")
 """Types of channels that move messages between queue managers outside a cluster."""
+CLUSTER_CHANNEL_TYPES: Final = ("CLUSRCVR", "CLUSSDR")
+STORED_CHANNEL_TYPES: Final = frozenset({*CLUSTER_CHANNEL_TYPES, *MESSAGE_CHANNEL_TYPES})
+"""Types of channels that have a table of their own."""
 RECEIVING: Final = ("CLUSRCVR", "RCVR", "RQSTR")
 """Types of channels that can run several instances at once."""
 
@@ -571,7 +574,6 @@ _TOO_LONG: Final = "longer messages are rejected"
 _HANDSHAKE: Final = "the TLS handshake depends on certificates, which are not in the files"
 _HOLDS_UP: Final = "one undeliverable message holds up the channel while it is retried"
 _NOT_RUN: Final = "clwl does not run exits, which can reject or redirect messages"
-_CLUSTER_CHANNELS: Final = ("CLUSRCVR", "CLUSSDR")
 
 # fmt: off
 _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
@@ -612,7 +614,7 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_modelled("CLUSNL CONNAME MCAUSER PUTAUT SEQWRAP"),
         **_modelled("CLUSTER CLWLPRTY CLWLRANK CLWLWGHT NETPRTY SSLCIPH XMITQ", steers=True),
         **_can_stop("DISCINT", "an idle channel ends sooner, and may not be started again",
-                    is_safe=_raised("0"), modelled_on=("SDR", "SVR", *_CLUSTER_CHANNELS)),
+                    is_safe=_raised("0"), modelled_on=("SDR", "SVR", *CLUSTER_CHANNEL_TYPES)),
         **_can_stop("LONGRTY", "the channel stops for good when its retries are used up",
                     is_safe=_raised()),
         **_can_stop("SHORTTMR", _LONG_WAIT, is_safe=_at_most(600)),

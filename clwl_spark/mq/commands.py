@@ -12,15 +12,14 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from clwl_spark.mq.passwords import MASK, without_passwords
-from clwl_spark.mq.syntax import named, spelled
+from clwl_spark.mq.syntax import QUOTED, named, spelled
 
 LINE_LENGTH: Final = 72
 """z/OS ignores everything after this column."""
 
 _INDENT: Final = "   "
 _GENERIC: Final = re.compile(r"[A-Z0-9._/%]*\*")
-_QUOTED: Final = r"'(?:[^']|'')*+'"
-_PARAMETER: Final = re.compile(rf"(?:{_QUOTED}|\S)++")
+_PARAMETER: Final = re.compile(rf"(?:{QUOTED}|\S)++")
 _MISREAD_LINE: Final = re.compile(r"[\s*]|DEF|ALT|DEL", re.IGNORECASE)
 """Starts of a continuation line that would be trimmed, or read as a comment or a new command."""
 
@@ -135,7 +134,7 @@ def resume(cluster: str) -> str:
 
 def warning(text: str) -> str:
     """Return how a one-line command can lose messages or reset attributes, or "" if it cannot."""
-    bare = " ".join(re.sub(_QUOTED, "", text).upper().split())
+    bare = " ".join(re.sub(QUOTED, "", text).upper().split())
     bare = re.sub(r" ?([()]) ?", r"\1", bare)
     bare = re.sub(r"(?<!MODE)(?<!STRMQOS)\([^()]*\)", "()", bare)  # A name can be PURGE or FORCE.
     return next((risk for pattern, risk in _RISKS.items() if re.match(pattern, bare)), "")

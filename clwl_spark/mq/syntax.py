@@ -17,7 +17,7 @@ from clwl_spark.mq import vocabulary as v
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""
 QUOTED: Final = r"'[^']*+(?:''[^']*+)*+'"
-_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
+LIST_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
 
 
 def named(name: str) -> str:
@@ -46,7 +46,7 @@ def cook(value: str) -> str:
 
 def cook_list(value: str) -> list[str]:
     """Give the members of a list value (NAMES of a name list), blanks and repeats left out."""
-    names = [cook(item) for item in _ITEM.findall(value)]
+    names = [cook(item) for item in LIST_ITEM.findall(value)]
     return list(dict.fromkeys(name for name in names if name))
 
 

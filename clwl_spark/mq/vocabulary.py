@@ -315,6 +315,8 @@ LARGEST_STEP: Final = 1000
 DEFAULT_MRUC: Final = 999_999_999
 MAX_RANK: Final = 9
 MAX_WEIGHT: Final = 99
+NAME_CHARACTER: Final = r"[A-Za-z0-9._/%]"
+"""A regular expression for one character of an object's name."""
 NAME_LENGTH: Final = 48
 CHANNEL_NAME_LENGTH: Final = 20
 SYSTEM_CLUSTER_TRANSMIT: Final = "SYSTEM.CLUSTER.TRANSMIT"

@@ -5,14 +5,14 @@ from typing import Final
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text, word
-from clwl_spark.tables.topology import ALTERED, SOURCE, attribute_columns
+from clwl_spark.tables.declare import Column, Table, flag, key, key_word, text, word
+from clwl_spark.tables.topology import ALTERED, SNAPSHOT_KEY, SOURCE, attribute_columns
 
 QUEUE_STATUS: Final = Table(
     "queue_status",
     "One row per queue whose depth or open handles appear in the ingested files",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the queue is on"),
         key(c.QUEUE, "Name of the queue"),
         *attribute_columns("queue_status", SOURCE),
@@ -23,7 +23,7 @@ APPLICATION_STATUS: Final = Table(
     "application_status",
     "One row per application, queue manager or application instance in DISPLAY APSTATUS output",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the command ran on"),
         key(c.APPLNAME, "Name of the application"),
         key(c.STATUS_TYPE, "TYPE: APPL (whole cluster), QMGR (one member) or LOCAL (one instance)"),
@@ -36,18 +36,11 @@ AUTHORITIES: Final = Table(
     "authorities",
     "One row per authority record: a profile, an object type and a principal or group",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that holds the record"),
         key(c.PROFILE, "PROFILE: object name or generic name; '' = no object"),
         key(c.OBJTYPE, "OBJTYPE: QUEUE, QMGR and others"),
-        Column(
-            c.ENTITY_TYPE,
-            "string",
-            "PRINCIPAL or GROUP",
-            True,
-            "entity_type IN ('PRINCIPAL', 'GROUP')",
-            "is not one of 'PRINCIPAL', 'GROUP'",
-        ),
+        key_word(c.ENTITY_TYPE, ("PRINCIPAL", "GROUP"), "PRINCIPAL or GROUP"),
         key(c.ENTITY, "Name of the principal or group"),
         text(c.AUTHORITIES, "Granted authorities, sorted and comma-separated (GET,PUT); '' = none"),
         SOURCE,
@@ -58,7 +51,7 @@ MESSAGE_CHANNELS: Final = Table(
     "message_channels",
     "One row per sender, server, receiver or requester channel",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that owns the channel"),
         key(c.CHANNEL, "Name of the channel"),
         Column(
@@ -76,7 +69,7 @@ ACTIONS: Final = Table(
     "actions",
     "One row per REFRESH or RESET command in a queue manager's ingested files",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager whose file contains the command"),
         key(c.COMMAND, "The command, with line breaks and repeated spaces collapsed"),
         text(c.ACTION, "Type of command, such as REFRESH CLUSTER or RESET CHANNEL"),
@@ -89,7 +82,7 @@ MESSAGE_CHANNEL_STATUS: Final = Table(
     "message_channel_status",
     "One row per instance of a sender, server, receiver or requester channel",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the status is seen on"),
         key(c.CHANNEL, "Name of the channel"),
         replace(word(c.CHLTYPE, MESSAGE_CHANNEL_TYPES, "SDR, SVR, RCVR or RQSTR"), key=True),
@@ -103,7 +96,7 @@ LISTENERS: Final = Table(
     "listeners",
     "One row per listener that is defined or running",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that owns the listener"),
         key(c.LISTENER, "Name of the listener"),
         *attribute_columns("listeners"),
@@ -115,7 +108,7 @@ CAPTURES: Final = Table(
     "captures",
     "One row per queue manager and subject that was captured completely, or that MQ refused",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the command ran on"),
         key(c.SUBJECT, "Object type of the DISPLAY, such as CHSTATUS; DUMP = a dmpmqcfg dump"),
         flag(c.WHOLE, "True = there are no other such objects; false = the command failed"),
@@ -127,7 +120,7 @@ DEFINITIONS: Final = Table(
     "definitions",
     "One row per defined object, with the attributes that have no column in another table",
     (
-        key(c.SNAPSHOT_ID, "The snapshot that the row belongs to"),
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that owns the object"),
         key(c.KIND, "qmgr, queue, channel, topic, sub, namelist or listener"),
         key(c.OBJECT, "Name of the object"),

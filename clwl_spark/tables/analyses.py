@@ -1,6 +1,5 @@
 """The tables that analyses and quality gates write."""
 
-from dataclasses import replace
 from enum import StrEnum
 from typing import Final
 
@@ -124,8 +123,8 @@ REALLOCATIONS: Final = Table(
         Column(c.PLAN_ID, "bigint", "Plan of the first put (route_plans)"),
         Column(MESSAGE_KEY, "bigint", "Identifies its outcome: a hash of the outcome's columns"),
         Column(DUPLICATE, "int", "Index among identical outcomes, from 0"),
-        Column(TO_OBJECT, "string", "For MOVED: the new dest_object", optional=True),
-        Column(TO_CLUSTER, "string", "For MOVED: the new cluster", optional=True),
+        text(TO_OBJECT, "For MOVED: the new dest_object", optional=True),
+        text(TO_CLUSTER, "For MOVED: the new cluster", optional=True),
     ),
 )
 REALLOCATION_EVENTS: Final = Table(
@@ -146,13 +145,11 @@ REALLOCATION_EVENTS: Final = Table(
         Column(FAILED, "bigint", "Messages with outcome FAILED"),
         Column(NOT_ELIGIBLE, "bigint", "Messages with outcome NOT_ELIGIBLE"),
         Column(CHOICES_MADE, "bigint", "Choices added to the balancing history (SEMANTICS P29)"),
-        replace(
-            word(
-                WAITING_BY,
-                WaitingBy,
-                "What selected the waiting messages: an option, channel_status.backlog or the "
-                "channel's status tier; ALL = every message of the channel; null = ALL",
-            ),
+        word(
+            WAITING_BY,
+            WaitingBy,
+            "What selected the waiting messages: an option, channel_status.backlog or the "
+            "channel's status tier; ALL = every message of the channel; null = ALL",
             optional=True,
         ),
         Column(

@@ -145,11 +145,22 @@ def key(name: str, comment: str, type_: str = "string") -> Column:
     return Column(name, type_, comment, key=True)
 
 
-def word(name: str, words: type[StrEnum] | tuple[str, ...], comment: str) -> Column:
+def word(
+    name: str, words: type[StrEnum] | tuple[str, ...], comment: str, *, optional: bool = False
+) -> Column:
     """A column of one of these words, or null."""
     values = ", ".join(f"'{word}'" for word in words)
     check = f"{name} IS NULL OR {name} IN ({values})"
-    return Column(name, "string", comment, check=check, reason=f"is not one of {values}")
+    return Column(
+        name, "string", comment, check=check, reason=f"is not one of {values}", optional=optional
+    )
+
+
+def key_word(name: str, words: tuple[str, ...], comment: str) -> Column:
+    """Declare a NOT NULL key column that holds one of the given values."""
+    values = ", ".join(f"'{word}'" for word in words)
+    check = f"{name} IN ({values})"
+    return Column(name, "string", comment, key=True, check=check, reason=f"is not one of {values}")
 
 
 def number(name: str, low: int, high: int, comment: str) -> Column:
@@ -158,11 +169,11 @@ def number(name: str, low: int, high: int, comment: str) -> Column:
     return Column(name, "int", comment, False, check, f"is out of range {low}..{high}")
 
 
-def text(name: str, comment: str) -> Column:
+def text(name: str, comment: str, *, optional: bool = False) -> Column:
     """Any text, or null."""
-    return Column(name, "string", comment)
+    return Column(name, "string", comment, optional=optional)
 
 
-def flag(name: str, comment: str) -> Column:
+def flag(name: str, comment: str, *, optional: bool = False) -> Column:
     """True, false or null."""
-    return Column(name, "boolean", comment)
+    return Column(name, "boolean", comment, optional=optional)

@@ -38,15 +38,13 @@ GATE_RESULTS: Final = Table(
         Column("seconds", "double", "Time taken"),
         Column(JUDGED_AT, "timestamp", "When the validation ran"),
         Column(SNAPSHOT_LOADED_AT, "timestamp", "loaded_at of the snapshot", optional=True),
-        Column(
+        text(
             DIGEST,
-            "string",
             "SHA-256 of the content, the gates and the release; only in a row that has a report",
             optional=True,
         ),
-        Column(
+        text(
             REPORT,
-            "string",
             "Internal: the whole validation, for snapshots with the same digest; in one row",
             optional=True,
         ),

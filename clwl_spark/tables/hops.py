@@ -113,16 +113,14 @@ HOPS: Final = Table(
             "Plan of the first put (route_plans); null = followed by an earlier release",
             optional=True,
         ),
-        Column(
+        flag(
             c.BOUND,
-            "boolean",
             "True if it was bound to the route of an earlier message; null = followed by an "
             "earlier release",
             optional=True,
         ),
-        Column(
+        text(
             DECIDING_RULE,
-            "string",
             "Last rule that eliminated a candidate on at_qmgr, ignoring the cluster rules 0, 1 "
             "and 2; binding = an earlier message fixed the route; null = none, or followed by an "
             "earlier release",
@@ -138,9 +136,7 @@ HOP_BATCHES: Final = Table(
         key(HOP, "Hop that the outcomes belong to", "int"),
         key(BATCH_ID, "Batch number, from 0", "bigint"),
         text(QUERY_ID, "ID of the sequence that the batch belongs to"),
-        Column(
-            OUTCOMES_ID, "string", f"Delta table ID of the outcomes; {_FORMAT_4}", optional=True
-        ),
+        text(OUTCOMES_ID, f"Delta table ID of the outcomes; {_FORMAT_4}", optional=True),
         Column(OUTCOMES_FROM, "bigint", f"Their version before; {_FORMAT_4}", optional=True),
         Column(OUTCOMES_VERSION, "bigint", f"Their version after; {_FORMAT_4}", optional=True),
         Column(HOP_LIMIT, "int", "Value of --hops; null = unknown", optional=True),
@@ -162,15 +158,12 @@ HOP_BATCHES: Final = Table(
             "None of its puts is earlier; null = unknown",
             optional=True,
         ),
-        Column(
+        flag(
             REPLACES,
-            "boolean",
             "True if it replaced the hops of all puts from oldest_put_time on",
             optional=True,
         ),
-        Column(
-            IS_CUT_OFF, "boolean", "True if some paths were cut off after this hop", optional=True
-        ),
+        flag(IS_CUT_OFF, "True if some paths were cut off after this hop", optional=True),
         Column(
             STALE_FROM,
             "timestamp",

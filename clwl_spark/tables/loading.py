@@ -8,7 +8,7 @@ from typing import Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column, Table, flag, key, text, word
+from clwl_spark.tables.declare import Column, Table, flag, key, key_word, text, word
 from clwl_spark.tables.routing import LOAD, MESSAGES
 
 CONTENT: Final = "content"
@@ -44,9 +44,8 @@ LOADS: Final = Table(
         Column(ROWS, "bigint", "Number of rows loaded"),
         Column(c.LOADED_AT, "timestamp", "When it was loaded; null = the load has not finished"),
         text(LOAD_ID, "ID of the load, as in messages"),
-        Column(
+        text(
             WHOLE,
-            "string",
             "SHA-256 of the file's bytes if only rows between `since` and `until` were loaded "
             "(`content` then holds a different hash); null = all rows were loaded",
             optional=True,
@@ -58,16 +57,13 @@ LOADS: Final = Table(
             "Rows from this time on were skipped; null = no limit",
             optional=True,
         ),
-        Column(
+        text(
             TRANSACTION_ID,
-            "string",
             "Delta transaction that wrote the rows; null = load_id, which the rows do not carry",
             optional=True,
         ),
-        Column(
-            CONTINUES, "string", "Load that supplied the start of a file that grew", optional=True
-        ),
-        Column(NUMBERED, "boolean", "True if clwl generated put_seq", optional=True),
+        text(CONTINUES, "Load that supplied the start of a file that grew", optional=True),
+        flag(NUMBERED, "True if clwl generated put_seq", optional=True),
         Column(UNLOADED_AT, "timestamp", "When it was unloaded; null = it was not", optional=True),
     ),
 )
@@ -165,13 +161,10 @@ OBSERVED_COUNTS: Final = Table(
     "One row per message count that MQ reported for a channel or queue over an interval",
     (
         key(c.QMGR, "Queue manager that counted"),
-        Column(
+        key_word(
             c.OBJECT_TYPE,
-            "string",
+            ("CHANNEL", "QUEUE"),
             "CHANNEL = messages sent over a CLUSSDR (CHSTATUS MSGS); QUEUE = put to a queue",
-            True,
-            "object_type IN ('CHANNEL', 'QUEUE')",
-            "is not one of 'CHANNEL', 'QUEUE'",
         ),
         key(c.OBJECT_NAME, "Channel or queue"),
         key(

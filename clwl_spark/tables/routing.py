@@ -7,9 +7,7 @@ from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
 
-LOAD: Final = Column(
-    "load_id", "string", "Load that supplied the row (loads); null = unknown", optional=True
-)
+LOAD: Final = text("load_id", "Load that supplied the row (loads); null = unknown", optional=True)
 _MESSAGE = (
     Column(c.MESSAGE_ID, "binary", "MQMD.MsgId; need not be unique"),
     Column(c.PUT_TIME, "timestamp", "When the message was put"),
@@ -26,11 +24,10 @@ _MESSAGE = (
     ),
     flag(c.PERSISTENT, "True if the message is persistent"),
     Column(c.MSG_LENGTH, "int", "Message length in bytes"),
-    replace(text(c.SCOPE, "Scope of a publication: ALL or QMGR; null = ALL"), optional=True),
-    replace(
-        flag(
-            c.SYNTHETIC, "True if `clwl load --synthesize` generated it from a count; null = false"
-        ),
+    text(c.SCOPE, "Scope of a publication: ALL or QMGR; null = ALL", optional=True),
+    flag(
+        c.SYNTHETIC,
+        "True if `clwl load --synthesize` generated it from a count; null = false",
         optional=True,
     ),
     LOAD,
@@ -80,9 +77,7 @@ OUTCOMES: Final = Table(
         flag(c.IS_LOCAL, "True if the message stays on qmgr"),
         flag(c.BOUND, "True if it was bound to the route of an earlier message"),
         flag(c.OUT_OF_ORDER, "True if a message with a higher put_seq was routed before it"),
-        Column(
-            c.RUN_ID, "string", "Run that wrote it (runs); null = an earlier release", optional=True
-        ),
+        text(c.RUN_ID, "Run that wrote it (runs); null = an earlier release", optional=True),
     ),
     # Files hold rows of many queue managers and channels, whose extremes let no reader pass one
     # over; all columns' statistics would be a third of the time of writing.
@@ -129,38 +124,31 @@ ROUTE_PLANS: Final = Table(
         Column(c.RESET_EPOCH, "bigint", "Number of balancing history resets up to this snapshot"),
         text(c.XMITQ, "Transmission queue, if kind is XMITQ"),
         Column("choices", "int", "Choices per message: one per copy of a publication, otherwise 1"),
-        replace(
-            flag(
-                c.FIRST_OPEN,
-                "True if it relies on a first-open repository lookup; null = edition 1",
-            ),
+        flag(
+            c.FIRST_OPEN,
+            "True if it relies on a first-open repository lookup; null = edition 1",
             optional=True,
         ),
-        replace(word(c.SCOPE, v.Reach, "Scope of a publication; null = ALL"), optional=True),
-        replace(
-            word(
-                c.CLROUTE,
-                v.ClusterRoute,
-                "How a publication is routed: one copy to a topic host (TOPICHOST), or one to "
-                "each subscribing queue manager (DIRECT); null = kind is not TOPIC, or edition 1",
-            ),
+        word(c.SCOPE, v.Reach, "Scope of a publication; null = ALL", optional=True),
+        word(
+            c.CLROUTE,
+            v.ClusterRoute,
+            "How a publication is routed: one copy to a topic host (TOPICHOST), or one to "
+            "each subscribing queue manager (DIRECT); null = kind is not TOPIC, or edition 1",
             optional=True,
         ),
-        Column(
+        text(
             c.TOPICSTR,
-            "string",
             "Topic string published by a put to an alias with TARGTYPE(TOPIC); otherwise null",
             optional=True,
         ),
-        Column(
+        text(
             c.FAILED_STEP,
-            "string",
             f"Step that failed, if reason is not 0: {', '.join(v.FailedStep)}",
             optional=True,
         ),
-        Column(
+        text(
             c.FAILED_OBJECT,
-            "string",
             "Object where resolution failed; blank = none; null = planned by an earlier release",
             optional=True,
         ),
@@ -204,9 +192,8 @@ ROUTE_CANDIDATES: Final = Table(
             "MQRC of a put that takes this route; null = it succeeds",
             optional=True,
         ),
-        Column(
+        text(
             c.FAILED_OBJECT,
-            "string",
             "Transmission queue or streaming queue that causes put_reason",
             optional=True,
         ),

@@ -73,8 +73,8 @@ RUNS: Final = Table(
         ),
         text("router_id", "Identifies the checkpoint that belongs to this lake"),
         Column("versions", "map<string,string>", "Versions of clwl, Spark, Delta and Python"),
-        Column("engine", "string", "Engine used: embedded, arrow or spark", optional=True),
-        Column("messages_id", "string", "Delta table ID of messages", optional=True),
+        text("engine", "Engine used: embedded, arrow or spark", optional=True),
+        text("messages_id", "Delta table ID of messages", optional=True),
         Column(
             "messages_from",
             "bigint",
@@ -94,12 +94,7 @@ RUNS: Final = Table(
             "Version of router_memory at the start of the batch",
             optional=True,
         ),
-        Column(
-            "checkpoint",
-            "string",
-            "Spark checkpoint that the batch used; null = none",
-            optional=True,
-        ),
+        text("checkpoint", "Spark checkpoint that the batch used; null = none", optional=True),
         Column(
             "outcomes_version",
             "bigint",
@@ -107,7 +102,7 @@ RUNS: Final = Table(
             "null = duplicates are routed again",
             optional=True,
         ),
-        Column("null_open_id", "string", _NULL_OPEN_ID, optional=True),
+        text("null_open_id", _NULL_OPEN_ID, optional=True),
         Column(
             "own_opens",
             "bigint",
@@ -122,9 +117,8 @@ RUNS: Final = Table(
             "a stream",
             optional=True,
         ),
-        Column(
+        text(
             "exit_function",
-            "string",
             "Cluster workload exit used by the run; blank = none, null = unknown",
             optional=True,
         ),
@@ -135,9 +129,8 @@ RUNS: Final = Table(
             "previous run's snapshots start with the same ones; null = none",
             optional=True,
         ),
-        Column(
+        text(
             OMITTED_HASH,
-            "string",
             "Hash of the names of the omitted snapshots; null = none are omitted",
             optional=True,
         ),
@@ -153,21 +146,18 @@ RUNS: Final = Table(
             "Earliest put_time that the run found to need restating; null = none",
             optional=True,
         ),
-        Column(
+        text(
             RESTATES,
-            "string",
             "JSON: the period whose results the run replaced; null = it routed new messages",
             optional=True,
         ),
-        Column(
+        text(
             "binding_ttl",
-            "string",
             "The run's binding_ttl setting, such as 1d; null = unknown",
             optional=True,
         ),
-        Column(
+        text(
             "message_exit",
-            "string",
             "Message exit used by the run; blank = none, null = unknown",
             optional=True,
         ),

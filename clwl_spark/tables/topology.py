@@ -7,23 +7,29 @@ from typing import Any, Final
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import ATTRIBUTES, Attribute
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, number, text, word
+from clwl_spark.tables.declare import (
+    FOR_ANALYSTS,
+    Column,
+    Table,
+    flag,
+    key,
+    key_word,
+    number,
+    text,
+    word,
+)
 
 # MERGED topology:
 # Snapshots, the topology and what was not understood of it.
 
 
-_SNAPSHOT = key(c.SNAPSHOT_ID, "The snapshot that the row belongs to")
+SNAPSHOT_KEY: Final = key(c.SNAPSHOT_ID, "The snapshot that the row belongs to")
 _OBSERVER = key(
     c.OBSERVER, "Queue manager whose view of the object this is; * = the full repositories"
 )
 _OWNER = key(c.QMGR, "Queue manager that owns the object")
-SOURCE: Final = Column(
-    c.SOURCE, "string", "File and line that the row was read from", optional=True
-)
-ALTERED: Final = Column(
-    c.ALTERED, "string", "Date and time MQ last altered the object", optional=True
-)
+SOURCE: Final = text(c.SOURCE, "File and line that the row was read from", optional=True)
+ALTERED: Final = text(c.ALTERED, "Date and time MQ last altered the object", optional=True)
 _INT_LIMIT: Final = 2**31
 
 
@@ -60,10 +66,9 @@ SNAPSHOTS: Final = Table(
         word(c.STATUS, v.SnapshotStatus, "VALID = used for routing; QUARANTINED = failed a gate"),
         text(c.SOURCE, "Where it was read from"),
         Column(c.LOADED_AT, "timestamp", "When it was written"),
-        Column(c.BASE, "string", "Snapshot that this one was derived from", optional=True),
-        Column(
+        text(c.BASE, "Snapshot that this one was derived from", optional=True),
+        flag(
             c.BEING_WRITTEN,
-            "boolean",
             "True = withdrawn while its rows are being replaced, not because a gate failed",
             optional=True,
         ),
@@ -73,9 +78,8 @@ SNAPSHOTS: Final = Table(
             "loaded_at of the base when this snapshot was derived; null = unknown",
             optional=True,
         ),
-        Column(
+        text(
             c.CHANGED_TABLES,
-            "string",
             "Comma-separated tables that differ from the base. The differences are in "
             "snapshot_changes and all other rows come from the base; null = stored in full",
             optional=True,
@@ -87,7 +91,7 @@ QUEUE_MANAGERS: Final = Table(
     "queue_managers",
     "One row per queue manager and observer",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         _OBSERVER,
         key(c.QMGR, "Name of the queue manager"),
         *attribute_columns("queue_managers", SOURCE, ALTERED),
@@ -98,7 +102,7 @@ CLUSTER_CHANNELS: Final = Table(
     "cluster_channels",
     "One row per CLUSRCVR, cluster and observer (namelists are expanded)",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         _OBSERVER,
         _OWNER,
         key(c.CHANNEL, "Name of the CLUSRCVR"),
@@ -111,17 +115,10 @@ CHANNEL_STATUS: Final = Table(
     "channel_status",
     "One row per channel instance, as seen on qmgr",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the status is seen on"),
         key(c.CHANNEL, "Name of the channel"),
-        Column(
-            c.CHLTYPE,
-            "string",
-            "CLUSSDR or CLUSRCVR",
-            True,
-            "chltype IN ('CLUSSDR', 'CLUSRCVR')",
-            "is not one of 'CLUSSDR', 'CLUSRCVR'",
-        ),
+        key_word(c.CHLTYPE, ("CLUSSDR", "CLUSRCVR"), "CLUSSDR or CLUSRCVR"),
         key(c.REMOTE_QMGR, "Queue manager at the other end"),
         *attribute_columns("channel_status", SOURCE, ALTERED),
     ),
@@ -131,7 +128,7 @@ QUEUES: Final = Table(
     "queues",
     "One row per queue, cluster and observer; cluster '' = not shared",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         _OBSERVER,
         _OWNER,
         key(c.QUEUE, "Name of the queue"),
@@ -144,7 +141,7 @@ TOPICS: Final = Table(
     "topics",
     "One row per topic object, cluster and observer",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         _OBSERVER,
         _OWNER,
         key(c.TOPIC, "Name of the topic object"),
@@ -157,7 +154,7 @@ SUBSCRIPTIONS: Final = Table(
     "subscriptions",
     "One row per subscription on qmgr",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that holds the subscription"),
         key(c.SUB_NAME, "Name of the subscription"),
         *attribute_columns("subscriptions", SOURCE, ALTERED),
@@ -168,7 +165,7 @@ VIEWS: Final = Table(
     "views",
     "One row per observer and topology table: whether the observer's view is complete",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         key(c.OBSERVER, "Queue manager that holds the view"),
         key(c.TABLE, "Topology table"),
         *attribute_columns("views"),
@@ -179,7 +176,7 @@ CLUSTER_SENDERS: Final = Table(
     "cluster_senders",
     "One row per manually defined CLUSSDR and cluster; its CLWL attributes have no effect",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         _OWNER,
         key(c.CHANNEL, "Name of the CLUSSDR"),
         key(c.CLUSTER, "Cluster"),
@@ -212,7 +209,7 @@ INGESTED_FILES: Final = Table(
     "ingested_files",
     "One row per queue manager whose files need not be read again while they are unchanged",
     (
-        _SNAPSHOT,
+        SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager that the files belong to"),
         Column("files", "array<string>", "Its files"),
         text("digest", "SHA-256 of the files, the options and the state of the snapshot"),

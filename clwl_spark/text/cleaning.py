@@ -24,17 +24,22 @@ _FURNITURE: Final = re.compile(
 )
 """Lines that belong to the page or the pager: code fences, footers, prompts."""
 
+COMPOSE_SERVICE: Final = r"[A-Za-z][\w.-]*+"
+"""The name that `docker compose logs` puts before each line, followed by a bar."""
+KUBECTL_POD: Final = r"pod/[^\]\s]++"
+"""The name that `kubectl logs --prefix` puts before each line, in square brackets."""
+
 _TIME: Final = r"(?:\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?"
 _PREFIXES: Final = (
     r" ?> ?",
     rf"(?:[^\t\n]+\t[^\t\n]+\t)?(?:\[{_TIME}\]|{_TIME})(?: |$)",
-    r"[A-Za-z][\w.-]*+ ++\|(?: |$)",
+    rf"{COMPOSE_SERVICE} ++\|(?: |$)",
     r" *+\d++(?:\t| ?\| ?|:| (?!: )|$)",
 )
 """Mail quoting, CI timestamps, container names and line numbers. `1 : ` is runmqsc's echo."""
 _CONTAINER: Final = re.compile(
     rf"[> ]*+(?:{_PREFIXES[1]}|{_PREFIXES[3]})?"
-    r"([A-Za-z][\w.-]*+(?= ++\|)|\[pod/[^\]\s]++\])(?: ++\|)?(?: |$)"
+    rf"({COMPOSE_SERVICE}(?= ++\|)|\[{KUBECTL_POD}\])(?: ++\|)?(?: |$)"
 )
 """What `docker compose logs` and `kubectl logs --prefix` put before each line."""
 _PREFIX_LAYERS: Final = 8

@@ -145,9 +145,6 @@ def _round(routes: Sequence[Route], kept: Sequence[int]) -> int:
 # Source: SEMANTICS 5 (steps 2 and 3).
 
 
-_FULL: Final = 1000
-
-
 @dataclass(frozen=True, slots=True)
 class Weights:
     """What comes nearest.
@@ -173,7 +170,12 @@ def nearest_weights(wanted: Sequence[int], channels: Sequence[int]) -> Weights:
         The weights; of several that are as near, rather those near 50, MQ's default.
     """
     got = sorted(
-        (Fraction(number, (_FULL // weight) * share), abs(weight - DEFAULT_WEIGHT), weight, host)
+        (
+            Fraction(number, (LARGEST_STEP // weight) * share),
+            abs(weight - DEFAULT_WEIGHT),
+            weight,
+            host,
+        )
         for host, (share, number) in enumerate(zip(wanted, channels, strict=True))
         for weight in _weights()
     )
@@ -196,7 +198,7 @@ def _weights() -> list[int]:
     """One weight for each step that there is: the one nearest to 50."""
     by_step: dict[int, int] = {}
     for weight in range(1, MAX_WEIGHT + 1):
-        step = _FULL // weight
+        step = LARGEST_STEP // weight
         known = by_step.get(step, weight)
         by_step[step] = min(known, weight, key=lambda x: abs(x - DEFAULT_WEIGHT))
     return list(by_step.values())

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.vocabulary import NAME_CHARACTER
 from clwl_spark.text import limits
 
 _DUMP: Final = r"[0-9A-Fa-f]{8}:[ \xa0]{1,3}[0-9A-Fa-f]{2}"
@@ -32,7 +33,7 @@ _TOKEN: Final = re.compile(
 _CODES: Final = {"FMT": "Format", "COI": "CorrelId", "RTQ": "ReplyToQ", "RTM": "ReplyToQMgr"}
 _FORMATS: Final = {"MQDEAD": "DLH ", "MQXMIT": "XQH "}
 _DLH_BYTES, _DLH_QUEUE_END, _XQH_BYTES, _XQH_NAMES_END = 172, 60, 428, 104
-_NAME: Final = re.compile(r"[A-Za-z0-9._/%]*")
+_NAME: Final = re.compile(rf"{NAME_CHARACTER}*")
 
 
 def is_browsed(text: str) -> bool:

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.text import limits
+from clwl_spark.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
 from clwl_spark.text.parsers import DECODER
 
 _TEXT_FIELDS: Final = (
@@ -36,7 +37,7 @@ _MQ_ID: Final = "ibm_messageId"
 
 _ISO: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?"
 _PREFIX: Final = re.compile(
-    rf"""(?: (?P<service>[A-Za-z][\w.-]*+)\ ++\| | \[(?P<pod>pod/[^\]\s]++)\]
+    rf"""(?: (?P<service>{COMPOSE_SERVICE})\ ++\| | \[(?P<pod>{KUBECTL_POD})\]
         | (?P<cri>{_ISO.replace("[T ]", "T")})\ std(?:out|err)\ (?P<tag>[FP])
         | (?P<syslog>[A-Z][a-z]{{2}}\ [\ \d]\d\ \d\d:\d\d:\d\d | {_ISO.replace("[T ]", "T")})
           \ (?P<host>[\w.-]++)\ [\w./-]++\[\d+\]:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import client_cause_in, reason_named
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.vocabulary import NAME_CHARACTER
 from clwl_spark.text import limits
 
 _SIGNS: Final = (
@@ -61,7 +62,7 @@ _METHOD: Final = re.compile(
     r"|(?P<put>, in put|MQ\w+\.[Pp]ut\(|createProducer|createSender|JmsProducerImpl\.send)"
     r"|(?P<get>, in get$|MQ\w+\.[Gg]et\(|create(?:Consumer|Receiver|Browser))"
 )
-_NAME: Final = r"[A-Za-z0-9._/%]{1,48}"
+_NAME: Final = rf"{NAME_CHARACTER}{{1,48}}"
 _UPPER: Final = r"(?!MQ[A-Z]+:)([A-Z][A-Z0-9._/%]{0,46}[A-Z0-9])(?![\w-])"
 _QUOTED: Final = re.compile(
     r"(?<![A-Za-z])['\"\u2018\u201c\u201e\xab] ?([^'\"\u2019\u201c\u201d\xbb]{0,300}?) ?"

@@ -79,7 +79,7 @@ def complete_clusters(states: Sequence[TextState]) -> None:
             if not own.shown or own.kind not in ("queue", "channel"):
                 continue
             stated = {x: own.attributes[x] for x in _CLUSTERS if x in own.attributes}
-            # `merge` applies a queue with neither attribute to all of its rows.
+            # `merge_rows` applies a queue with neither attribute to all of its rows.
             if any(stated.values()) or (own.kind == "queue" and not stated):
                 continue
             for other in (x.objects[key].attributes for x in states if key in x.objects):
@@ -234,7 +234,7 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[SourcedRow], list[Reject]
     for state in states:
         refused: list[Reject] = list(state.rejects)
         rows.extend(_rows(state, around, refused))
-        rejects.extend(sorted(refused, key=_line))
+        rejects.extend(sorted(refused, key=lambda x: x.line))
     rows.extend(_refused_views(states, rows))
     rows.extend(authority_rows(states))
     rows.extend(rule_rows(states))
@@ -253,10 +253,6 @@ def together(states: Sequence[TextState]) -> list[TextState]:
     change_earlier(copies)
     agree(copies, _namelists(copies))
     return copies
-
-
-def _line(reject: Reject) -> int:
-    return reject.line
 
 
 def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject]]:
@@ -330,7 +326,7 @@ def _repositories(
         if own is None:
             continue
         is_stated = (
-            is_stated or not own.shown or not own.attributes.keys().isdisjoint(_REPOSITORY_KEYS)
+            is_stated or not own.shown or not own.attributes.keys().isdisjoint(_KEYWORDS["qmgr"])
         )
         clusters.add(own.attributes.get("REPOS", ""))
         place = (state.source, own.line)
@@ -338,9 +334,6 @@ def _repositories(
             _resolved(own.attributes.get("REPOSNL", ""), "REPOSNL", bare, place, rejects)
         )
     return frozenset(clusters - {""}) if is_stated else None
-
-
-_REPOSITORY_KEYS: Final = frozenset({"REPOS", "REPOSNL"})
 
 
 def _changed(definition: Definition) -> str:

@@ -170,7 +170,7 @@ def _question_after(question: _LastDisplay, event: Event) -> _LastDisplay:
     if isinstance(event, OtherLine | Hint):
         kind = requested_kind_on(event.text)
         return question if kind is None else _LastDisplay(kind, event.line)
-    # What a shell's line asks for comes behind the words that a session opens with.
+    # The reply to a command on a shell's line comes after the session's opening line.
     ends = isinstance(event, CommandFailure | SessionEnd) or (
         isinstance(event, SessionStart) and question.by_script
     )

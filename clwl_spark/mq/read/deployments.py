@@ -25,7 +25,8 @@ from clwl_spark.text.parsers import YamlError, load_yaml
 # Source: IBM MQ, "API reference for QueueManager (mq.ibm.com/v1beta1)".
 
 
-_NAME: Final = r"[A-Za-z0-9._%]{1,48}"
+QMGR_NAME: Final = re.compile(r"[A-Za-z0-9._%]{1,48}")
+"""A queue manager's name without slashes, which could be a path."""
 _SIGNS: Final = ("QueueManager", "ConfigMap", "configMapGenerator", "MQ_QMGR_NAME")
 _COMMANDS: Final = ("crtmqm", "strmqm", "runmqsc")
 _RELEVANT: Final = re.compile(
@@ -35,7 +36,7 @@ _RESOURCE: Final = re.compile(r"""(?m)^kind: *["']?QueueManager\b""")
 _CREATED: Final = re.compile(
     rf"""(?m)(?:MQ_QMGR_NAME["']?(?:\s+value)?[ \t]*[=: ][ \t]*
     |\b(?:crtmqm|strmqm|runmqsc)[ \t]+(?:-[^\n|;&<>]*[ \t])?)
-    ["']?(?=\w*[A-Z0-9]|qm)({_NAME})["']?[ \t]*(?:$|[-<>|;&,\\\#])""",
+    ["']?(?=\w*[A-Z0-9]|qm)({QMGR_NAME.pattern})["']?[ \t]*(?:$|[-<>|;&,\\\#])""",
     re.VERBOSE,
 )
 
@@ -74,7 +75,7 @@ class Deployment:
 
 def is_qmgr_name(name: str) -> bool:
     """Return whether MQ accepts a name for a queue manager."""
-    return re.fullmatch(_NAME, name.replace("/", ".")) is not None
+    return QMGR_NAME.fullmatch(name.replace("/", ".")) is not None
 
 
 def is_documentation(name: str) -> bool:

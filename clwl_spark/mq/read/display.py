@@ -81,8 +81,8 @@ def _closing(text: str, start: int) -> int:
         depth += 1 if match[0] == "(" else -1
         if depth == 0:
             return match.start()
-    # A description may hold parentheses that do not match: the first one counts that something
-    # like a keyword follows, or nothing.
+    # A description may hold parentheses that do not match: take the first one that is followed
+    # by something like a keyword, or by nothing.
     last = _LAST.search(text, start)
     return last.start() if last else len(text)
 
@@ -334,8 +334,10 @@ def _attributes(body: Sequence[str], first: int) -> Iterator[Found]:
     column = margin + SECOND_COLUMN
     columnar = any(_is_pair_of_cells(line, column) for _, line in whole)
     for index, line in whole:
-        pairs = _columns if columnar and "\n" not in line else _pairs
-        for key, value in pairs(line, column):
+        in_columns = columnar and "\n" not in line
+        for key, value in (
+            _columns(line, column) if in_columns else pairs_of(line.replace("\n", ""))
+        ):
             yield first + index, key, value
 
 
@@ -347,10 +349,6 @@ def _joined_lines(body: Sequence[str]) -> Iterator[Line]:
         parts = [body[index].rstrip(), *(line.strip() for line in body[index + 1 : end])]
         yield index, "\n".join(parts) if parts[1:] else body[index]
         index = end
-
-
-def _pairs(line: str, _column: int) -> Pairs:
-    return pairs_of(line.replace("\n", ""))
 
 
 def _indent(line: str) -> int:
@@ -451,7 +449,7 @@ def read_details(
         text, following = _joined_line(lines, end)
         if not text and lines[end].strip():
             break
-        attributes.extend(_pairs__from_zos(text, end + 1))
+        attributes += ((end + 1, key, value) for key, value in pairs_of(text))
         end = following
     ended = end < len(lines) and _END.match(lines[end]) is not None
     return list(objects(attributes, "", system)), end + ended
@@ -514,9 +512,3 @@ def _stops(line: str, before: str) -> bool:
     if _ends(line):
         return True
     return before.endswith(")") and bool(_NEXT.match(line) or _BARE.match(line))
-
-
-def _pairs__from_zos(text: str, line: int) -> Iterator[Found]:
-    """Line, keyword and value of the attributes in a text."""
-    for key, value in pairs_of(text):
-        yield line, key, value

@@ -172,10 +172,10 @@ BASE_TOPIC: Final = "SYSTEM.BASE.TOPIC"
 
 SYNONYMS: Final = {"TARGQ": "TARGET"}
 
-_ATTRIBUTES: Final = (
+_STRUCTURAL: Final = (
     "CHLTABLE CHLTYPE CLUSNL CLUSTER CMDSCOPE DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
 )
-ATTRIBUTES: Final = frozenset(_ATTRIBUTES.split())
+STRUCTURAL_KEYWORDS: Final = frozenset(_STRUCTURAL.split())
 """Attributes that count in a definition beside those that become columns (`values.CONVERTED`)."""
 
 

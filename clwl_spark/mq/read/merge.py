@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_of, effective
-from clwl_spark.mq.read import values as other_attributes
+from clwl_spark.mq.read import values
 from clwl_spark.mq.read.records import SHOWN_TEXT, Reject, SourcedRow
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
 
@@ -100,7 +100,7 @@ def _joined(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedR
     """What is known by two rows of a key."""
     if row.table == "captures":
         return old if old.values["whole"] else row
-    if row.table == other_attributes.TABLE:
+    if row.table == values.TABLE:
         return _overlaid(*((row, old) if "" < row.stamp < old.stamp else (old, row)))
     if row.table == "listeners":  # A running listener keeps its port when it is altered.
         return (
@@ -131,9 +131,9 @@ def _overlaid(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
         return older
     if not newer.partial and "" < older.stamp < newer.stamp:
         return newer
-    values = other_attributes.overlaid(older.values, newer.values)
+    merged = values.overlaid(older.values, newer.values)
     stamp = max(older.stamp, newer.stamp)
-    return replace(newer, values=values, stamp=stamp, partial=older.partial and newer.partial)
+    return replace(newer, values=merged, stamp=stamp, partial=older.partial and newer.partial)
 
 
 def _contradiction(old: SourcedRow, new: SourcedRow) -> str:
@@ -156,18 +156,20 @@ def _contradiction(old: SourcedRow, new: SourcedRow) -> str:
 
 def _filled(row: SourcedRow, other: SourcedRow) -> SourcedRow:
     """The row with what it does not know, or leaves null, taken from the other one."""
-    values = {
+    merged = {
         column: value
         if (value is not None and row.knows(column)) or not other.knows(column)
         else other.values.get(column)
         for column, value in row.values.items()
     }
-    own, more = row.known(), other.known()
-    shown = None if own is None or more is None else own | more
+    columns, other_columns = row.known(), other.known()
+    stated = None if columns is None or other_columns is None else columns | other_columns
     stamp = max(row.stamp, other.stamp)
     partial = row.partial and other.partial
     filtered = min(row.filtered, other.filtered)
-    return replace(row, values=values, stamp=stamp, partial=partial, shown=shown, filtered=filtered)
+    return replace(
+        row, values=merged, stamp=stamp, partial=partial, shown=stated, filtered=filtered
+    )
 
 
 def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:

@@ -12,13 +12,13 @@ from lark.exceptions import UnexpectedInput
 from clwl_spark.mq.passwords import is_secret, without_passwords
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import (
-    ATTRIBUTES,
     DEFINED,
     EVERY_KEYWORD,
     EVERY_OBJECT,
     OBJECTS,
     OTHER_OBJECTS,
     OTHER_VERBS,
+    STRUCTURAL_KEYWORDS,
     SYNONYMS,
     VERBS,
 )
@@ -139,7 +139,7 @@ _HEAD = re.compile(rf"([A-Za-z]+)\s+(?:(?:{_FLAG})\s+)?([A-Za-z]+)(\s*\()?", re.
 _ATTRIBUTE = re.compile(rf"([A-Za-z]\w*+)(?:\s*({_VALUE}))?+[\s,]*+")
 _DUMPED = re.compile(r"(DEFINE [A-Z]+\(')([\w./%]+)(?='\))")
 _WITH_VALUE = re.compile(r"\s+[A-Za-z]\w*\s*\(")
-_USED = ATTRIBUTES | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})
+_USED = STRUCTURAL_KEYWORDS | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})
 """The attributes with a value that are kept from a definition."""
 
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from clwl_spark.errors import first_names
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
-from clwl_spark.mq.read.deployments import INSERT, Item, is_qmgr_name
+from clwl_spark.mq.read.deployments import INSERT, QMGR_NAME, Item, is_qmgr_name
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.records import Definition
 from clwl_spark.mq.read.texts import FileReading, read_states
@@ -25,7 +25,6 @@ from clwl_spark.mq.read.uniform import apply_to_members
 # APP.mqsc and GW.mqsc are two queue managers, but QUEUES.mqsc and CHANNELS.mqsc are not.
 
 
-_NAME: Final = re.compile(r"[A-Za-z0-9._%]{1,48}")
 _TO: Final = re.compile(
     r"(.*?)[._]?(?<![A-Za-z0-9])TO[._](.+)|([^._]+)[._]([^._]+)|([^.]+)\.([^.]+)"
 )
@@ -56,7 +55,9 @@ def confirmed_names(
         channels = " ".join(x.name for x in own if x.subtype == "CLUSRCVR" or ends[x.name] > 1)
         # A script named after the destination of its remote queues is not the destination's.
         remote = {x.attributes.get("RQMNAME") for x in own if x.attributes.get("RNAME")}
-        for name in (x for x in (stem.upper(), stem) if _NAME.fullmatch(x) and x not in clusters):
+        for name in (
+            x for x in (stem.upper(), stem) if QMGR_NAME.fullmatch(x) and x not in clusters
+        ):
             in_channel = _is_word_of(name, channels)
             if in_channel or name in known - remote or (are_members and stem.isupper()):
                 names[file] = name
@@ -97,7 +98,7 @@ def name_in_channels(objects: Sequence[Definition]) -> str:
         name = re.sub(r"^TO[._]", "", rest)
         names.add(name if name != x.name else "")
     name = names.pop() if len(names) == 1 else ""
-    return name if _NAME.fullmatch(name) else ""
+    return name if QMGR_NAME.fullmatch(name) else ""
 
 
 def words_of(path: PurePath) -> list[str]:

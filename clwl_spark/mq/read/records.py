@@ -46,6 +46,11 @@ IN_PART = "; the rest of the object is used"
 """End of the reason of a reject that takes away a part of an object alone."""
 
 
+def format_attributes(attributes: Attributes) -> str:
+    """Format attributes as DISPLAY prints them: KEYWORD(value), separated by blanks."""
+    return " ".join(f"{key}({value})" for key, value in attributes.items())
+
+
 class PieceRefusedError(InputError):
     """A command or a displayed object that cannot be used; it becomes a reject."""
 

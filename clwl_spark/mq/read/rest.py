@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
+from clwl_spark.mq.attributes import STORED_CHANNEL_TYPES
 from clwl_spark.mq.read.captures import KINDS, display_on, request_of, requested_kind
 from clwl_spark.mq.read.display import FIRST_KEYS
 from clwl_spark.mq.read.records import (
@@ -22,6 +22,7 @@ from clwl_spark.mq.read.records import (
     Script,
     SessionStart,
     SkippedPiece,
+    format_attributes,
 )
 from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.text import limits
@@ -113,8 +114,6 @@ _WORDS: Final = {
     "GET": {"true": "DISABLED", "false": "ENABLED"},
     "USAGE": {"true": "XMITQ", "false": "NORMAL"},
 }
-_CHANNELS: Final = frozenset({"CLUSSDR", "CLUSRCVR", *MESSAGE_CHANNEL_TYPES})
-"""Types of the channels that give rows."""
 
 _DATES: Final = frozenset({"ALT", "CLUS"})
 
@@ -145,7 +144,7 @@ def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iter
             attributes.update(_stamp(str(keyword), str(value)))
         elif keyword:
             attributes[keyword] = _word(keyword, value)
-    if kind != "channel" or attributes.get("CHLTYPE") in _CHANNELS:
+    if kind != "channel" or attributes.get("CHLTYPE") in STORED_CHANNEL_TYPES:
         yield DisplayObject(line, kind, attributes)
         yield from _status(item, attributes, line)
 
@@ -207,7 +206,7 @@ _ITEM_LISTS: Final = frozenset({"commandResponse", *RESOURCES})
 _OF_AN_ITEM: Final = frozenset({"PARAMETERS", "TEXT", *FIRST_KEYS})
 _LISTS: Final = re.compile(rf'"(commandResponse|{"|".join(RESOURCES)})"\s*:\s*\[')
 _BLANK: Final = re.compile(r"[\s,]*")
-_START: Final = re.compile(r"^[{\[]", re.MULTILINE)
+DOCUMENT_START: Final = re.compile(r"^[{\[]", re.MULTILINE)
 
 
 class Piece(NamedTuple):
@@ -240,7 +239,11 @@ def pieces_of(text: str) -> list[Piece]:
     pieces, broken = _documents(text)
     if broken == len(text):
         return pieces
-    starts = [broken, *(match.start() for match in _START.finditer(text, broken + 1)), len(text)]
+    starts = [
+        broken,
+        *(match.start() for match in DOCUMENT_START.finditer(text, broken + 1)),
+        len(text),
+    ]
     for start, stop in pairwise(starts):
         part = text[start:stop]
         part_pieces, at = _documents(part)
@@ -531,7 +534,7 @@ def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
         if kind is not None:
             yield DisplayObject(line, kind, attributes)
         elif attributes:
-            text = " ".join(f"{key}({value})" for key, value in attributes.items())
+            text = format_attributes(attributes)
             yield BrokenPiece(line, text, "an object in this REST API reply has no name attribute")
 
 

@@ -5,7 +5,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from clwl_spark.mq.attributes import ATTRIBUTES, MESSAGE_CHANNEL_TYPES, RECEIVING, TABLE_OF, Role
+from clwl_spark.mq.attributes import (
+    ATTRIBUTES,
+    CLUSTER_CHANNEL_TYPES,
+    MESSAGE_CHANNEL_TYPES,
+    RECEIVING,
+    STORED_CHANNEL_TYPES,
+    TABLE_OF,
+    Role,
+)
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import BASE_TOPIC, DEFAULT_OBJECTS
 from clwl_spark.mq.read.records import (
@@ -68,7 +76,7 @@ def definition_rows(
     for table, row in build(definition, around) if build else ():
         shown = _stated_columns__from_rows(definition, table, row, around)
         yield SourcedRow(table, row, file, definition.line, changed, definition.shown, shown)
-    if not definition.name.startswith("(clusters of "):  # See `base._LISTED`.
+    if not definition.name.startswith("(clusters of "):  # See `base._CLUSTER_LIST_NAME`.
         yield values.definition_row(definition, around.qmgr, file, changed)
 
 
@@ -251,8 +259,6 @@ _BUILDERS__from_rows: Final = {
 # Objects of the cluster as one queue manager sees them, and its channels' status, to rows.
 
 
-CLUSTER_CHANNELS: Final = frozenset({"CLUSSDR", "CLUSRCVR"})
-
 TEMPORARY_NAMES: Final = ("SYSTEM.TEMPQMGR.", "SYSTEM.TEMPUUID.")
 """MQ's placeholders until a manually defined CLUSSDR has reached its queue manager."""
 
@@ -377,13 +383,10 @@ def _status(attributes: Attributes, table: str = "channel_status") -> dict[str, 
 
 
 def _channel_status(attributes: Attributes, viewer: str) -> Built:
-    if (
-        attributes.get("CHLTYPE") not in (*CLUSTER_CHANNELS, *MESSAGE_CHANNEL_TYPES)
-        or "SAVED" in attributes
-    ):
-        # Saved status tells of an instance that no longer runs.
+    if attributes.get("CHLTYPE") not in STORED_CHANNEL_TYPES or "SAVED" in attributes:
+        # Saved status describes an instance that no longer runs.
         return
-    is_clustered = attributes["CHLTYPE"] in CLUSTER_CHANNELS
+    is_clustered = attributes["CHLTYPE"] in CLUSTER_CHANNEL_TYPES
     table = "channel_status" if is_clustered else "message_channel_status"
     channel = attributes.get("CHANNEL") or attributes.get("CHSTATUS", "")
     row = _status(attributes, table)

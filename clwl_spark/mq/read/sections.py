@@ -24,6 +24,7 @@ from clwl_spark.mq.read.records import (
     Script,
     SessionEnd,
     SessionStart,
+    format_attributes,
 )
 from clwl_spark.mq.read.scan import opens_session
 from clwl_spark.mq.read.values import USED
@@ -330,17 +331,13 @@ def read_sections(
             f"{len(ignored):,} command(s) or object(s) after END were ignored; remove the END to "
             "include them"
         )
-        rejects.append(Reject(source, ignored[0].line, _shown(ignored[0]), reason))
+        first = ignored[0]
+        text = first.text if isinstance(first, Script) else format_attributes(first.attributes)
+        rejects.append(Reject(source, first.line, text[:SHOWN_TEXT], reason))
     if named or not rejects:
         reported = {reject.line for reject in rejects}
         rejects += [x for x in unread_lines(events, source) if x.line not in reported]
     return named, [*broken, *rejects, *untold]
-
-
-def _shown(event: Script | DisplayObject) -> str:
-    if isinstance(event, Script):
-        return event.text[:SHOWN_TEXT]
-    return " ".join(f"{key}({value})" for key, value in event.attributes.items())[:SHOWN_TEXT]
 
 
 def _split(events: Iterable[Event]) -> list[Section]:
@@ -413,7 +410,7 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
-        # What a terminal shows as typed comes again as runmqsc's echo.
+        # runmqsc echoes each typed command, so the typed copy is dropped.
         typed = _typed(section) if echoed else []
         cleaned.append(replace(section, events=_without(section.events, typed)))
         rejects.extend(_typed_in_prose(section, typed, source))

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq import commands, syntax
-from clwl_spark.mq.read import values as other_attributes
+from clwl_spark.mq.read import values
 from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.keywords import SHOWN
 from clwl_spark.mq.read.mqsc import attributes_behind, check_complete
@@ -199,10 +199,10 @@ def commanded_rule(script: Script) -> RuleChange:
     raw = attributes_behind(_COMMAND.sub("", script.text, count=1))
     if unknown := raw.keys() - SHOWN[CHLAUTH]:
         raise PieceRefusedError(f"SET CHLAUTH has no attribute {', '.join(sorted(unknown))}")
-    values = {
+    attributes = {
         x: ",".join(cook_list(y)) if x in _LISTS.values() else cook(y) for x, y in raw.items()
     }
-    return _change(script.line, _word(values, "ACTION", _ACTIONS), values)
+    return _change(script.line, _word(attributes, "ACTION", _ACTIONS), attributes)
 
 
 def displayed_rule(shown: Attributes, line: int) -> RuleChange:
@@ -214,23 +214,23 @@ def displayed_rule(shown: Attributes, line: int) -> RuleChange:
     return _change(line, "REPLACE", {x: y for x, y in shown.items() if x in SHOWN[CHLAUTH]})
 
 
-def _change(line: int, action: str, values: Attributes) -> RuleChange:
-    if not (values.get("CHLAUTH") and values.get("TYPE")):
+def _change(line: int, action: str, attributes: Attributes) -> RuleChange:
+    if not (attributes.get("CHLAUTH") and attributes.get("TYPE")):
         raise PieceRefusedError("a CHLAUTH rule needs a channel profile and a TYPE")
     kept = {}
-    for keyword, value in values.items():
+    for keyword, value in attributes.items():
         if keyword in _WORDS:
-            if (word := _word(values, keyword, _WORDS[keyword])) != _WORDS[keyword][0]:
+            if (word := _word(attributes, keyword, _WORDS[keyword])) != _WORDS[keyword][0]:
                 kept[keyword] = word
         elif keyword in _LISTS.values():
             kept[keyword] = _list(x.strip() for x in value.split(","))
         elif value and keyword not in _NOT_KEPT:
             kept[keyword] = spelled(value)
-    return RuleChange(line, action, _word(values, "TYPE", RULE_TYPES), kept)
+    return RuleChange(line, action, _word(attributes, "TYPE", RULE_TYPES), kept)
 
 
-def _word(values: Attributes, keyword: str, allowed: Sequence[str]) -> str:
-    word = (values.get(keyword) or allowed[0]).upper()
+def _word(attributes: Attributes, keyword: str, allowed: Sequence[str]) -> str:
+    word = (attributes.get(keyword) or allowed[0]).upper()
     if word not in allowed:
         raise PieceRefusedError(f"{keyword}({word}) is not one of {', '.join(allowed)}")
     return word
@@ -264,10 +264,15 @@ def earlier_rules(rows: Iterable[Mapping[str, object]]) -> list[RuleChange]:
 def rule_command(row: Mapping[str, object], action: str) -> str:
     """Build the SET CHLAUTH that replaces or removes a stored rule."""
     rule = _stored(row)
-    values = {x: y for x, y in rule.values.items() if x != "CHLAUTH" and y}
+    attributes = {x: y for x, y in rule.values.items() if x != "CHLAUTH" and y}
     if action == "REMOVE":
-        values = {x: y for x, y in values.items() if x in (*RULE_CONDITIONS, *_LISTS.values())}
-    parameters = [f"TYPE({rule.type})", *(commands.stored_parameter(*x) for x in values.items())]
+        attributes = {
+            x: y for x, y in attributes.items() if x in (*RULE_CONDITIONS, *_LISTS.values())
+        }
+    parameters = [
+        f"TYPE({rule.type})",
+        *(commands.stored_parameter(*x) for x in attributes.items()),
+    ]
     profile = cook(rule.values["CHLAUTH"])
     return commands.command("SET", "CHLAUTH", profile, *parameters, f"ACTION({action})")
 
@@ -288,7 +293,7 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
             elif rule.line == change.line:
                 rules[name] = (rule, state.source)
     for name, (rule, source) in rules.items():
-        values: dict[str, object] = {
+        row: dict[str, object] = {
             "qmgr": states[0].qmgr,
             "kind": CHLAUTH,
             "object": name,
@@ -296,7 +301,7 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
             "attributes": json.dumps(rule.values, sort_keys=True, separators=(",", ":")),
             "whole": True,
         }
-        yield SourcedRow(other_attributes.TABLE, values, source, rule.line)
+        yield SourcedRow(values.TABLE, row, source, rule.line)
 
 
 def _applied(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
@@ -304,7 +309,11 @@ def _applied(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
     keyword = _LISTS.get(change.type)
     if keyword is None:
         return {"ADD": old or change, "REPLACE": change}.get(change.action)
-    had, named = ({*cook_list(x.values.get(keyword, ""))} if x else set() for x in (old, change))
-    items = {"ADD": had | named, "REPLACE": named, "REMOVE": had - named}[change.action]
-    values = old.values if old and change.action == "REMOVE" else change.values
-    return change._replace(values={**values, keyword: _list(items)}) if items else None
+    existing, supplied = (
+        {*cook_list(x.values.get(keyword, ""))} if x else set() for x in (old, change)
+    )
+    items = {"ADD": existing | supplied, "REPLACE": supplied, "REMOVE": existing - supplied}[
+        change.action
+    ]
+    attributes = old.values if old and change.action == "REMOVE" else change.values
+    return change._replace(values={**attributes, keyword: _list(items)}) if items else None

@@ -6,9 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.mq.attributes import KEYWORDS, MESSAGE_CHANNEL_TYPES, TABLE_OF
+from clwl_spark.mq.attributes import KEYWORDS, STORED_CHANNEL_TYPES, TABLE_OF
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.captures import listed_queue_types
+from clwl_spark.mq.read.deployments import is_qmgr_name
 from clwl_spark.mq.read.keywords import (
     BASE_TOPIC,
     DEFAULT_OBJECTS,
@@ -43,6 +44,7 @@ from clwl_spark.mq.read.records import (
     Script,
     SkippedPiece,
     TextState,
+    format_attributes,
 )
 from clwl_spark.mq.read.rows import no_namelist
 from clwl_spark.mq.read.sections import Section
@@ -106,7 +108,7 @@ def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
     except _NotDefinedError:
         _leave_open(state, command, script)
     else:
-        # What the text defined and deletes again may have been there before.
+        # An earlier file may also define the object that this one defined and deleted.
         if command.verb == "DELETE":
             state.open.append(script)
 
@@ -243,7 +245,7 @@ def _command(state: TextState, script: Script) -> Command:
         raise PieceRefusedError(reason)
     command = parse(text, lenient=True)
     if text != script.text and command.attributes.get("CHLTYPE", "").upper() == "CLUSSDR":
-        # There, +QMNAME+ stands for the full repository; see `inserts.with_repository_names`.
+        # There, +QMNAME+ stands for the full repository; see `with_repository_names`.
         command = command._replace(name=parse(script.text, lenient=True).name)
     scope = command.attributes.pop("CMDSCOPE", "")
     if scope not in ("", "*", state.qmgr):
@@ -296,7 +298,7 @@ def _delete(state: TextState, command: Command) -> None:
     old = state.objects.get((command.kind, command.name))
     if old is None:
         raise _NotDefinedError(command.name)
-    # A queue of which only a display of the cluster is known may be of any type.
+    # A queue that is known only from a cluster DISPLAY may be of any type.
     if not command.subtype or old.subtype in ("", command.subtype):
         del state.objects[command.kind, command.name]
 
@@ -421,8 +423,6 @@ _NEEDLESS: Final = frozenset({"qmstatus", "pubsub", "namelist"})
 _QUEUES: Final = frozenset({"queue", "qstatus"})
 _OF_TYPES: Final = {"HANDLE": "QSTATUS of handles"}
 """Types of queues' rows that give none."""
-_CHANNELS: Final = frozenset({"CLUSSDR", "CLUSRCVR", *MESSAGE_CHANNEL_TYPES})
-"""The channel types that give rows."""
 _CHLTYPE: Final = re.compile(r"(?:[^']|'[^']*+')*?\bCHLTYPE\s*\(\s*'?(\w+)", re.IGNORECASE)
 """The first one outside of quotes."""
 _ACTING: Final = {"REFRESH": "REFRESH", "REF": "REFRESH", "RESET": "RESET"}
@@ -496,7 +496,7 @@ def _displayed_kind(shown: DisplayObject) -> str | None:
     qtype = shown.attributes.get("TYPE", "")
     if shown.kind == "status" and "SAVED" in shown.attributes:
         return "saved channel status"
-    if chltype and shown.kind in ("status", "channel") and chltype not in _CHANNELS:
+    if chltype and shown.kind in ("status", "channel") and chltype not in STORED_CHANNEL_TYPES:
         return f"{chltype} {'channel status' if shown.kind == 'status' else 'channel'}"
     if _is_default_channel(shown):
         return "default channel"
@@ -533,7 +533,7 @@ def _other_channel(script: Script) -> str | None:
     """A channel of a kind that gives no row; None = of another one."""
     match = _CHLTYPE.match(script.text)
     chltype = match[1].upper() if match else ""
-    return f"{chltype} channel" if chltype and chltype not in _CHANNELS else None
+    return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
 
 
 # MERGED state:
@@ -551,7 +551,6 @@ NAME_KEYS: Final = {
 """Kind -> the attributes that may hold an object's name; the first that is not blank counts."""
 
 _SUBTYPE_KEYS: Final = {"queue": "TYPE", "channel": "CHLTYPE"}
-_NAME: Final = re.compile(r"[A-Za-z0-9._/%]{1,48}")
 
 
 def gather(
@@ -573,7 +572,7 @@ def gather(
     states = {state.qmgr: state for state in known}
     rejects: list[Reject] = []
     for section in sections:
-        if not _NAME.fullmatch(section.qmgr):
+        if not is_qmgr_name(section.qmgr):
             reason = (
                 f"'{section.qmgr}' is not a valid queue manager name; its section of the file was "
                 "skipped"
@@ -621,7 +620,7 @@ def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
     elif event.unread:
         text = event.unread
     else:
-        text = " ".join(f"{key}({value})" for key, value in event.attributes.items())
+        text = format_attributes(event.attributes)
     return Reject(source, event.line, text[:SHOWN_TEXT], reason)
 
 
@@ -666,7 +665,7 @@ def _show(state: TextState, shown: DisplayObject) -> None:
         _show_application(state, shown)
         return
     _show_counts(state, shown)
-    if _is_left_out(shown):
+    if _is_status_of_queue(shown) or shown.attributes.get("CHLTYPE") == "CLNTCONN":
         return
     slim = replace(shown, attributes=_slim(shown.attributes))
     _drop_bad_count(state, slim)
@@ -685,7 +684,7 @@ def _slim(shown: Attributes) -> Attributes:
     if "TARGQ" in attributes:
         attributes["TARGET"] = attributes.pop("TARGQ")
     if "NAMES" in attributes:
-        # Shown names have no quotes, and their case is meant.
+        # DISPLAY prints names without quotes, but their case matters.
         names = [name.strip() for name in attributes["NAMES"].split(",")]
         attributes["NAMES"] = ",".join(f"'{name}'" for name in names)
     return attributes
@@ -726,7 +725,7 @@ def _drop_bad_count(state: TextState, shown: DisplayObject) -> None:
 
 def _show_counts(state: TextState, shown: DisplayObject) -> None:
     """Take in depth and handles, of the status of a queue or of a local queue itself."""
-    if shown.kind not in ("queue", "qstatus") or shown.attributes.get("CLUSQMGR"):
+    if shown.kind not in _QUEUES or shown.attributes.get("CLUSQMGR"):
         return
     names = ("QUEUE", "QSTATUS", *KEYWORDS["queue_status"].values())
     attributes = {x: shown.attributes[x] for x in names if x in shown.attributes}
@@ -747,7 +746,7 @@ def _show_application(state: TextState, shown: DisplayObject) -> None:
 
 def _is_handle(shown: DisplayObject) -> bool:
     """True where DISPLAY QSTATUS shows who has a queue open: a block each, and no count."""
-    return shown.kind in ("queue", "qstatus") and shown.attributes.get("TYPE") == "HANDLE"
+    return shown.kind in _QUEUES and shown.attributes.get("TYPE") == "HANDLE"
 
 
 def _is_status_of_queue(shown: DisplayObject) -> bool:
@@ -755,13 +754,6 @@ def _is_status_of_queue(shown: DisplayObject) -> bool:
     return shown.kind == "qstatus" or (
         shown.kind == "queue" and shown.attributes.get("TYPE") == "QUEUE"
     )
-
-
-def _is_left_out(shown: DisplayObject) -> bool:
-    """True for the status of a queue, and for channels of clients."""
-    if _is_status_of_queue(shown):
-        return True
-    return shown.attributes.get("CHLTYPE") == "CLNTCONN"
 
 
 def _show_own(state: TextState, shown: DisplayObject) -> None:

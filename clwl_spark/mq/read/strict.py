@@ -13,12 +13,12 @@ from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import ABBREVIATIONS, EVERY_KEYWORD, OBJECTS, SYNONYMS
 from clwl_spark.mq.read.mqsc import command_words, parameters_of
-from clwl_spark.mq.syntax import QUOTED, cook
+from clwl_spark.mq.syntax import LIST_ITEM, cook
+from clwl_spark.mq.vocabulary import NAME_CHARACTER
 
 _KNOWN: Final = EVERY_KEYWORD | syntax.KEYWORDS
 _VARIABLE: Final = re.compile(r"\$[{(A-Za-z_]|\{[{%]|\+\w+\+|<[\w.-]+>|([%@#])\w+\1|&\w")
-_NAME: Final = re.compile(r"[A-Za-z0-9._/%]*")
-_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
+_NAME: Final = re.compile(rf"{NAME_CHARACTER}*")
 _NUMBER: Final = re.compile(r"\+?[0-9]{1,20}")
 _DEFINING: Final = ("DEFINE", "ALTER", "SET")
 _NEVER_CLUSTERED: Final = re.compile(
@@ -114,7 +114,7 @@ def _invalid(command: ParsedCommand) -> Iterator[str]:
             continue
         if rule.needs_text and text.strip() in ("", "''") and not _is_own(command):
             yield f"{keyword} cannot be empty"
-        items = _ITEM.findall(text)
+        items = LIST_ITEM.findall(text)
         if len(items) > 1 and "'" in text and not (rule.is_list or "(" in text.partition("'")[0]):
             yield f"{keyword} takes one value; check its quotes"
         for item in items if rule.is_list else [text]:

@@ -9,10 +9,8 @@ from typing import Final
 
 from clwl_spark.mq import syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, KEYWORDS, OBJECT_TABLES, TABLE_OF, Role, Text
-from clwl_spark.mq.attributes import ATTRIBUTES as DECLARED
 from clwl_spark.mq.passwords import is_secret, without_passwords
-from clwl_spark.mq.read.keywords import ATTRIBUTES as ATTRIBUTES__FROM_WORDS
-from clwl_spark.mq.read.keywords import EVERY_KEYWORD
+from clwl_spark.mq.read.keywords import EVERY_KEYWORD, STRUCTURAL_KEYWORDS
 from clwl_spark.mq.read.records import (
     UNIFORM,
     Attributes,
@@ -20,7 +18,7 @@ from clwl_spark.mq.read.records import (
     PieceRefusedError,
     SourcedRow,
 )
-from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH
+from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_CHARACTER, NAME_LENGTH
 
 # MERGED values:
 # Attribute values as MQ writes them to values of the contract's columns, with MQ's ranges.
@@ -29,10 +27,10 @@ from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH
 BACKLOG: Final = "XQMSGSA"
 """Messages that wait for a channel: a count of a moment, and no state of an object."""
 
-_EVERY: Final = [x for own in ATTRIBUTES.values() for x in own.values()]
+_EVERY: Final = [x for table in ATTRIBUTES.values() for x in table.values()]
 _WORDS: Final = {x.column: x.words for x in _EVERY if x.words}
 
-_NAME: Final = re.compile(r"[A-Za-z0-9._/%]+")
+_NAME: Final = re.compile(rf"{NAME_CHARACTER}+")
 _NUMBER: Final = re.compile(r"\d{1,12}", re.ASCII)
 
 SUBJECTS: Final = {"APPL": "", "QMGR": "QMNAME", "LOCAL": "CONNTAG"}
@@ -320,10 +318,8 @@ def overlaid(old: Mapping[str, object], new: Mapping[str, object]) -> dict[str, 
 
 
 _ROUTING: Final = (
-    ATTRIBUTES__FROM_WORDS
-    | CONVERTED.intersection(
-        x.keyword for own in DECLARED.values() for x in own.values() if x.role is not Role.DELIVERY
-    )
+    STRUCTURAL_KEYWORDS
+    | CONVERTED.intersection(x.keyword for x in _EVERY if x.role is not Role.DELIVERY)
 ) - {"TRIGGER", "STATUS"}
 _SIMILAR: Final = 0.7
 _WORKLOAD: Final = "CLWL"

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from clwl_spark.mq.read.records import Attributes, DisplayObject, Hint, SessionStart
@@ -15,15 +15,16 @@ from clwl_spark.mq.traffic.records import (
     Item,
     Items,
     LocalMoment,
+    Moment,
     NeedlessRecord,
     Record,
     RecordRefusedError,
     UnusablePiece,
     count,
+    json_objects,
     local_moment,
 )
-from clwl_spark.mq.traffic.records import Moment as Moment__from_headings
-from clwl_spark.mq.traffic.spans import attributes, dicts
+from clwl_spark.mq.traffic.spans import EPOCH, attributes, otlp_time
 
 # MERGED counters:
 # What counters showed at a moment: rows of `counter_readings`, from which counts are made.
@@ -34,8 +35,6 @@ from clwl_spark.mq.traffic.spans import attributes, dicts
 
 
 READINGS = "counter_readings"
-
-Moment = datetime | LocalMoment
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +107,6 @@ _LABEL: Final = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _TYPE: Final = re.compile(r"# TYPE (\w+) (\w+)")
 _CLUSTER_SENDER: Final = frozenset({"CLUSSDR", "MQCHT_CLUSSDR", "9"})
 _NONE: Final = frozenset({"", "-"})
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS: Final = 10**11
 """Timestamps below are seconds since 1970, as OpenMetrics has them, else milliseconds."""
 _SHOWN: Final = 60
@@ -144,7 +142,7 @@ def in_force(text: str) -> str:
     return "".join(f"{x}\n" for x in (*heading, *types.values()))
 
 
-def _item(words: str, heading: Moment__from_headings | None, *, is_counter: bool) -> Item:
+def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:
     """What a sample gives."""
     sample = _SAMPLE.fullmatch(words.strip())
     if sample is None:
@@ -193,9 +191,7 @@ def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
     return Counter(qmgr, "QUEUE", queue, "", name)
 
 
-def reading_of(
-    counter: Counter, at: Moment__from_headings, value: int, *, is_counter: bool
-) -> Record:
+def reading_of(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
     """A reading of a metric; a gauge counts since the one before."""
     match = _NAME.match(counter.counter)
     since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
@@ -229,7 +225,7 @@ def _required_label(labels: Mapping[str, str], *names: str) -> str:
 def _moment(words: str) -> datetime:
     try:
         number = float(words)
-        return _EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
+        return EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
     except (ValueError, OverflowError) as error:
         raise RecordRefusedError(
             f"{words!r} is not a valid timestamp: expected Unix time in seconds or milliseconds"
@@ -260,9 +256,7 @@ def status_items(text: str) -> Items:
             )
 
 
-def _item__from_statuses(
-    shown: Attributes, qmgr: str | None, at: Moment__from_headings | None
-) -> Item:
+def _item__from_statuses(shown: Attributes, qmgr: str | None, at: Moment | None) -> Item:
     channel = shown.get("CHANNEL") or shown.get("CHSTATUS", "")
     if shown.get("CHLTYPE") != "CLUSSDR":
         return NeedlessRecord("CHSTATUS for a channel that is not a CLUSSDR")
@@ -281,7 +275,7 @@ def _item__from_statuses(
         return UnusablePiece(f"CHSTATUS({channel})", str(error))
 
 
-def _began(shown: Attributes) -> Moment__from_headings | None:
+def _began(shown: Attributes) -> Moment | None:
     """When the channel started; None = it is not displayed."""
     if not shown.get("CHSTADA") or not shown.get("CHSTATI"):
         return None
@@ -304,10 +298,10 @@ def is_of_metrics(document: Document) -> bool:
 
 def metric_records(document: Document) -> Iterator[Record | RecordRefusedError]:
     """The rows of a document's counters of messages; errors where one is unusable."""
-    for resource in dicts(document["resourceMetrics"]):
+    for resource in json_objects(document["resourceMetrics"]):
         shared = attributes(resource.get("resource", {}))
-        for scope in dicts(resource.get("scopeMetrics", [])):
-            for metric in dicts(scope.get("metrics", [])):
+        for scope in json_objects(resource.get("scopeMetrics", [])):
+            for metric in json_objects(scope.get("metrics", [])):
                 yield from _points(metric, shared)
 
 
@@ -317,7 +311,7 @@ def _points(metric: Document, shared: dict[str, Any]) -> Iterator[Record | Recor
         data = metric.get(form)
         if not isinstance(data, dict):
             continue
-        for point in dicts(data.get("dataPoints", [])):
+        for point in json_objects(data.get("dataPoints", [])):
             labels = {key: str(x) for key, x in {**shared, **attributes(point)}.items()}
             try:
                 counter = counter_of(name, labels)
@@ -329,7 +323,7 @@ def _points(metric: Document, shared: dict[str, Any]) -> Iterator[Record | Recor
 
 def _point(counter: Counter, point: Document, form: str, temporality: object) -> Record:
     value = whole(point["asInt"] if "asInt" in point else point.get("asDouble"))
-    at = _moment__from_otlp_metrics(point, "timeUnixNano")
+    at = _point_time(point, "timeUnixNano")
     if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
         return reading_of(counter, at, value, is_counter=form == "sum")
     return Record(
@@ -339,18 +333,12 @@ def _point(counter: Counter, point: Document, form: str, temporality: object) ->
             "object_type": counter.object_type,
             "object_name": counter.object_name,
             "remote_qmgr": counter.remote_qmgr,
-            "from_time": _moment__from_otlp_metrics(point, "startTimeUnixNano"),
+            "from_time": _point_time(point, "startTimeUnixNano"),
             "to_time": at,
             "messages": value,
         },
     )
 
 
-def _moment__from_otlp_metrics(point: Document, name: str) -> datetime:
-    try:
-        nanos = int(str(point.get(name)))
-        return _EPOCH + timedelta(microseconds=nanos // 1_000)
-    except (ValueError, OverflowError) as error:
-        raise RecordRefusedError(
-            f"the OpenTelemetry data point has no valid {name} timestamp"
-        ) from error
+def _point_time(point: Document, field: str) -> datetime:
+    return otlp_time(point, field, f"the OpenTelemetry data point has no valid {field} timestamp")

@@ -18,6 +18,7 @@ from clwl_spark.mq.traffic.records import (
     RecordRefusedError,
     UnusablePiece,
     count,
+    json_objects,
     local_moment,
     text,
 )
@@ -326,8 +327,7 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
 
 def _list(data: Document, *names: str) -> list[Document]:
     """The groups of the first of some names that is there; releases spell them differently."""
-    groups: object = next((data[x] for x in names if x in data), None)
-    return [x for x in groups if isinstance(x, dict)] if isinstance(groups, list) else []
+    return json_objects(next((data[x] for x in names if x in data), None))
 
 
 def _required(document: Document, *names: str) -> str:

@@ -20,6 +20,7 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordRefusedError,
     UnusablePiece,
+    json_objects,
     local_moment,
     text,
 )
@@ -70,8 +71,8 @@ def probe_records(document: Document) -> Iterator[Record]:
     parameters = dict(_PARAMETER.findall(text(summary, "parameters")))
     operations = [
         _of_json(one)
-        for activity in _dicts(document.get("activities"))
-        for one in _dicts(activity.get("operations"))
+        for activity in json_objects(document.get("activities"))
+        for one in json_objects(activity.get("operations"))
     ]
     if not any(x.kind in _PUT for x in operations):
         operations.insert(0, _requested_put(parameters, summary, document.get("error")))
@@ -219,10 +220,6 @@ def _since_1970(milliseconds: object) -> datetime:
             f"the dspmqrte output's epochMilliSec {milliseconds!r} is not a valid timestamp: it "
             "must be milliseconds since 1970"
         ) from error
-
-
-def _dicts(elements: object) -> list[Document]:
-    return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
 
 
 _MEMBERS: Final = {

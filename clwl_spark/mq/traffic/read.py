@@ -8,7 +8,7 @@ from mmap import mmap
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
-from clwl_spark.mq.read.rest import LineNumbers, Piece
+from clwl_spark.mq.read.rest import DOCUMENT_START, LineNumbers, Piece
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, is_trace, take_operations
 from clwl_spark.mq.traffic.events import event_records, is_event
@@ -36,7 +36,6 @@ STARTS: Final = re.compile(
 )
 """What documents of amqsevt and of the OpenTelemetry Collector begin with, in whatever order."""
 STARTS_BYTES: Final = re.compile(STARTS.pattern.encode())
-_LINES__from_documents: Final = re.compile(r"^[{\[]", re.MULTILINE)
 _BETWEEN: Final = re.compile(r"[\s,\[\]\ufeff]*")
 _STRINGS: Final = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?\Z)', re.DOTALL)
 # amqsevt writes control characters as they are.
@@ -45,7 +44,7 @@ _DECODER: Final = JsonDecoder(strict=False)
 
 def documents_of(text: str) -> Iterator[Piece]:
     """The documents of a text, in order; a broken one is a `BrokenPiece`."""
-    starts = STARTS if '"activityTrace"' in text else _LINES__from_documents
+    starts = STARTS if '"activityTrace"' in text else DOCUMENT_START
     at = _behind_blank(text, 0)
     while at < len(text):
         try:
@@ -292,14 +291,11 @@ def _documents(pieces: Iterator[Piece], text: str, first_line: int) -> TextRecor
 
 def _take(document: Document, line: int, recorded: TextRecords) -> None:
     """Take a document's records."""
-    if is_event(document) and is_trace(document):
-        try:
-            take_operations(document, line, recorded.operations)
-        except RecordRefusedError as error:
-            recorded.refused.append(Refusal(line, _kind(document), str(error)))
-        return
     count = len(recorded.records) + len(recorded.refused)
     try:
+        if is_event(document) and is_trace(document):
+            take_operations(document, line, recorded.operations)
+            return
         for one in _records(document):
             if isinstance(one, RecordRefusedError):
                 recorded.refused.append(Refusal(line, _kind(document), str(one)))

@@ -80,6 +80,11 @@ def text(document: Document, *names: str) -> str:
     return ""
 
 
+def json_objects(elements: object) -> list[Document]:
+    """Return the objects in a JSON list; empty if the value is not a list."""
+    return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
+
+
 def is_writable(words: str) -> bool:
     r"""Whether a text can be written down: JSON may have half a character, as in "\ud800"."""
     try:

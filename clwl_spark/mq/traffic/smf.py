@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
@@ -27,7 +28,6 @@ from clwl_spark.mq.traffic.records import (
 
 SIGN: Final = re.compile(r'\A(?:[ \t\r]*\n)*("?Date"?,"?Time"?,"?LPAR"?,"?QMgr"?,.*)')
 """How a CSV begins; its group is the line with the names of the fields."""
-_SHOWN: Final = 200
 _QUOTED: Final = re.compile(r'="([^"]*)"')
 _NO_NAME: Final = frozenset(".")
 _CLUSTER_SENDERS: Final = frozenset({"CLUSSDR", "CLUSTERSENDER", "CLUSSDRA", "CLUSSDRB"})
@@ -76,7 +76,7 @@ def smf_items(text: str) -> Items:
             continue
         if len(row) != len(names):
             why = f"the row has {len(row)} fields, but the header has {len(names)}"
-            yield line, UnusablePiece(",".join(row)[:_SHOWN], why)
+            yield line, UnusablePiece(",".join(row)[:SHOWN_TEXT], why)
         else:
             cells = dict(zip(names, map(_text, row), strict=True))
             yield line, _item(cells, structure)

@@ -7,12 +7,15 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from clwl_spark.mq.traffic.records import Document, Record, RecordRefusedError
+from clwl_spark.mq.traffic.records import Document, Record, RecordRefusedError, json_objects
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _PUTS: Final = frozenset({"MQPUT", "MQPUT1"})
 _MQ: Final = "messaging.ibmmq."
+_NO_PUT_TIME: Final = (
+    "the OpenTelemetry span of a put has no valid startTimeUnixNano, so the put time is unknown"
+)
 _CODES: Final = {name: code for code, name in REASON_TEXTS.items()}
 
 
@@ -23,10 +26,10 @@ def is_of_spans(document: Document) -> bool:
 
 def span_records(document: Document) -> Iterator[Record | RecordRefusedError]:
     """The rows of a document's puts, a message and where it went; errors where one is unusable."""
-    for resource in dicts(document["resourceSpans"]):
+    for resource in json_objects(document["resourceSpans"]):
         qmgr = attributes(resource.get("resource", {})).get("service.name")
-        for scope in dicts(resource.get("scopeSpans", [])):
-            for span in dicts(scope.get("spans", [])):
+        for scope in json_objects(resource.get("scopeSpans", [])):
+            for span in json_objects(scope.get("spans", [])):
                 try:
                     yield from _put(span, qmgr)
                 except RecordRefusedError as error:
@@ -51,7 +54,7 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
         "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
         "object_qmgr": "",
-        "put_time": _moment(span),
+        "put_time": otlp_time(span, "startTimeUnixNano", _NO_PUT_TIME),
         "message_id": _identifier(wrapped or fields.get("messaging.message.id")),
     }
     reason = _reason(fields.get(f"{_MQ}application.reason_code"))
@@ -74,15 +77,10 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
     )
 
 
-def dicts(elements: object) -> list[Document]:
-    """The objects of a list."""
-    return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
-
-
 def attributes(owner: object) -> dict[str, Any]:
     """Attributes by key; each value has one member, whose name is its type."""
     by_key: dict[str, Any] = {}
-    for pair in dicts(owner.get("attributes", []) if isinstance(owner, dict) else []):
+    for pair in json_objects(owner.get("attributes", []) if isinstance(owner, dict) else []):
         value = pair.get("value")
         if isinstance(value, dict) and len(value) == 1:
             ((kind, content),) = value.items()
@@ -103,15 +101,12 @@ def _text(value: object) -> str | None:
     return value.rstrip() or None if isinstance(value, str) else None
 
 
-def _moment(span: Document) -> datetime:
+def otlp_time(owner: Document, field: str, problem: str) -> datetime:
+    """Read a timestamp in nanoseconds since 1970, or reject the record with `problem`."""
     try:
-        nanos = int(str(span.get("startTimeUnixNano")))
-        return _EPOCH + timedelta(microseconds=nanos // 1_000)
+        return EPOCH + timedelta(microseconds=int(str(owner.get(field))) // 1_000)
     except (ValueError, OverflowError) as error:
-        raise RecordRefusedError(
-            "the OpenTelemetry span of a put has no valid startTimeUnixNano, so the put time is "
-            "unknown"
-        ) from error
+        raise RecordRefusedError(problem) from error
 
 
 def _identifier(value: object) -> bytes | None:
